@@ -59,7 +59,7 @@ impl ServerFlags {
 /// The flags that name the zones' own databases, which are only read.
 #[derive(Debug, Clone, Args)]
 pub struct ZoneFlags {
-    /// Also read a zone's own OVN databases from these hosts, on ports 6641 and 6642; repeat for each zone
+    /// Also inspect a zone's own OVN databases on these hosts (ports 6641 and 6642); repeat for each zone
     #[arg(long, value_name = "HOST,...")]
     pub zone: Vec<String>,
     /// Custom addresses for a zone's northbound database: tcp:HOST:PORT, ssl:HOST:PORT or unix:FILE
@@ -68,8 +68,8 @@ pub struct ZoneFlags {
     /// Custom addresses for a zone's southbound database; give one per --zone-nb, in the same order
     #[arg(long, value_name = "REMOTE,...", requires = "zone_nb")]
     pub zone_sb: Vec<String>,
-    /// TLS private key for connecting to zones. Give one key for all zones, or one per zone: first for each --zone,
-    /// then for each --zone-nb
+    /// TLS private key for connecting to zones. Give one key for all zones, or one per zone. List the keys for
+    /// --zone before the keys for --zone-nb
     #[arg(long, value_name = "FILE", requires_all = ["zone_certificate", "zone_ca_cert"])]
     pub zone_private_key: Vec<PathBuf>,
     /// TLS certificate that matches --zone-private-key

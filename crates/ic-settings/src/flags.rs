@@ -30,13 +30,13 @@ pub struct RunFlags {
     /// When this node is a follower, proxy sessions from ovn-ic and the OVN tools to the leader [default: true]
     #[arg(long, value_name = "true|false")]
     pub hand_over: Option<String>,
-    /// After starting with empty databases, hold back zones so they do not delete their transit switches [default: true]
+    /// If the databases start empty, delay serving zones so they do not delete their transit switches [default: true]
     #[arg(long, value_name = "true|false")]
     pub protect_zones: Option<String>,
     /// Addresses to listen on for clients [default: all addresses of this host]
     #[arg(long, value_name = "ADDRESS,...")]
     pub listen: Option<String>,
-    /// Sync writes to disk before replying: always, or only when the client asks [default: always]
+    /// When to sync writes to disk before replying: always, or asked (on client request only) [default: always]
     #[arg(long, value_name = "always|asked")]
     pub durable: Option<String>,
     /// The TLS files, which are used if `ENABLE_SSL` is `true`.
@@ -49,7 +49,7 @@ pub struct RunFlags {
     /// Use TLS between members when this node creates or joins a cluster [default: same as ENABLE_SSL]
     #[arg(long, value_name = "true|false")]
     pub raft_tls: Option<String>,
-    /// OVN release whose schemas to serve: 22.03 to 26.03, latest or incus [default: latest, or incus if Incus is detected]
+    /// Schema version: an OVN release (22.03 to 26.03), latest or incus [default: latest, or incus if Incus is present]
     #[arg(long, value_name = "RELEASE")]
     pub schema: Option<String>,
     /// Convert databases to the selected schemas; set to false if any zone runs ovn-ic older than 22.12 [default: true]
@@ -67,7 +67,7 @@ pub struct RunFlags {
     /// Seconds a client may be idle before it is sent an inactivity probe; 0 disables probes [default: 60]
     #[arg(long, value_name = "SECONDS")]
     pub probe_interval: Option<String>,
-    /// Limit on the server memory used for all clients combined, such as 512MiB [default: auto]
+    /// Total memory the server may use for client connections, such as 512MiB [default: auto]
     #[arg(long, value_name = "SIZE")]
     pub client_memory: Option<String>,
     /// HTTP listen address for the status page, /metrics, /healthz and /readyz [default: no HTTP server]

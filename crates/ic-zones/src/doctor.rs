@@ -127,8 +127,8 @@ impl Examination {
         );
         if traced > 0 {
             self.checks.push(text!(
-                "According to ovn-trace, an ICMP echo between sample pods and \
-             its reply pass in {} of {} between zones.",
+                "According to ovn-trace, a ping between sample pods would succeed in {} of {} \
+             between zones.",
                 traced,
                 counted(count, "direction")
             ));

@@ -60,7 +60,7 @@ impl<'a> Probe<'a> {
         drops.dedup_by_key(|it| it.zone().to_owned());
         let note = |it: &&Fault| {
             text!(
-                "In {:name}, {}. Like a network policy, this selects certain pods, so it is assumed to be intentional.",
+                "In {:name}, {}. This is assumed to be intentional, because it affects only certain pods, as a network policy does.",
                 it.zone(),
                 it.what
             )

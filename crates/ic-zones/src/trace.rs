@@ -88,7 +88,7 @@ impl Evidence {
             _ if has_failed => conclude_unknown(trace, &"a check inside the zones failed".into()),
             Some((journey, Outcome::Arrived)) if trace.has_path || (journey.is_read && is_reliable) => conclude_path(trace, &probe, journey, are_zones),
             Some((_, Outcome::Unknown(why))) if trace.has_path => conclude_unknown(trace, why),
-            None if trace.has_path => trace.notes.push("No packet was traced inside the zones, because the endpoints are not in router subnets of two different zones.".into()),
+            None if trace.has_path => trace.notes.push("No packet was traced inside the zones, because the endpoints are not on subnets attached to routers in two different zones.".into()),
             _ => {}
         }
         let mut notes = probe.notes();

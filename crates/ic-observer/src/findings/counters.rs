@@ -100,21 +100,21 @@ fn silent(late: &[String], zones: &ZoneList) -> Issue {
         names(late, " has", " have")
     );
     let remedy = text!(
-        "Check whether its `ovn-ic` is paused, hung, only a standby, or unable to reach its own zone's databases."
+        "Check whether the zone's `ovn-ic` is paused, hung, only a standby, or unable to reach the zone's own databases."
     );
     let (kind, key) = (FindingKind::ZoneSilent, "silent".to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
-    issue.effect = Text::from("The zone neither advertises nor learns changes.");
+    issue.effect = Text::from("Route changes no longer propagate to or from this zone.");
     let writers = zones.named(late).flat_map(|zone| &zone.writers);
     let hosts = Vec::from_iter(writers.filter(|it| it.connected).map(|it| it.host.clone()));
     issue.evidence = match hosts.len() == late.len() {
         true => text!(
-            "The ovn-ic at {} is connected and monitors nb_ic_cfg, so it is new enough to answer.",
+            "The ovn-ic at {} is connected and monitors nb_ic_cfg, so its version supports roll calls.",
             listed(&hosts, |host| text!("{:address}", host), "and")
         ),
         false => {
             text!(
-                "Every ovn-ic that may belong to the zone monitors nb_ic_cfg, so it is new enough to answer."
+                "Every ovn-ic that may belong to the zone monitors nb_ic_cfg, so its version supports roll calls."
             )
         }
     };
@@ -169,7 +169,7 @@ fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
     );
     let (kind, key) = (FindingKind::WaitHeldUp, "wait-held-up".to_owned());
     let mut issue = Issue::warning(kind, key, what, remedy);
-    issue.effect = Text::from("A command that waits for all zones does not return.");
+    issue.effect = Text::from("Commands that use `--wait=sb` hang until every zone confirms.");
     issue.evidence = text!(
         "The northbound database requests nb_ic_cfg {}, which ",
         counters.requested

@@ -18,8 +18,8 @@ pub const GONE: &str = "gone";
 const MAX_NAMES: usize = 3;
 
 /// What it means that a zone's `ovn-ic` is not connected.
-const EFFECT: &str = "The other zones keep their routes to it, and traffic may still flow. The \
-                      zone neither advertises nor learns changes.";
+const EFFECT: &str = "The other zones keep their routes to this zone, and traffic may still flow. \
+                      Route changes no longer propagate to or from this zone.";
 
 /// What it means that a zone's `ovn-ic` does not reach the northbound database.
 const NORTHBOUND_EFFECT: &str = "The zone does not learn about new transit switches. An ovn-ic that starts \
@@ -62,8 +62,8 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
     if !zone.possible_hosts.is_empty() {
         let hosts = listed(&zone.possible_hosts, |host| text!("{:address}", host), "or");
         issue.remedy = text!(
-            "The ovn-ic at {} may belong to this zone or to another: find out with `doctor \
-             --roll-call`. If {:name} is running but is too old to answer, use `doctor accept`.",
+            "The ovn-ic at {} may belong to this zone or to another. Find out with `doctor --roll-call`. \
+             If {:name} is running but its OVN is too old to answer a roll call, use `doctor accept`.",
             hosts,
             name
         );

@@ -26,7 +26,7 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
         0 | 1 => "all the time".to_owned(),
         rate => format!("{} times a second", count(rate)),
     };
-    let mut evidence = text!("They overwrite each other's rows {}.", rate);
+    let mut evidence = text!("The clusters overwrite each other's rows {}.", rate);
     for (i, writer) in writers.iter().enumerate().take(2) {
         evidence = text!(
             "{}{}",
@@ -51,12 +51,12 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
 /// `enable-ic: "false"`, and `ovn-ic` renames the zone. Neither knows the old name after a restart.
 fn remedy(platform: Platform) -> Text {
     let kube_ovn = text!(
-        "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. A running \
-         controller would delete the rows under the old name, which the other cluster still uses."
+        "In one of the clusters, stop `ovn-ic-controller` first. Then change `az-name` and start the controller \
+         again. A running controller would delete the rows under the old name, which the other cluster still uses."
     );
     let other = text!(
-        "In one of them, stop `ovn-ic`, rename the zone and any ports that have the same name in \
-         both clusters, and only then restart it."
+        "In one of the clusters, stop `ovn-ic` first. Rename the zone, and any port whose \
+         name the other cluster also uses. Then start `ovn-ic` again."
     );
     platform.remedy(kube_ovn, other)
 }

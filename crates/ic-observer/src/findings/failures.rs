@@ -83,7 +83,7 @@ impl<'a> Failures<'a> {
                     ),
                 },
             );
-            issue.effect = text!("If the client is an ovn-ic, its zone learns no changes.");
+            issue.effect = text!("If the client is an ovn-ic, its zone receives no route updates.");
             let zones = zones.at(host);
             issue.subjects = zones.map(|it| Subject::Zone(it.name.clone())).collect();
             issue.since = Some(failure.first);
@@ -156,8 +156,8 @@ fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
     };
     match is_at_raft_port(failure) {
         true => text!(
-            "{} Point it at the client ports, by default 6645 and 6646: set ovn-ic's `--ic-nb-db` \
-             and `--ic-sb-db`, or Kube-OVN's `ic-nb-port` and `ic-sb-port`.",
+            "{} Use the client ports instead, by default 6645 and 6646: set ovn-ic's \
+             `--ic-nb-db` and `--ic-sb-db`, or Kube-OVN's `ic-nb-port` and `ic-sb-port`.",
             seen
         ),
         false => seen,

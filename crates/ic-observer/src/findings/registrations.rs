@@ -59,7 +59,7 @@ impl Registrations {
             );
             let (kind, key) = (FindingKind::RegistrationLoop, key_of("registration", name));
             let mut issue = Issue::critical(kind, key, what, remedy);
-            issue.effect = text!("Its gateways, ports and routes are deleted each time, so no zone can reach it.");
+            issue.effect = text!("The zone's gateways, ports and routes are deleted each time, so no other zone can reach it.");
             issue.evidence = text!("Its Availability_Zone row keeps being deleted.");
             let kube_ovn = [kube_ovn::log(name)].into_iter().chain(kube_ovn::correct_gateways(name));
             issue.commands = platform.commands(kube_ovn, []);

@@ -93,7 +93,8 @@ pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -
         explain(&mut issue, session, &duplicate, zones, contents);
     }
     if session.owns_lock {
-        issue.effect = text!("It owns the lock `ovn_ic_sb`, so no transit switch gets a datapath.");
+        issue.effect =
+            text!("This ovn-ic owns the lock `ovn_ic_sb`, so no transit switch gets a datapath.");
         let switches = contents.switches_without_datapath().into_iter();
         issue.subjects.extend(switches.map(Subject::Switch));
     }
@@ -130,7 +131,7 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
             Issue::critical(kind, key, what, remedy)
         }
     };
-    issue.effect = Text::from("None of its changes reaches the other zones.");
+    issue.effect = Text::from("None of this zone's changes reach the other zones.");
     let Rejection {
         count, first, last, ..
     } = session.rejection;
@@ -158,17 +159,17 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
 fn advice(error: &str) -> Text {
     if error.starts_with("unknown column") || error.contains("No table named") {
         text!(
-            "Its `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to the zone's OVN \
-             release or a later one (or to `incus` if Incus uses the databases), and unset \
+            "The zone's `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to the \
+             zone's OVN release or a later one (or to `incus` if Incus uses the databases). Also unset \
              `OVN_IC_DB_SCHEMA_UPGRADE`. If the schema is already the latest, upgrade ovn-ic-db. The error:"
         )
     } else if error.contains("is not one of the allowed values") {
         text!(
-            "Its `ovn-ic` writes a value that this schema does not allow. Stop using that value in the zone, or set \
-             `OVN_IC_DB_SCHEMA` on all nodes to a release that allows it and works with the other zones. The error:"
+            "The zone's `ovn-ic` writes a value that this schema does not allow. Stop using that value in the zone, or \
+             set `OVN_IC_DB_SCHEMA` on all nodes to a release that allows it and works with the other zones. The error:"
         )
     } else {
-        text!("Fix the cause of this error, which its `ovn-ic` also logs:")
+        text!("Fix the cause of this error, which the zone's `ovn-ic` also logs:")
     }
 }
 
@@ -185,15 +186,15 @@ fn explain(
     let (noun, advice) = match (duplicate.table, duplicate.columns) {
         ("Encap", _) => (
             Some(": the tunnel address "),
-            "Give its gateway a unique tunnel address, or make another node its gateway.",
+            "Give the zone's gateway a unique tunnel address, or make another node the gateway.",
         ),
         ("Gateway", _) => (
             Some(": the chassis name "),
-            "Give its gateway a unique system-id.",
+            "Give the zone's gateway a unique system-id.",
         ),
         ("Port_Binding", "\"logical_port\"") => (
             Some(": the port name "),
-            "Give its port on the transit switch a name that no other zone uses.",
+            "Give the zone's transit switch port a name that no other zone uses.",
         ),
         _ => (None, "Change one of the two conflicting rows."),
     };
@@ -227,7 +228,7 @@ fn explain(
         |it: &&Zone| it.name != session.zone && matches!(it.connection, Connection::Gone { .. });
     if let Some(holder) = holder.filter(is_left_over) {
         issue.remedy = text!(
-            "If {:name} is this zone's former name or is gone permanently, remove it. Otherwise: {}",
+            "If {:name} was decommissioned, or is left over from renaming this zone, remove that old zone. Otherwise: {}",
             holder.name,
             issue.remedy
         );
@@ -284,10 +285,10 @@ fn holder<'a>(
 
 fn too_old(zone: &Zone, duplicate: &Duplicate) -> Issue {
     let mut issue = super::rejections::too_old(zone);
-    issue.effect = Text::from("None of its changes reaches the other zones.");
+    issue.effect = Text::from("None of this zone's changes reach the other zones.");
     issue.evidence = text!(
-        "It writes duplicate routes, as ovn-ic did before OVN 22.12. The Route table allows \
-         {:name} only once.",
+        "The client writes duplicate routes, as ovn-ic did before OVN 22.12. The Route \
+         table allows {:name} only once.",
         duplicate.values
     );
     issue

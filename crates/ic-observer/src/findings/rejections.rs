@@ -77,7 +77,7 @@ pub fn too_old(zone: &Zone) -> Issue {
         zone.name
     );
     let remedy = Text::from(
-        "If it is older than OVN 22.12, upgrade it. Otherwise check its log for rejected rows.",
+        "If that ovn-ic is older than OVN 22.12, upgrade it. Otherwise check its log for rejected rows.",
     );
     let mut issue =
         super::disconnected_zones::issue(FindingKind::OvnIcTooOld, "too-old", zone, what, remedy);

@@ -12,16 +12,16 @@ const MAX_NAMED: usize = 3;
 pub fn of_standalone(clients: Text, databases: &str, platform: Platform) -> Issue {
     let what = text!("{} keep disconnecting without reading any rows", clients);
     let remedy = text!(
-        "If their log says `does not have`, they use the wrong port: correct their northbound and \
+        "If the clients log `does not have`, they are using the wrong port. Correct their northbound and \
          southbound ports. If they time out, check their network connectivity and the server's load."
     );
     let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = text!(
-        "If one of them is an ovn-ic, its zone keeps its existing routes, but learns no changes."
+        "If one of the clients is an ovn-ic, its zone keeps its existing routes, but receives no updates."
     );
     issue.evidence = text!(
-        "They repeatedly ask for the state of {} and then disconnect immediately.",
+        "The clients repeatedly ask for the state of {} and then disconnect immediately.",
         databases
     );
     issue.commands = platform.ovn_ic_log("the zone");
@@ -33,9 +33,9 @@ pub fn of_cluster(clients: Text, databases: &str, zones: &[&Zone], hosts: usize)
     let platform = Platform::common(zones.iter().map(|zone| zone.platform));
     let mut issue = of_standalone(clients, databases, platform);
     issue.remedy = text!(
-        "{} If their log says `stale data` and the databases were rebuilt, first restore a backup or create the \
-         transit switches, because a zone deletes any switch that it does not find here. Then restart each `ovn-ic` \
-         that logs this message.",
+        "{} If the clients log `stale data` and the databases were rebuilt, first restore \
+         a backup or create the transit switches. A zone deletes any switch that it does \
+         not find here. Then restart each `ovn-ic` that logs this message.",
         issue.remedy
     );
     let places = match (hosts..=MAX_NAMED).contains(&zones.len()) {

@@ -179,7 +179,7 @@ impl Withdrawals {
                 cure
             ),
             others => text!(
-                "Advertising it again would bring back the overlap. First give {:name} or {} another subnet.",
+                "Advertising the subnet again would bring back the overlap. First give {:name} or {} another subnet.",
                 zone.name,
                 zones(others)
             ),

@@ -42,7 +42,7 @@ pub fn withheld(
     let routes = counted(zone.withheld_count, "route");
     let what = text!("The guard {} {} of ", verb, routes);
     let remedy = if zone.rule.is_none() {
-        Text::from("Give the zone a rule, or remove it if it does not belong here.")
+        Text::from("Give the zone a rule, or remove the zone if it does not belong here.")
     } else if zone.above_limit < zone.withheld_count {
         text!(
             "Stop advertising these routes. If they do belong to the zone, add them to its rule \
@@ -71,12 +71,12 @@ pub fn withheld(
     });
     if !zone.seen_by.is_empty() {
         issue.effect = text!(
-            "The routes are not withheld from {}, which the guard does not confine.",
+            "The routes are not withheld from {}, which the guard cannot restrict.",
             guard_wording::names(&zone.seen_by)
         );
     } else if let Some(host) = privileged {
         issue.effect = text!(
-            "The routes are not withheld from the ovn-ic at {:address}, which the guard does not confine.",
+            "The routes are not withheld from the ovn-ic at {:address}, which the guard cannot restrict.",
             host
         );
     }
@@ -147,10 +147,10 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     issue.effect = Text::from(match (refusal.enforced, refusal.kind) {
         (false, _) => "Nothing is refused until the guard is enforcing.",
         (true, RefusalKind::Write) => {
-            "If the client is an ovn-ic, none of its changes reach the other zones, which are not otherwise affected."
+            "If the client is an ovn-ic, none of its changes reach the other zones. Those zones are not otherwise affected."
         }
         (true, RefusalKind::Connection) => {
-            "If the client is an ovn-ic, its zone neither learns nor advertises changes."
+            "If the client is an ovn-ic, route changes no longer propagate to or from its zone."
         }
         (true, RefusalKind::Raft) => "The node cannot join the cluster.",
     });
@@ -211,7 +211,7 @@ pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
 
 fn broken(rule: &BrokenRule, database: &str) -> Issue {
     let what = text!("The guard's rule {:code} cannot be parsed", rule.key);
-    let remedy = text!("Replace or remove it: {}.", rule.error);
+    let remedy = text!("Replace or remove the rule: {}.", rule.error);
     let (kind, key) = (FindingKind::RuleBroken, key_of("broken", &rule.key));
     let mut issue = Issue::critical(kind, key, what, remedy);
     issue.evidence = text!("The {} database has {:code}.", database, rule.value);
@@ -236,11 +236,11 @@ fn broken(rule: &BrokenRule, database: &str) -> Issue {
 /// Returns the finding that a member does not enforce the rules.
 pub fn unguarded(host: &str) -> Issue {
     let what = text!("Member {:address} does not support the guard", host);
-    let remedy = Text::from("Upgrade it, or remove it from the cluster.");
+    let remedy = Text::from("Upgrade the member, or remove it from the cluster.");
     let key = key_of("unguarded", &host.replace(':', "."));
     let mut issue = Issue::critical(FindingKind::MemberUnguarded, key, what, remedy);
     issue.effect =
-        Text::from("Its clients see the withheld routes, and may change the rows of any zone.");
+        Text::from("The member's clients see withheld routes and can change any zone's rows.");
     issue.evidence = Text::from("It has not announced guard support to the other members.");
     issue.subjects = vec![Subject::Member(host.to_owned())];
     issue.commands = vec![command("cluster members")];

@@ -76,7 +76,7 @@ impl PrivilegedHosts {
                     Some(_) => (
                         text!("{:address}, {} host,", host, whose),
                         text!(
-                            "Remove that {}, or give the zone a certificate and name it in the zone's rule.",
+                            "Remove that {} rule, or give the zone a certificate and name it in the zone's rule.",
                             role.as_str()
                         ),
                     ),

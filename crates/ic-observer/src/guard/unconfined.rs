@@ -94,7 +94,7 @@ impl Unconfined {
                 ),
                 (true, Some(_)) => (
                     text!("connects from {:address}, an operator's host", client.host),
-                    "Remove that operator, or give the zone a certificate and name it in the zone's rule.",
+                    "Remove that operator rule, or give the zone a certificate and name it in the zone's rule.",
                     removal(rules, Role::Operator, client),
                 ),
                 (true, None) => (
@@ -107,7 +107,7 @@ impl Unconfined {
             let (kind, key) = (FindingKind::ZoneUnconfined, key_of("unconfined", zone));
             let mut issue = Issue::warning(kind, key, what, Text::from(remedy));
             issue.effect =
-                Text::from("It learns withheld routes of other zones, and may change their rows.");
+                Text::from("The zone learns routes that should be withheld, and can change other zones' rows.");
             issue.subjects = vec![Subject::Zone(zone.clone())];
             issue.commands = vec![command(line)];
             issue.grace = GRACE;
@@ -131,7 +131,7 @@ pub fn overlap(zone: &GuardedZone) -> Option<Issue> {
         zone.name,
         owner
     );
-    let remedy = text!("Stop advertising it in {:name}.", zone.name);
+    let remedy = text!("Stop advertising the route in {:name}.", zone.name);
     let key = key_of("unconfined-overlap", &zone.name);
     let mut issue = Issue::critical(FindingKind::SubnetOverlap, key, what, remedy);
     issue.effect = text!(

@@ -28,10 +28,10 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
         _ => text!("the missing transit switches {}", names),
     };
     let remedy = text!(
-        "Do not restart `ovn-ic`: its zone would lose this protection. If the server is missing its volume \
-         or settings such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup from before \
-         the loss, or create {}. The protection ends at most 60 s after you last add a switch. If nothing is \
-         missing, or you meant to start empty, run `ovn-ic-db zone release`.",
+        "Do not restart `ovn-ic`: its zone would no longer be held back, and could lose its ports. If the \
+         server is missing its volume or settings such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise \
+         restore a backup from before the loss, or create {}. The zones are released at most 60 s after you \
+         last add a switch. If nothing is missing, or you meant to start empty, run `ovn-ic-db zone release`.",
         missing
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());
@@ -41,7 +41,7 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
          is missing here, along with their ports on it.",
     );
     issue.evidence = Text::from(
-        "These clients ask for the changes since a transaction that this database never had.",
+        "These clients are trying to resume from a transaction that is unknown to this database.",
     );
     let named = switches.iter().take(MAX_COMMANDS);
     issue.commands = vec![restore()];
@@ -76,7 +76,7 @@ pub fn released(hosts: &[String]) -> Issue {
         listed(hosts, |it| text!("{:address}", it), "and")
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "zones-released".to_owned());
-    let remedy = Text::from("Wait for its next connection attempt.");
+    let remedy = Text::from("Wait for the ovn-ic to reconnect.");
     let mut issue = Issue::warning(kind, key, what, remedy);
     issue.grace = Duration::MAX;
     issue

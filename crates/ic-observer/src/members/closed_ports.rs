@@ -112,7 +112,7 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
         what,
         remedy,
     );
-    issue.effect = Text::from("It remains a member, but serves no clients on that port.");
+    issue.effect = Text::from("The node remains a member, but serves no clients on that port.");
     issue.commands = vec![Command::new(host, "ovn-ic-db health")];
     issue.grace = grace;
     Some(issue)

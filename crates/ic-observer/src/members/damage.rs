@@ -38,7 +38,7 @@ pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bo
             remedy,
         );
         issue.effect =
-            Text::from("It gets the data from the other members as soon as they have a quorum.");
+            Text::from("This member copies the data from the others once they have a quorum.");
         issue.commands = database
             .repair
             .iter()

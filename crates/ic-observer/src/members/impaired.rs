@@ -34,7 +34,7 @@ pub(super) fn issue_of(
             let lag = member.lag.filter(|lag| *lag > 0);
             let lag = lag.map_or_else(|| "falling".to_owned(), wording::entries);
             let what = text!("Member {:address} is {} behind", host, lag);
-            let remedy = "Check whether its disk, CPU or network connection is too slow.";
+            let remedy = "Check whether the member's disk, CPU or network connection is too slow.";
             let mut issue = new(FindingKind::MemberBehind, "behind", what, remedy);
             issue.evidence = Text::from(format!(
                 "Changes take more than {} s to reach the member, so its data may be stale.",
@@ -44,7 +44,7 @@ pub(super) fn issue_of(
         }
         Impairment::LosesLeader => {
             let what = text!("Member {:address} keeps losing its leader", host);
-            let remedy = "Check its load, and its network connectivity in both directions.";
+            let remedy = "Check the member's load, and its connectivity in both directions.";
             let mut issue = new(FindingKind::MemberGone, "loses-leader", what, remedy);
             issue.grace = ELECTION_TIME;
             Some(issue)

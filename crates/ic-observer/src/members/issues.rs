@@ -156,7 +156,7 @@ fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     let host = &member.host;
     let what = text!("Member {:address} does not answer", host);
     let remedy = Text::from(
-        "Start ovn-ic-db on that node, or remove it from the cluster. If it is already running, check its load and network connectivity.",
+        "Start ovn-ic-db on that node, or remove the node from the cluster. If the server is already running, check its load and network connectivity.",
     );
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "member", host, what, remedy);

@@ -104,7 +104,7 @@ impl Members {
                 self.ports()
             )
         } else if host != self.own {
-            Text::from("Check the logs of the node and of the leader, which must send it the data.")
+            Text::from("The leader must send the data to this node. Check the logs on both nodes.")
         } else {
             text!("Run `ovn-ic-db doctor` on the other nodes: only a leader can add this node.")
         };

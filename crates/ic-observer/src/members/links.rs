@@ -94,7 +94,7 @@ fn on_loopback(member: &Member) -> Option<Issue> {
     );
     let mut issue = warning("loopback", host, what, remedy);
     issue.effect = Text::from(
-        "Other nodes cannot connect to its Raft ports. While it is the leader, no node can join, and followers cannot serve zones.",
+        "Other nodes cannot connect to this node's Raft ports. While this node is the leader, no node can join, and followers cannot serve zones.",
     );
     let lookup = format!("getent ahosts {}", shell_argument(host));
     issue.commands = vec![Command::new(host, lookup)];
@@ -110,7 +110,7 @@ fn without_reports(members: &Members, now: Timestamp, member: &Member) -> Option
     }
     let what = text!("Member {:address} does not answer on its client port", host);
     let remedy = text!(
-        "Run `ovn-ic-db health` on it. If that passes, check its network connectivity, and that ports {} are open in the firewall.",
+        "Run `ovn-ic-db health` on that node. If that passes, check that the node is reachable and that ports {} are open in the firewall.",
         members.ports()
     );
     let mut issue = warning("client-ports", host, what, remedy);
@@ -139,14 +139,14 @@ fn failing_hand_over(members: &Members, now: Timestamp, host: &str) -> Option<Is
         leader
     );
     let remedy = text!(
-        "Open ports {} in the firewall between them, in both directions and without NAT. If the \
-         ports are already open, check both members' logs.",
+        "Open ports {} in the firewall between the two members, in both directions and \
+         without NAT. If the ports are already open, check both members' logs.",
         members.ports()
     );
     let kind = FindingKind::HandOverFails;
     let mut issue = issue(kind, Severity::Warning, "hand-over", host, what, remedy);
     issue.effect =
-        Text::from("Zones that can reach only this member neither advertise nor learn changes.");
+        Text::from("Zones that can reach only this member cannot exchange route changes.");
     issue.evidence = text!("It reports: {}.", error);
     issue.grace = ELECTION_TIME;
     Some(issue)

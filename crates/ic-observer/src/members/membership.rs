@@ -104,7 +104,7 @@ fn outdated(
     let what = addresses(what, &outdated, "and");
     let assignment = format!("NODE_IPS={}", hosts.join(","));
     let remedy = text!(
-        "Set {:code} there. It takes effect at the next restart; you do not need to restart now.",
+        "Set {:code} on each affected node. The setting takes effect at the next restart; you do not need to restart now.",
         assignment
     );
     let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
@@ -146,7 +146,7 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
             !has_vote(raft, host) && seen.is_none_or(|it| it.is_busy != Some(true))
         })?;
         let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, voters(raft), nodes.len());
-        let remedy = Text::from("Start or restart ovn-ic-db on it. If it still does not join, check its log. If it is gone permanently, add another node, or remove it from ");
+        let remedy = Text::from("Start or restart ovn-ic-db on that node. If it still does not join, check its log. If the node is gone permanently, replace it, or remove it from ");
         let remedy = text!("{}`NODE_IPS`.", remedy);
         let (kind, severity) = (FindingKind::MemberMissing, Severity::Warning);
         let mut issue = issue(kind, severity, "missing", host, what, remedy);

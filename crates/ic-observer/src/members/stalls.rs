@@ -109,7 +109,7 @@ pub(super) fn stalled(
         return None;
     }
     let what = text!("Member {:address} takes no new Raft log entries", host);
-    let remedy = with_margin("Check its log, disk and network connectivity.", databases);
+    let remedy = with_margin("Check the member's log, disk and network.", databases);
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "stalled", host, what, remedy);
     issue.effect = what_is_left(databases);

@@ -38,7 +38,7 @@ pub(super) fn issues(members: &Members, databases: &[Database]) -> Vec<Issue> {
             host
         );
         let remedy = text!(
-            "Restart it with the cluster's settings, including `NODE_IPS` and its `LOCAL_IP`."
+            "Restart the node with the cluster's settings, including `NODE_IPS` and its `LOCAL_IP`."
         );
         let mut issue = issue(
             FindingKind::MemberStandalone,
@@ -64,7 +64,7 @@ pub(super) fn issues(members: &Members, databases: &[Database]) -> Vec<Issue> {
             // The host may have been given another purpose.
             issue.severity = Severity::Warning;
             issue.remedy = text!(
-                "If it is not meant to join, remove it from `NODE_IPS`. Otherwise restart it with the cluster's settings."
+                "If the node is not meant to join, remove it from `NODE_IPS`. Otherwise restart it with the cluster's settings."
             );
         }
         issue

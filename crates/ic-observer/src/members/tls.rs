@@ -56,7 +56,7 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
     };
     let restart = || {
         text!(
-            "To keep clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`. \
+            "To keep accepting clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`. \
                Otherwise move all clients to TLS, and restart one node at a time."
         )
     };
@@ -85,8 +85,8 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
             "ending",
             "will stop serving TLS after the next start, and accept any client",
             text!(
-                "To keep TLS, recreate the rows with `set-ssl` and `set-connection`. Otherwise \
-                 add a `ptcp:` row, move all clients to it, and restart one node at a time."
+                "To keep TLS, recreate the SSL and Connection rows with `set-ssl` and `set-connection`. \
+                 Otherwise add a `ptcp:` row, move all clients to it, and restart one node at a time."
             ),
         ),
         KeysUnusable => (
@@ -106,7 +106,7 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
             "certificates",
             "serves TLS with certificates that differ from those in the SSL row",
             text!(
-                "The node's settings take precedence over the row. Use the same files in both, or remove the row with `del-ssl`."
+                "The node's settings take precedence over the SSL row. Use the same files in both, or remove the row with `del-ssl`."
             ),
         ),
         UnknownProtocols => (

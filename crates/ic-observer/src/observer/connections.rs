@@ -63,8 +63,8 @@ impl Observer {
             _ => " are",
         };
         let text = text!(
-            "{}{} assumed to be connected based on the session count, so a standby ovn-ic could \
-             mask one that has exited. To identify the sessions, run ",
+            "{}{} assumed to be connected based on the session count. The count includes standby \
+             instances, so a stopped ovn-ic can go unnoticed. To identify the sessions, run ",
             listed(&names, |name| text!("{:name}", name), "and"),
             verb
         );

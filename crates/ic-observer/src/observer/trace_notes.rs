@@ -43,7 +43,7 @@ impl Observer {
             if let Some(way) = ways
                 .find(|way| way.from == zone.name || way.legs.iter().any(|leg| leg.to == zone.name))
             {
-                let note = " is not connected: its rows may be stale, and it learns no changes.";
+                let note = " is not connected: its rows may be stale, and it gets no updates.";
                 way.notes.push(text!("{:name}{}", zone.name, note));
             }
         }

@@ -70,7 +70,7 @@ pub fn without_symptoms(mut issues: Vec<Issue>) -> Vec<Issue> {
             && deferred.contains(&(issue.kind, owner(first)))
         {
             issue.remedy = text!(
-                "First connect the ovn-ic of {:name}, which registers the zone's router ports.",
+                "First connect the ovn-ic of {:name}, so that it can register the zone's router ports.",
                 zone
             );
             issue.commands.clear();

@@ -113,7 +113,7 @@ fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
     issue.effect = "Other zones have no tunnel to this port.".into();
     issue.evidence = match port.chassis {
         Some(_) => "The zone has no Gateway row for that chassis.".into(),
-        None => "Its Port_Binding row names no gateway. Reinstalling a node changes the node's chassis name.".into(),
+        None => "The port's Port_Binding row names no gateway. Reinstalling a node changes the node's chassis name.".into(),
     };
     issue.grace = match port.chassis {
         Some(_) => UNKNOWN_GATEWAY_GRACE,

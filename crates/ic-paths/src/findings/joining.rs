@@ -33,8 +33,8 @@ pub fn no_port(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
         let kube_ovn =
             text!("Check the zone's `ovn-ic-controller` log to see why no port is created.");
         let other = match platform {
-            Platform::Incus => "Create a remote peer for one of its networks.",
-            _ => "Connect one of its routers to a transit switch.",
+            Platform::Incus => "Create a remote peer for one of the zone's networks.",
+            _ => "Connect one of the zone's routers to a transit switch.",
         };
         let mut issue = Issue::critical(
             FindingKind::NoPort,
@@ -85,7 +85,7 @@ pub fn alone(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
         let connect = match switch_for(analysis, zone) {
             Some(switch) => text!("Connect its router to {:name}.", switch),
             None => {
-                text!("Connect its router to the transit switch of the zones that it should reach.")
+                text!("Connect the zone to the same transit switch as the zones it must reach.")
             }
         };
         let remedy = match zone.platform {
@@ -292,8 +292,8 @@ pub fn no_way_back(analysis: &Analysis) -> Vec<Issue> {
             remedy,
         );
         issue.evidence = text!(
-            "{:name} advertises a static route that takes traffic from {:name} to this zone, but \
-             no route for the replies. Static routes that are not advertised are not visible here.",
+            "{:name} advertises a static route that takes traffic from {:name} to this zone, \
+             but no route for the replies. This check cannot see unadvertised static routes.",
             hub.name,
             other.name
         );

@@ -102,7 +102,7 @@ fn issue(analysis: &Analysis, zone: &NamedZone, stray: &Stray) -> Issue {
     let remedy = match has_address {
         true => text!("Give its router port an address in {:address}.", network),
         false => text!(
-            "Check that its router is enabled and has the port named in `options:router-port`."
+            "Check that the zone's router is enabled and has the port named in `options:router-port`."
         ),
     };
     let mut issue = zone.critical(

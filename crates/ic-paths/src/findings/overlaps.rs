@@ -225,7 +225,7 @@ fn same_subnets(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap]) 
             a.name,
             b.name
         ),
-        _ if has_others => Text::from("Other zones spread the connections over all of them."),
+        _ if has_others => Text::from("Other zones spread connections across these zones."),
         _ => Text::from("The zones cannot reach each other at these addresses."),
     };
     let changed = changed.iter().take(MAX_MENDED);

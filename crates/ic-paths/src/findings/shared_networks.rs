@@ -107,7 +107,7 @@ fn issue(analysis: &Analysis, switch: &str, renumbering: &Renumbering) -> Issue 
     let mut issue = Issue::critical(FindingKind::NoPath, key, what, remedy);
     issue.evidence =
         "A router may send a packet through any port whose network contains the next hop.".into();
-    issue.effect = "Traffic for one of the two switches leaves on the other, and is lost.".into();
+    issue.effect = "Traffic meant for one switch is sent through the other switch and lost.".into();
     issue.subjects = zones.iter().map(NamedZone::subject).collect();
     issue.grace = CONFLICT_GRACE;
     issue

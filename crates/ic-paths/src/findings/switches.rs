@@ -40,7 +40,7 @@ fn several_datapaths(analysis: &Analysis, name: &str) -> Issue {
         FindingKind::SwitchMismatch,
         key("datapaths", &[text_key(name)]),
         text!("Transit switch {:name} has several tunnel keys", name),
-        Text::from("Remove all but one of its datapaths."),
+        Text::from("Remove all but one of the switch's datapaths."),
     );
     issue.evidence = "The switch has several Datapath_Binding rows.".into();
     issue.effect = "Zones that use different keys cannot reach each other over this switch.".into();
@@ -54,7 +54,7 @@ fn several_datapaths(analysis: &Analysis, name: &str) -> Issue {
 
 fn without_datapath(name: &str) -> Issue {
     let remedy = text!(
-        "Check that at least one zone's `ovn-ic` is connected. Any of them can create the switch there."
+        "Check that at least one zone's `ovn-ic` is connected. Any connected ovn-ic can create the missing datapath."
     );
     let mut issue = issue("switch", name, "southbound", Severity::Critical, remedy);
     issue.evidence = "The switch has no Datapath_Binding row.".into();
@@ -77,8 +77,8 @@ fn router_without_datapath(name: &str) -> Issue {
 fn without_switch(analysis: &Analysis, name: &str, ports: usize) -> Issue {
     if ports == 0 {
         let remedy = text!(
-            "Check that at least one zone's `ovn-ic` is connected. Any of them can remove the \
-             leftover datapath."
+            "Check that at least one zone's `ovn-ic` is connected. Any connected ovn-ic can \
+             remove the leftover datapath."
         );
         let mut issue = issue("switch", name, "northbound", Severity::Warning, remedy);
         issue.evidence = "The switch still has a Datapath_Binding row.".into();

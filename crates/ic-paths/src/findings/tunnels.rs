@@ -40,7 +40,7 @@ pub fn tunnel_keys_twice(analysis: &Analysis) -> Vec<Issue> {
             );
             issue.evidence =
                 format!("Their Datapath_Binding rows have the key {tunnel_key}.").into();
-            issue.effect = "Traffic on one of them can arrive on the other.".into();
+            issue.effect = "Traffic on one datapath can arrive on the other.".into();
             let line = format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(*last));
             issue.commands = vec![Command::new("", line)];
             issue.subjects = datapaths
@@ -86,7 +86,7 @@ pub fn tunnel_addresses_twice(analysis: &Analysis) -> Vec<Issue> {
             "{}.",
             list(Text::from("They share "), addresses, "addresses")
         );
-        issue.effect = "Traffic to one of them can arrive at the other.".into();
+        issue.effect = "Traffic to one gateway can arrive at the other.".into();
         let gateways = analysis.topology.gateways.values();
         let gateways =
             gateways.filter(|it| it.tunnels.iter().any(|(_, address)| address == *first));
@@ -121,11 +121,11 @@ pub fn port_keys_twice(analysis: &Analysis) -> Vec<Issue> {
                     clash.to_string()
                 ),
                 text!(
-                    "Remove one of the ports. Its `ovn-ic` then recreates it with a different key. {}",
+                    "Remove one of the ports. The zone's `ovn-ic` then recreates it with a different key. {}",
                     ovn_bugs::stale_flows()
                 ),
             );
-            issue.effect = "Traffic to one of them can arrive at the other.".into();
+            issue.effect = "Traffic to one port can arrive at the other.".into();
             let line = format!("{IC_SBCTL} destroy Port_Binding {}", uuid(ports.last()?.id));
             issue.commands = vec![Command::new("", line)];
             let zones = NamedZone::sorted(analysis, ports.iter().map(|port| port.zone));

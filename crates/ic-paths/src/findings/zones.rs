@@ -26,9 +26,9 @@ pub fn no_gateway(analysis: &Analysis) -> Vec<Issue> {
     let zones = find(analysis, |_, zone| zone.gateways.is_empty());
     together_if_many(&zones, |zones| {
         let remedy = platform(zones).remedy(
-            text!("Check that `gw-nodes` in its ConfigMap `ovn-ic-config` names a node where `ovn-controller` runs. \
-                   If you correct it, restart `ovn-ic-controller`."),
-            text!("Check that the chassis of its router port has `ovn-is-interconn=true`, and runs `ovn-controller`."),
+            text!("Check that `gw-nodes` in the zone's ConfigMap `ovn-ic-config` names a node where \
+                   `ovn-controller` runs. If you change the setting, restart `ovn-ic-controller`."),
+            text!("Check that the chassis hosting the zone's router port has `ovn-is-interconn=true` and runs `ovn-controller`."),
         );
         let has = if zones.len() == 1 { " has" } else { " have" };
         let mut issue = Issue::critical(
@@ -118,9 +118,9 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
         let zone = &zones[0];
         let mut remedy = platform(zones).remedy(
             text!(
-                "Check whether `auto-route` is off, or the subnets have `disableInterConnection` set. Subnets can \
-                 remain in `ic-route-blacklist` after you fix that: remove those that do not overlap another zone's \
-                 subnets."
+                "Check whether `auto-route` is off, or the subnets have `disableInterConnection` \
+                 set. After you fix the setting, the subnets may still be in `ic-route-blacklist`. \
+                 Remove them from that list, unless they overlap another zone's subnets."
             ),
             text!(
                 "Check whether `ic-route-adv` is off, a deny list or filter excludes the subnets, or the zone's router has no subnets."
@@ -177,11 +177,11 @@ pub fn silent_routers(analysis: &Analysis) -> Vec<Issue> {
             port.switch
         );
         let remedy =
-            "Check that its router on that switch has subnets, and that no filter excludes them.";
+            "Check that the zone's router on that switch has subnets, and that no filter excludes them.";
         let mut issue = zone.warning(FindingKind::NoSubnet, "silent-router", what, remedy.into());
         issue.effect = "No zone learns a route to the subnets of that router.".into();
-        issue.evidence = "Other zones advertise routes on that switch, and another router in this \
-         zone advertises routes on its own switch."
+        issue.evidence = "Other zones advertise routes on that switch. This zone advertises routes only \
+         from another router, on a different switch."
             .into();
         issue.commands = zone.nbctl(|nbctl| {
             format!(
@@ -210,11 +210,11 @@ pub fn old_routes(analysis: &Analysis) -> Vec<Issue> {
                 "{} may be too old for other zones",
                 names(Text::from("The ovn-ic of "), zones)
             ),
-            text!("Upgrade it, or add `external_ids:lr-id` to its routes."),
+            text!("Upgrade that ovn-ic, or add `external_ids:lr-id` to its routes."),
         );
-        issue.effect = "Zones with OVN 23.09.0 to 23.09.6, 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn its subnets.".into();
+        issue.effect = "Zones with OVN 23.09.0 to 23.09.6, 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn this zone's subnets.".into();
         issue.evidence =
-            "Unlike the routes of other zones, its routes do not name their router.".into();
+            "This zone's routes lack the router ID that other zones' routes carry.".into();
         issue.commands = (zones[0].platform).beside_ovn_ic(&zones[0].name, "ovn-ic --version");
         issue.commands.extend(add_router(analysis, &zones[0]));
         issue

@@ -158,14 +158,14 @@ fn zones_lack_something() {
         port az9 ts 169.254.100.49 w9";
     let expected = "
         no-gateway-az6 (critical): az6 has no gateway
-          Check that gw-nodes in its ConfigMap ovn-ic-config names a node where ovn-controller runs. If you correct it, restart ovn-ic-controller.
+          Check that gw-nodes in the zone's ConfigMap ovn-ic-config names a node where ovn-controller runs. If you change the setting, restart ovn-ic-controller.
           No zone can reach az6, although all zones learn its subnet.
           Its port on ts is not bound to a gateway, so there is no tunnel to it.
           az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           az6$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
           about az6
         no-gateway-az7 (critical): az7 has no gateway
-          With Kube-OVN: Check that gw-nodes in its ConfigMap ovn-ic-config names a node where ovn-controller runs. If you correct it, restart ovn-ic-controller. Otherwise: Check that the chassis of its router port has ovn-is-interconn=true, and runs ovn-controller.
+          With Kube-OVN: Check that gw-nodes in the zone's ConfigMap ovn-ic-config names a node where ovn-controller runs. If you change the setting, restart ovn-ic-controller. Otherwise: Check that the chassis hosting the zone's router port has ovn-is-interconn=true and runs ovn-controller.
           No zone can reach az7.
           The zone is registered, but has neither a gateway nor a port.
           az7$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
@@ -174,7 +174,7 @@ fn zones_lack_something() {
           az7$ systemctl start ovn-controller  # there, if it does not run
           about az7
         no-port-az8 (critical): az8 has no port on any transit switch
-          With Kube-OVN: Check the zone's ovn-ic-controller log to see why no port is created. Otherwise: Connect one of its routers to a transit switch.
+          With Kube-OVN: Check the zone's ovn-ic-controller log to see why no port is created. Otherwise: Connect one of the zone's routers to a transit switch.
           No zone can reach it.
           No Port_Binding row belongs to it.
           az8$ kubectl -n kube-system logs --tail=20 deploy/ovn-ic-controller
@@ -182,7 +182,7 @@ fn zones_lack_something() {
           az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk '$1 == \"port\" { p = $2 } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\"
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet
-          Check whether auto-route is off, or the subnets have disableInterConnection set. Subnets can remain in ic-route-blacklist after you fix that: remove those that do not overlap another zone's subnets.
+          Check whether auto-route is off, or the subnets have disableInterConnection set. After you fix the setting, the subnets may still be in ic-route-blacklist. Remove them from that list, unless they overlap another zone's subnets.
           No zone learns a route to it. Static routes still work.
           Other zones advertise routes. An ovn-ic older than OVN 22.12 may be unable to write its routes to a database with a newer schema.
           az9$ kubectl ko nbctl get NB_Global . options
@@ -252,13 +252,13 @@ fn tunnel_keys_and_addresses_are_used_twice() {
     let expected = "
         tunnel-key-1 (critical): ts and ts1 have the same tunnel key
           Remove one of the datapaths. An ovn-ic then recreates it with a different key.
-          Traffic on one of them can arrive on the other.
+          Traffic on one datapath can arrive on the other.
           Their Datapath_Binding rows have the key 1.
           $ ovn-ic-sbctl --no-leader-only destroy Datapath_Binding f23d7764-10fc-76b9-5d72-9124bf5b9b39
           about ts, ts1
         tunnel-address-az1-az2 (critical): Gateways of az1 and az2 have the same tunnel address
           Give the nodes different addresses, or change ovn-encap-ip on one of them.
-          Traffic to one of them can arrive at the other.
+          Traffic to one gateway can arrive at the other.
           They share 192.168.71.41.
           az1-worker$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
           w$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
@@ -276,7 +276,7 @@ fn one_database_lacks_a_switch() {
         router tr1";
     let expected = "
         switch-ts3 (critical): Transit switch ts3 is missing from the southbound database
-          Check that at least one zone's ovn-ic is connected. Any of them can create the switch there.
+          Check that at least one zone's ovn-ic is connected. Any connected ovn-ic can create the missing datapath.
           No zone can use the switch.
           The switch has no Datapath_Binding row.
           $ ovn-ic-db zone list
@@ -287,7 +287,7 @@ fn one_database_lacks_a_switch() {
           The router has no Datapath_Binding row.
           about tr1
         switch-ts4 (warning): Transit switch ts4 is missing from the northbound database
-          Check that at least one zone's ovn-ic is connected. Any of them can remove the leftover datapath.
+          Check that at least one zone's ovn-ic is connected. Any connected ovn-ic can remove the leftover datapath.
           The switch still has a Datapath_Binding row.
           $ ovn-ic-db zone list
           about ts4
@@ -321,7 +321,7 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
           b$ ovn-nbctl --columns=name,networks list Logical_Router_Port
           about az1 10.16.0.0/16, b 10.16.1.0/24
         no-gateway-b (critical): b has no gateway
-          Check that the chassis of its router port has ovn-is-interconn=true, and runs ovn-controller.
+          Check that the chassis hosting the zone's router port has ovn-is-interconn=true and runs ovn-controller.
           No zone can reach b, although all zones learn its subnet.
           Its port on ts is not bound to a gateway, so there is no tunnel to it.
           b$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true

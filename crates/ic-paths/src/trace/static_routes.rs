@@ -103,7 +103,7 @@ impl Analysis {
             };
             if open.is_none() && traces.len() <= MAX_PAIRS {
                 trace.text = text!(
-                    "{} No zone advertises {} as its own, so it is assumed to be in a zone that advertises nothing.",
+                    "{} No zone advertises {} as its own, so the trace assumes that it is in a zone that advertises no routes.",
                     trace.text,
                     end
                 );

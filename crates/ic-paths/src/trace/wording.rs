@@ -47,7 +47,7 @@ impl Analysis {
     pub(crate) fn describe_local(&self, from: &End, to: &End, zone: RowId) -> Trace {
         let zone = self.zone_text(zone);
         let text = text!(
-            "Both are in {}: packets between them do not leave that zone.",
+            "Both endpoints are in {}: packets between them do not leave that zone.",
             zone
         );
         let mut trace = self.headline(from, to, Answer::Path, text);
@@ -86,8 +86,8 @@ impl Analysis {
         );
         trace.remedy = match inner {
             Some(inner) => text!("Trace a subnet within it, such as {:address}.", inner),
-            None => "Check that its zone advertises routes and does not exclude that subnet. \
-                     Load balancers and unadvertised static routes are not visible here."
+            None => "Check that the zone containing this address advertises routes and does not exclude \
+                     that subnet. Load balancers and unadvertised static routes are not visible here."
                 .into(),
         };
         trace
@@ -315,12 +315,12 @@ impl Analysis {
                 ));
             }
             (_, true) => text!(
-                "The known path ends at {}: the databases do not show where its route leads.",
+                "The known path ends at {}: the databases do not show where that zone forwards the traffic.",
                 zone
             ),
             (_, false) => text!(
-                "{} is a hub. The databases show the routes offered to it, but not where its own \
-                 route leads.",
+                "{} is a hub that forwards traffic between zones. The databases show which routes \
+                 the hub can learn, but not which next hop it actually uses.",
                 zone
             ),
         };

@@ -90,8 +90,7 @@ impl Subject {
 
 impl Finding {
     /// The sentence before a list of pending findings.
-    pub const PENDING: &str =
-        "A pending finding may be a change in progress. It counts only if it persists.";
+    pub const PENDING: &str = "A pending finding may be caused by a change in progress. It is treated as a problem only if it persists.";
 
     /// Returns whether the finding is about a zone or something of it.
     pub fn is_about(&self, zone: &str) -> bool {

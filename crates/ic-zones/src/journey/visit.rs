@@ -67,8 +67,8 @@ impl<'a> Walk<'a, '_, '_> {
                 if let Some(translated) = translated.clone() {
                     (at.source, at.snat) = translated;
                     let gap = text!(
-                        "In {:name}, `ovn-trace` takes only some of the equal-cost routes. The \
-                         others were traced from the database rows.",
+                        "In {:name}, `ovn-trace` covered only some of the equal-cost routes. The \
+                         remaining routes were checked using the zone's routing table instead.",
                         zone.name
                     );
                     push_new(&mut self.journey.gaps, gap);
@@ -147,7 +147,7 @@ impl<'a> Walk<'a, '_, '_> {
     fn untraced(&mut self, zone: &Zone, why: Text) {
         self.journey.is_traced = false;
         let gap = text!(
-            "In {:name}, the routes were checked, but not all NAT rules, policies and ACLs: {}.",
+            "In {:name}, the routes were checked, but some NAT rules, policies and ACLs were not: {}.",
             zone.name,
             why
         );
@@ -192,7 +192,7 @@ impl<'a> Walk<'a, '_, '_> {
         push_new(
             &mut self.journey.gaps,
             text!(
-                "The router of {:name} was not read, and is assumed to have learned the routes offered to it.",
+                "The router of {:name} was not read. The trace assumes that it has learned the routes that other zones advertise.",
                 zone
             ),
         );

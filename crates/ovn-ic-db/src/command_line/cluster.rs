@@ -24,7 +24,7 @@ pub enum ClusterCommand {
     /// Remove a member from both clusters
     ///
     /// Run this on any member while the cluster has quorum. The command fails if too few of the remaining members
-    /// respond. You can also use it to undo `cluster add`, whether or not the node has joined.
+    /// respond. You can also use this command to undo `cluster add`, whether or not the node has joined.
     Remove(RemoveMemberFlags),
     /// Check whether this node can be stopped without either cluster losing quorum
     ///
@@ -42,12 +42,12 @@ pub enum ClusterCommand {
     Recover(RecoverFlags),
     /// Resolve a conflict between two clusters by replacing the other cluster's data with this server's data
     ///
-    /// Use this when the server is waiting for a decision. The other cluster's data is saved next to this server's
-    /// database file as FILE.backupVERSION-CKSUM.
+    /// Use this when `status` shows that the server is waiting for a decision. The other cluster's data is saved next
+    /// to this server's database file as FILE.backupVERSION-CKSUM.
     KeepThis(DecisionFlags),
     /// Resolve a conflict between two clusters by discarding this server's data and joining the other cluster
     ///
-    /// Use this when the server is waiting for a decision. The discarded data is saved as FILE.gave-way-DATE.
+    /// Use this when `status` shows "waiting for a decision". The discarded data is saved as FILE.gave-way-DATE.
     JoinOther(DecisionFlags),
 }
 
@@ -115,7 +115,7 @@ pub struct TransferLeaderFlags {
 /// The flags of `cluster keep-this` and `cluster join-other`.
 #[derive(Debug, Clone, Args)]
 pub struct DecisionFlags {
-    /// Operate on one database only [default: every database that is waiting for a decision]
+    /// Operate on one database only [default: every database with an unresolved cluster conflict]
     #[arg(long, value_name = "nb|sb")]
     pub only: Option<DatabaseFilter>,
     /// Directory containing the control sockets [default: /var/run/ovn]

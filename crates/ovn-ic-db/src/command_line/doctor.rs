@@ -14,7 +14,7 @@ pub struct DoctorFlags {
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,
-    /// Match sessions to zones first, by making each ovn-ic update its zone's row (requires OVN 24.03 or later)
+    /// First identify each zone's connection by asking every ovn-ic to respond (requires OVN 24.03 or later)
     #[arg(long)]
     pub roll_call: bool,
     /// The zones' own databases.
@@ -25,7 +25,7 @@ pub struct DoctorFlags {
 /// The subcommands of `doctor`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum DoctorCommand {
-    /// Accept a finding, so that it is dimmed and no longer affects the overall status, exit status or alerts
+    /// Accept a finding as a known issue, so that it no longer affects the overall status, exit status or alerts
     ///
     /// The acceptance is stored in the southbound database and applies to that finding until you revoke it.
     Accept(AcceptFlags),
@@ -40,7 +40,7 @@ pub struct AcceptFlags {
     /// Finding key as shown by doctor, such as gone-az3
     #[arg(value_name = "KEY")]
     pub key: String,
-    /// Reason for accepting the finding, which is displayed next to it
+    /// Reason for accepting the finding; shown next to the finding
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = parse_reason)]
     pub reason: Option<String>,
     /// The zones' own databases.

@@ -46,7 +46,7 @@ pub struct RestoreFlags {
     /// Skip the confirmation prompt for disruptive changes
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// Also restore the guard's rules and mode, instead of keeping the current ones
+    /// Also restore the guard's rules and enforcement mode, instead of keeping the current ones
     #[arg(long)]
     pub with_rules: bool,
     /// Restore offline: create new database files in this directory instead of updating running servers
@@ -77,7 +77,7 @@ pub struct CompactFlags {
 /// The flags of `check`.
 #[derive(Debug, Clone, Args)]
 pub struct CheckFlags {
-    /// Files to check, or a directory of *.db files; a running server may be using them
+    /// Files to check, or a directory of *.db files; files can be checked while a server is using them
     #[arg(value_name = "FILE|DIR", required = true)]
     pub files: Vec<PathBuf>,
 }

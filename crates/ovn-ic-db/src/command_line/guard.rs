@@ -30,21 +30,21 @@ pub enum GuardCommand {
     Zone(Box<GuardZoneFlags>),
     /// Rename a zone's rule, before or after you rename the zone itself
     Rename(GuardRenameFlags),
-    /// Give hosts full read-write access, like clients on a member's Unix sockets
+    /// Give hosts full read-write access, which local clients on the Unix sockets always have
     Operator(GuardOperatorFlags),
-    /// Give hosts read-only access to all data, for backups and status --host
+    /// Give hosts read-only access to all data, for example to run `backup` or `status` remotely
     Reader(GuardOperatorFlags),
-    /// Print all rules and the mode in the format that `guard apply` reads
+    /// Print the guard's configuration (its rules and enforcement mode), for use with `guard apply`
     Export(QueryFlags),
     /// Replace all rules with the rules in a file
     Apply(GuardApplyFlags),
     /// Remove a zone, operator or reader rule
     Remove(GuardRemoveFlags),
-    /// Report rule violations without blocking anything; any withheld routes are published
+    /// Report rule violations without blocking anything; zones can then learn previously withheld routes
     Report(ChangeFlags),
     /// Enforce the rules: disconnect unknown hosts, reject writes to other zones' rows, and withhold forbidden routes
     Enforce(GuardEnforceFlags),
-    /// Turn the guard off but keep its rules; any withheld routes are published
+    /// Turn the guard off but keep its rules; zones can then learn previously withheld routes
     Off(ChangeFlags),
 }
 
@@ -71,7 +71,7 @@ pub struct GuardRenameFlags {
     /// New name of the zone
     #[arg(value_name = "NEW")]
     pub new: String,
-    /// Overwrite any existing rule with the new name
+    /// If a rule named NEW already exists, replace it
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -183,7 +183,7 @@ pub struct GuardZoneFlags {
     /// Remove transit switch patterns from the zone's existing rule
     #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name)]
     pub remove_switches: Vec<String>,
-    /// Set the rule even if its prefixes overlap another zone's, or NAME matches an existing zone except for letter case
+    /// Set the rule even if its prefixes overlap another zone's, or NAME differs from a zone's name only in case
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -206,7 +206,7 @@ pub struct GuardOperatorFlags {
 #[derive(Debug, Args)]
 #[command(mut_arg("certificate", own_certificate))]
 pub struct GuardRemoveFlags {
-    /// Zone name, "operator" or "reader". All operators or readers are removed unless --from or --certificate is given
+    /// Zone name, or "operator" or "reader" to remove all rules of that type (select some with --from or --certificate)
     #[arg(value_name = "NAME", required_unless_present_any = ["from", "common_name"])]
     pub name: Option<String>,
     /// The operators or readers to remove.

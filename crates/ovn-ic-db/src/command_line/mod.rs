@@ -102,9 +102,9 @@ pub enum Command {
     /// Validate the settings before starting the server
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Show which zones are connected, any problems, and how to fix them
+    /// Show which zones are connected, and list any problems with suggested fixes
     Status(StatusFlags),
-    /// Show, remove or release zones
+    /// List, inspect or remove zones, or release zones that the server is holding back
     #[command(subcommand)]
     Zone(ZoneCommand),
     /// Show recent events
@@ -141,7 +141,7 @@ pub enum Command {
     Check(CheckFlags),
     /// Truncate a damaged database file at the first bad record, and save the original as FILE.damaged-DATE
     ///
-    /// A cluster member's file is repaired by the server itself, once it is certain that no other node has newer data.
+    /// In a cluster, the server repairs its own file after confirming that no other node has newer data.
     Repair(RepairFlags),
     /// Manage cluster members, or recover a cluster that has lost quorum
     #[command(subcommand)]
@@ -149,7 +149,7 @@ pub enum Command {
     /// Create a CA and TLS certificates, issue a certificate for a new zone, or renew certificates
     #[command(after_help = pki::EXAMPLES)]
     Pki(PkiFlags),
-    /// Check that the local server is serving both databases and knows their leaders
+    /// Check that the local server is serving both databases and that each database has a leader
     Health(HealthFlags),
     /// Print the version
     Version,
@@ -167,7 +167,7 @@ pub enum Command {
     /// Serve any OVSDB database, using the same command line as ovsdb-server
     #[command(disable_help_flag = true)]
     OvsdbServer {
-        /// ovsdb-server's options and database files, and --durable=always|asked
+        /// Options and database files, as for ovsdb-server; also accepts --durable=always|asked
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
@@ -179,7 +179,7 @@ pub struct HealthFlags {
     /// Check only that the server replies, even if it has no leader (for liveness probes)
     #[arg(long)]
     pub alive: bool,
-    /// Also succeed if the server is waiting for its cluster, unless a database file is unusable
+    /// Treat a server that is waiting for its cluster as healthy, unless a database file is unusable
     #[arg(long)]
     pub may_wait: bool,
     /// Seconds to wait for the server's reply

@@ -23,7 +23,7 @@ pub struct PkiFlags {
     /// Create NAME.key and NAME.cert, using the existing CA in DIR if there is one; can be repeated
     #[arg(long, value_name = "NAME")]
     pub name: Vec<String>,
-    /// Renew all certificates in DIR, keeping their keys and names. Use --name to renew only some; the server
+    /// Renew all certificates in DIR, keeping their keys and names. Use --name to select certificates; the server
     /// certificate is named ovn-ic-db
     #[arg(long)]
     pub renew: bool,

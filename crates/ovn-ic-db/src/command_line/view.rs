@@ -33,7 +33,7 @@ pub enum ZoneCommand {
     ///
     /// Removing a connected zone requires --force, because a running ovn-ic recreates the zone's rows.
     Remove(RemoveZoneFlags),
-    /// Start serving zones that are being held back because the server started with empty databases
+    /// Start serving zones that the server has held back since it started with empty databases
     ///
     /// Each released zone deletes any transit switch that is missing on the server, along with the zone's ports on that
     /// switch. To avoid this, restore a backup or recreate the switches instead.
@@ -43,7 +43,7 @@ pub enum ZoneCommand {
 /// The flags of `zone release`.
 #[derive(Debug, Clone, Args)]
 pub struct ReleaseZonesFlags {
-    /// Show what the zones would lose, but do not release them
+    /// Show which transit switches the zones would delete if released, without releasing the zones
     #[arg(long)]
     pub dry_run: bool,
     /// Skip the confirmation prompt

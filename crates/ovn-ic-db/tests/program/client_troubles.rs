@@ -95,7 +95,7 @@ fn client_at_a_raft_port_is_told_the_client_ports() -> Result<()> {
     let found = wait_for_finding(&mut program, "failing-127.0.0.7", attempt)?;
     ensure_words(
         &found["remedy"],
-        &[&format!("port {port}"), "Point it at the client ports"],
+        &[&format!("port {port}"), "Use the client ports instead"],
     )?;
     program.stop()
 }

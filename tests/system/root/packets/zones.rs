@@ -80,7 +80,7 @@ fn zones_show_losses(world: &World) -> Result<()> {
     world.run("az2", remedy)?;
     world.wait_all_reach()?;
     bystander.check_none_lost()?;
-    expect(world, &doctor, 0, "pass in 6 of 6 directions")?;
+    expect(world, &doctor, 0, "succeed in 6 of 6 directions")?;
     let other = "--zone-nb tcp:198.51.100.101:6645 --zone-sb tcp:198.51.100.101:6646";
     expect(
         world,
