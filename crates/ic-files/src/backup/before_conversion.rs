@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn special_characters_are_removed_from_name() {
         let name = base_name(Path::new("/d/f.db"), "1/../../x", "../a b");
-        assert_eq!(name, "/d/f.db.backup1....x-..a");
+        assert_eq!(name.as_os_str(), "/d/f.db.backup1....x-..a");
     }
 
     #[test]
