@@ -68,8 +68,8 @@ pub struct ZoneFlags {
     /// Custom addresses for a zone's southbound database; give one per --zone-nb, in the same order
     #[arg(long, value_name = "REMOTE,...", requires = "zone_nb")]
     pub zone_sb: Vec<String>,
-    /// TLS private key for connecting to zones. Give one key for all zones, or one per zone. List the keys for
-    /// --zone before the keys for --zone-nb
+    /// TLS private key for connecting to zones. Give one key for all zones, or repeat this flag for each zone. If you
+    /// use both --zone and --zone-nb, list the keys for --zone first
     #[arg(long, value_name = "FILE", requires_all = ["zone_certificate", "zone_ca_cert"])]
     pub zone_private_key: Vec<PathBuf>,
     /// TLS certificate that matches --zone-private-key

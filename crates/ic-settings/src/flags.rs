@@ -36,7 +36,8 @@ pub struct RunFlags {
     /// Addresses to listen on for clients [default: all addresses of this host]
     #[arg(long, value_name = "ADDRESS,...")]
     pub listen: Option<String>,
-    /// When to sync writes to disk before replying: always, or asked (on client request only) [default: always]
+    /// When to sync writes to disk before replying: "always", or "asked" (only if the client requests it) [default:
+    /// always]
     #[arg(long, value_name = "always|asked")]
     pub durable: Option<String>,
     /// The TLS files, which are used if `ENABLE_SSL` is `true`.

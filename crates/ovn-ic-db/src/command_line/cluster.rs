@@ -18,13 +18,13 @@ pub enum ClusterCommand {
     Members(QueryFlags),
     /// Allow a new node to join both clusters, and print the settings it needs
     ///
-    /// Run this on any member while the cluster has quorum. You do not have to restart the existing nodes, even if the
-    /// guard is enforcing its rules.
+    /// Run this on an existing member while the cluster has quorum. You do not have to restart the existing nodes, even
+    /// if the guard is enforcing its rules.
     Add(AddNodeFlags),
     /// Remove a member from both clusters
     ///
-    /// Run this on any member while the cluster has quorum. The command fails if too few of the remaining members
-    /// respond. You can also use this command to undo `cluster add`, whether or not the node has joined.
+    /// Run this on any member while the cluster has quorum. The command refuses a removal that would break
+    /// quorum. You can also use this command to undo `cluster add`, whether or not the node has joined.
     Remove(RemoveMemberFlags),
     /// Check whether this node can be stopped without either cluster losing quorum
     ///

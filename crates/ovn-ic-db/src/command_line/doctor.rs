@@ -14,7 +14,7 @@ pub struct DoctorFlags {
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,
-    /// First identify each zone's connection by asking every ovn-ic to respond (requires OVN 24.03 or later)
+    /// Ask every ovn-ic to identify its zone before running the checks (requires OVN 24.03 or later)
     #[arg(long)]
     pub roll_call: bool,
     /// The zones' own databases.

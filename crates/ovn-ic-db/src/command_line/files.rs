@@ -23,7 +23,7 @@ pub struct BackupFlags {
     /// If a cluster has lost quorum, back up its most up-to-date member
     #[arg(long)]
     pub without_leader: bool,
-    /// Seconds to wait for a leader, and then for its reply
+    /// Timeout in seconds for finding the leader, and for the leader's reply
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub timeout: u64,
     /// Directory for the backups; created if missing
@@ -52,7 +52,7 @@ pub struct RestoreFlags {
     /// Restore offline: create new database files in this directory instead of updating running servers
     #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb", "run_dir"])]
     pub to: Option<PathBuf>,
-    /// Seconds to wait for a leader, and then for each of its replies
+    /// Timeout in seconds for finding the leader, and for each reply
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub timeout: u64,
     /// Backup directory, or the backup file of a single database

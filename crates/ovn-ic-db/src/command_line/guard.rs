@@ -24,13 +24,13 @@ pub struct GuardFlags {
 /// The subcommands of `guard`.
 #[derive(Debug, Subcommand)]
 pub enum GuardCommand {
-    /// Suggest rules for the current zones, hosts and routes, as commands you can run; makes no changes
+    /// Print suggested commands that create rules for the current zones, hosts and routes; makes no changes
     Suggest(QueryFlags),
     /// Create, replace or edit a zone's rule
     Zone(Box<GuardZoneFlags>),
-    /// Rename a zone's rule, before or after you rename the zone itself
+    /// Move a rule to a zone's new name; this does not rename the zone itself
     Rename(GuardRenameFlags),
-    /// Give hosts full read-write access, which local clients on the Unix sockets always have
+    /// Give hosts full read-write access (Unix socket clients always have full access)
     Operator(GuardOperatorFlags),
     /// Give hosts read-only access to all data, for example to run `backup` or `status` remotely
     Reader(GuardOperatorFlags),
@@ -183,7 +183,7 @@ pub struct GuardZoneFlags {
     /// Remove transit switch patterns from the zone's existing rule
     #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name)]
     pub remove_switches: Vec<String>,
-    /// Set the rule even if its prefixes overlap another zone's, or NAME differs from a zone's name only in case
+    /// Allow prefixes that overlap another zone's, and a NAME that looks like a capitalization mistake (AZ1 for az1)
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -206,7 +206,8 @@ pub struct GuardOperatorFlags {
 #[derive(Debug, Args)]
 #[command(mut_arg("certificate", own_certificate))]
 pub struct GuardRemoveFlags {
-    /// Zone name, or "operator" or "reader" to remove all rules of that type (select some with --from or --certificate)
+    /// Zone whose rule to remove. Pass "operator" or "reader" instead to remove all rules of that type, or only those
+    /// that you select with --from or --certificate
     #[arg(value_name = "NAME", required_unless_present_any = ["from", "common_name"])]
     pub name: Option<String>,
     /// The operators or readers to remove.

@@ -104,7 +104,7 @@ pub enum Command {
     Config(ConfigCommand),
     /// Show which zones are connected, and list any problems with suggested fixes
     Status(StatusFlags),
-    /// List, inspect or remove zones, or release zones that the server is holding back
+    /// List, inspect or remove zones, or let them reconnect to a server that started with empty databases
     #[command(subcommand)]
     Zone(ZoneCommand),
     /// Show recent events
@@ -126,8 +126,8 @@ pub enum Command {
     Ping(PingFlags),
     /// Collect diagnostics for a bug report: versions, settings, findings, members, events and recent log lines
     ///
-    /// The report contains addresses and names, but no keys. If no server replies, the report explains why each section
-    /// is missing, and the exit status is still 0.
+    /// The report contains addresses and names, but no private keys. If no server replies, the report explains why each
+    /// section is missing, and the exit status is still 0.
     Report(ReportFlags),
     /// Show, set and enforce the rules that protect zones from each other's mistakes
     Guard(Box<GuardFlags>),
@@ -141,7 +141,8 @@ pub enum Command {
     Check(CheckFlags),
     /// Truncate a damaged database file at the first bad record, and save the original as FILE.damaged-DATE
     ///
-    /// In a cluster, the server repairs its own file after confirming that no other node has newer data.
+    /// In a cluster, this command only requests the repair. The server carries it out after confirming that no other
+    /// node has newer data.
     Repair(RepairFlags),
     /// Manage cluster members, or recover a cluster that has lost quorum
     #[command(subcommand)]
@@ -179,7 +180,7 @@ pub struct HealthFlags {
     /// Check only that the server replies, even if it has no leader (for liveness probes)
     #[arg(long)]
     pub alive: bool,
-    /// Treat a server that is waiting for its cluster as healthy, unless a database file is unusable
+    /// Also succeed while the server is waiting for its cluster, unless a database file is unusable
     #[arg(long)]
     pub may_wait: bool,
     /// Seconds to wait for the server's reply

@@ -7,10 +7,10 @@ use ic_ping::packet::MIN_SIZE;
 /// The flags of `ping`.
 #[derive(Debug, Clone, Args)]
 pub struct PingFlags {
-    /// Ping only this zone's router, or this address in another zone [default: the routers of all other zones]
+    /// Zone whose router to ping, or an IP address in another zone [default: the routers of all other zones]
     #[arg(value_name = "ZONE|ADDRESS")]
     pub target: Option<String>,
-    /// Size of the inner IP packet [default: find the largest size that gets through]
+    /// IP packet size, excluding tunnel headers [default: find the largest size that gets through]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u16).range(i64::from(MIN_SIZE)..=65_000))]
     pub size: Option<u16>,
     /// Keep pinging until you press Ctrl-C

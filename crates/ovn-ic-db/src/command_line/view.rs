@@ -33,8 +33,9 @@ pub enum ZoneCommand {
     ///
     /// Removing a connected zone requires --force, because a running ovn-ic recreates the zone's rows.
     Remove(RemoveZoneFlags),
-    /// Start serving zones that the server has held back since it started with empty databases
+    /// Let zones connect again after the server started with empty databases
     ///
+    /// A server that starts with empty databases disconnects existing zones to protect their transit switches.
     /// Each released zone deletes any transit switch that is missing on the server, along with the zone's ports on that
     /// switch. To avoid this, restore a backup or recreate the switches instead.
     Release(ReleaseZonesFlags),
@@ -43,7 +44,7 @@ pub enum ZoneCommand {
 /// The flags of `zone release`.
 #[derive(Debug, Clone, Args)]
 pub struct ReleaseZonesFlags {
-    /// Show which transit switches the zones would delete if released, without releasing the zones
+    /// Only show which transit switches the zones would delete
     #[arg(long)]
     pub dry_run: bool,
     /// Skip the confirmation prompt
