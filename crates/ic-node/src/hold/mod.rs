@@ -4,7 +4,7 @@
 //! backup has those. While it gets no rows, it works with the copy that it has. It shows that it has one by asking for
 //! the changes since a transaction that this database never had.
 //!
-//! [`mark`] is the stored state. The observer decides when the hold ends.
+//! [`empty_mark`] is the stored state. The observer decides when the hold ends.
 
 mod unfilled;
 

@@ -15,7 +15,7 @@ const SWITCH_TABLE: &str = "Transit_Switch";
 /// Classifies the data of a database.
 ///
 /// Generated are transit switches as `wanted` or any `TS_NUM` of another node describes them, and global rows with
-/// default values or the [`mark`] only. Everything else is [`ClusterData::Other`].
+/// default values or the [`empty_mark`] only. Everything else is [`ClusterData::Other`].
 pub fn cluster_data(version: &Version, wanted: &DesiredSwitches) -> ClusterData {
     let Ok(version) = &empty_mark::removed_from(version) else {
         return ClusterData::Other;

@@ -33,7 +33,7 @@ pub struct FileBuilder {
     pub schemas: Arc<Schemas>,
     /// The current time, for the names of backups and for the records.
     pub now: SystemTime,
-    /// Whether a new northbound database gets the [`mark`].
+    /// Whether a new northbound database gets the [`empty_mark`].
     pub protects_zones: bool,
 }
 
