@@ -20,8 +20,8 @@ const CONTROLLER: &str = "deploy/ovn-ic-controller";
 pub fn note<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Option<&'static str> {
     let mut commands = findings.into_iter().flat_map(|it| &it.commands);
     commands.any(|it| it.line.contains(CONTROLLER)).then_some(
-        "Before Kube-OVN v1.11.15 and v1.12.5, as in v1.10, ovn-ic-controller is called kube-ovn-controller, \
-         and may have more than one replica.",
+        "In older Kube-OVN versions (v1.10, v1.11 before v1.11.15, and v1.12 before v1.12.5), \
+         ovn-ic-controller is called kube-ovn-controller, and may have more than one replica.",
     )
 }
 

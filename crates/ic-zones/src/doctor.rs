@@ -134,7 +134,12 @@ impl Examination {
             ));
         }
         if count > MAX_DIRECTIONS {
-            self.notes.push(text!("Only the first {} of {} directions between zones were traced. Use `trace` for the others.", MAX_DIRECTIONS, count));
+            self.notes.push(text!(
+                "Only the first {} of {} directions between zones were traced. \
+                Run `ovn-ic-db trace` for the others.",
+                MAX_DIRECTIONS,
+                count
+            ));
         }
         all
     }
@@ -190,7 +195,7 @@ impl Examination {
         if gaps.len() > MAX_GAPS {
             gaps.truncate(MAX_GAPS);
             gaps.push(text!(
-                "Further paths could not be traced to the end. Use `trace` to see how far a packet gets."
+                "Further paths could not be traced to the end. Run `ovn-ic-db trace` to see how far a packet gets."
             ));
         }
         self.notes.extend(gaps);

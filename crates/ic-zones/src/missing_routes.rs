@@ -49,7 +49,8 @@ impl Evidence {
             what = text!("{}, and no port on a transit switch", what);
             "Connect the router to a transit switch, or to a router that has a port there."
         } else {
-            "Add a static route, or let this zone learn routes and the other zone advertise its subnet."
+            "Add a static route, or enable route learning in this zone and route advertising in \
+             the zone that owns the subnet."
         };
         Fault::new(Kind::WrongRoute, &zone.name, what, remedy.into())
             .listed_by("lr-route-list", &router.name)
@@ -148,7 +149,11 @@ fn by_option(kind: Kind, zone: &Zone, what: &Text, (why, remedy): (Text, Text)) 
 
 fn option_remedy(zone: &Zone) -> Text {
     zone.platform().remedy(
-        text!("Change this option through Kube-OVN, or add a static route. `auto-route` in the ConfigMap `ovn-ic-config` turns learning and advertising on, and `disableInterConnection` puts a subnet on the deny list."),
+        text!(
+            "Change this option through Kube-OVN, or add a static route. The `auto-route` \
+            setting in the ConfigMap `ovn-ic-config` enables route learning and advertising, and \
+            `disableInterConnection` puts a subnet on the deny list."
+        ),
         "Change this option, or add a static route.".into(),
     )
 }

@@ -199,7 +199,7 @@ impl<'a> Course<'a> {
         let (cause, remedy) = match (flow.stage, self.acl) {
             ("lr_in_policy", _) => (
                 flow.policy(),
-                "Change this policy, or allow the packets with a higher-priority policy.",
+                "Change this policy, or add a higher-priority policy that allows the packets.",
             ),
             (stage, Some(acl)) if stage.contains("_acl") => (
                 text!(
@@ -207,7 +207,8 @@ impl<'a> Course<'a> {
                     acl.priority - ACL_OFFSET,
                     acl.acl_condition()
                 ),
-                "Change this ACL, or allow the packets with a higher-priority ACL. Kube-OVN generates ACLs from network policies and private subnets.",
+                "Change this ACL, or add a higher-priority ACL that allows the packets. Kube-OVN \
+                 generates ACLs from network policies and private subnets.",
             ),
             (stage, None) if stage.contains("_acl") => (
                 "the default action of ACLs".into(),

@@ -68,7 +68,7 @@ impl<'a> Probe<'a> {
         let mut notes: Vec<Text> = drops.iter().map(note).collect();
         if self.skipped > 0 {
             notes.push(text!(
-                "Subnet pairs that were not traced: {}. To check them, run `trace` with their addresses.",
+                "Subnet pairs that were not traced: {}. To check them, run `ovn-ic-db trace` with their addresses.",
                 self.skipped
             ));
         }

@@ -37,7 +37,7 @@ pub fn refine_trace<'t>(trace: &mut Trace, evidence: &Evidence, tracer: &'t mut 
             Some(why) => {
                 conclude_unknown(trace, &why);
                 (trace.finding, trace.commands) = Default::default();
-                trace.remedy = "Trace the address of one of its backends.".into();
+                trace.remedy = "Trace one of the load balancer's backend addresses instead.".into();
             }
             None => evidence.follow(trace, &mut runs),
         }
@@ -263,7 +263,7 @@ fn passing_echoes(probe: &Probe) -> Option<Text> {
     }
     (!echoes.is_empty()).then(|| {
         text!(
-            "The logical flows pass an ICMP echo {}, and its reply. No packet was sent.",
+            "A simulated ICMP ping succeeds {}, according to the logical flows. No packet was sent.",
             sentence_list(&echoes)
         )
     })

@@ -132,7 +132,7 @@ impl MemberEvents {
             if !former.is_disk_full && member.is_disk_full {
                 add(host, Text::from(consequence));
             } else if former.is_disk_full && !member.is_disk_full && !member.is_gone {
-                add(host, Text::from("has space on its disk again"));
+                add(host, Text::from("has free disk space again"));
             }
         }
         for host in before.members.keys() {

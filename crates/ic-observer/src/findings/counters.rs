@@ -100,7 +100,8 @@ fn silent(late: &[String], zones: &ZoneList) -> Issue {
         names(late, " has", " have")
     );
     let remedy = text!(
-        "Check whether the zone's `ovn-ic` is paused, hung, only a standby, or unable to reach the zone's own databases."
+        "Check whether the zone's `ovn-ic` is paused, hung, in standby mode, or unable to reach \
+         the zone's own databases."
     );
     let (kind, key) = (FindingKind::ZoneSilent, "silent".to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
@@ -114,7 +115,8 @@ fn silent(late: &[String], zones: &ZoneList) -> Issue {
         ),
         false => {
             text!(
-                "Every ovn-ic that may belong to the zone monitors nb_ic_cfg, so its version supports roll calls."
+                "The zone's OVN version supports roll calls: every ovn-ic that could belong to \
+                 the zone monitors nb_ic_cfg."
             )
         }
     };
@@ -151,7 +153,7 @@ fn runaway(counters: &Counters, zones: &[String]) -> Issue {
         "Each increment is a transaction that the databases and all zones must process.",
     );
     issue.evidence = text!(
-        "The northbound database requests {}, but at least one zone is past that value. This \
+        "The northbound counter is {}, but at least one zone reports a higher value. This \
          happens if only the northbound database was lost or restored from an older backup.",
         requested
     );
@@ -169,9 +171,10 @@ fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
     );
     let (kind, key) = (FindingKind::WaitHeldUp, "wait-held-up".to_owned());
     let mut issue = Issue::warning(kind, key, what, remedy);
-    issue.effect = Text::from("Commands that use `--wait=sb` hang until every zone confirms.");
+    issue.effect =
+        Text::from("Commands that use `--wait=sb` hang until every zone acknowledges the change.");
     issue.evidence = text!(
-        "The northbound database requests nb_ic_cfg {}, which ",
+        "The northbound nb_ic_cfg counter is at {}, a value that ",
         counters.requested
     );
     issue.evidence = text!("{}{}", issue.evidence, names(late, " has", " have"));

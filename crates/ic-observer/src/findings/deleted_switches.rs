@@ -207,7 +207,7 @@ impl DeletedSwitches {
             .find(|it| it.gateways.is_empty() && it.platform.may_be_kube_ovn())?;
         let last = self.switches.last()?;
         let what = text!(
-            "Transit switch {:name} was deleted, and it was the last one",
+            "Transit switch {:name} was deleted, leaving no transit switches",
             last.name
         );
         let (kind, key) = (FindingKind::NoSwitch, "no-switch".to_owned());
@@ -256,7 +256,7 @@ impl DeletedSwitch {
         };
         let remedy = match exists {
             true => text!(
-                "The switch exists again. In each zone, reconnect it to the existing router port."
+                "The switch has been recreated. In each zone, reconnect the switch to the existing router port."
             ),
             false => text!(
                 "The switch is missing from the northbound database. Recreate it. Then, in each zone, reconnect it to the existing router port."

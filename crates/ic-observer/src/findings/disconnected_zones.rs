@@ -62,8 +62,9 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
     if !zone.possible_hosts.is_empty() {
         let hosts = listed(&zone.possible_hosts, |host| text!("{:address}", host), "or");
         issue.remedy = text!(
-            "The ovn-ic at {} may belong to this zone or to another. Find out with `doctor --roll-call`. \
-             If {:name} is running but its OVN is too old to answer a roll call, use `doctor accept`.",
+            "The ovn-ic at {} has not been matched to a zone. Run `doctor --roll-call` to \
+             identify it. If {:name} is running but its OVN is too old to answer a roll call, \
+             accept this finding.",
             hosts,
             name
         );
@@ -71,7 +72,8 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
         let first = [roll_call(), Command::new("", accept)];
         issue.commands.splice(0..0, first);
     } else if is_northbound_only {
-        let more = " An ovn-ic there reaches the northbound database, but not the southbound one.";
+        let more =
+            " An ovn-ic on that host reaches the northbound database, but not the southbound one.";
         issue.evidence = text!("{}{}", issue.evidence, more);
         issue.remedy = reach_remedy(zone.platform, Side::Southbound);
     }
@@ -170,7 +172,7 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
     let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(effect);
     let all = shortage.zones.len();
-    issue.evidence = text!("{}: {} for {} zones.", evidence, sessions, all);
+    issue.evidence = text!("{} (only {} for {} zones).", evidence, sessions, all);
     issue.commands = vec![roll_call()];
     issue.commands.extend(platform.ovn_ic_log("each zone"));
     issue.details.push(shortage.missing.to_string());

@@ -32,8 +32,8 @@ pub fn issue(host: &str, switches: &[String], zones: &ZoneList) -> Option<Issue>
             listed(switches, |it| text!("{:name}", it), "and")
         ),
         text!(
-            "Check whether that ovn-ic is hung, a standby, or unable to reach its own zone's \
-             databases. If it exits, the lock passes to another ovn-ic."
+            "Check whether that ovn-ic is hung, in standby mode, or unable to reach its own \
+             zone's databases. If it exits, the lock passes to another ovn-ic."
         ),
     );
     issue.effect = text!("No zone can use a transit switch that has no datapath.");

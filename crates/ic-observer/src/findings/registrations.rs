@@ -53,9 +53,10 @@ impl Registrations {
             let platform = zone.map(|it| it.platform).unwrap_or_default();
             let what = text!("{:name} is repeatedly removed and registered again", name);
             let remedy = platform.remedy(
-                text!("If the zone's controller logs an error, correct its ConfigMap (usually `gw-nodes`) and restart \
-                       the controller. If not, check `events` to see which client removes the zone."),
-                text!("Check `events` to see which client removes the zone."),
+                text!("If the zone's controller logs an error, correct its ConfigMap (usually \
+                    `gw-nodes`) and restart the controller. If it logs no error, run `ovn-ic-db \
+                    events` to see which client removes the zone."),
+                text!("Run `ovn-ic-db events` to see which client removes the zone."),
             );
             let (kind, key) = (FindingKind::RegistrationLoop, key_of("registration", name));
             let mut issue = Issue::critical(kind, key, what, remedy);

@@ -93,8 +93,10 @@ pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -
         explain(&mut issue, session, &duplicate, zones, contents);
     }
     if session.owns_lock {
-        issue.effect =
-            text!("This ovn-ic owns the lock `ovn_ic_sb`, so no transit switch gets a datapath.");
+        issue.effect = text!(
+            "New transit switches get no datapath, because this ovn-ic holds the \
+                `ovn_ic_sb` lock, which is needed to create datapaths."
+        );
         let switches = contents.switches_without_datapath().into_iter();
         issue.subjects.extend(switches.map(Subject::Switch));
     }
@@ -159,14 +161,16 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
 fn advice(error: &str) -> Text {
     if error.starts_with("unknown column") || error.contains("No table named") {
         text!(
-            "The zone's `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to the \
-             zone's OVN release or a later one (or to `incus` if Incus uses the databases). Also unset \
-             `OVN_IC_DB_SCHEMA_UPGRADE`. If the schema is already the latest, upgrade ovn-ic-db. The error:"
+            "The zone's `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes \
+             to the zone's OVN release or a later one (or to `incus` if Incus uses the \
+             databases). Also unset `OVN_IC_DB_SCHEMA_UPGRADE`. If the schema is already the \
+             latest, upgrade ovn-ic-db. The writes fail with this error:"
         )
     } else if error.contains("is not one of the allowed values") {
         text!(
-            "The zone's `ovn-ic` writes a value that this schema does not allow. Stop using that value in the zone, or \
-             set `OVN_IC_DB_SCHEMA` on all nodes to a release that allows it and works with the other zones. The error:"
+            "The zone's `ovn-ic` writes a value that this schema does not allow. Stop using that \
+             value in the zone, or set `OVN_IC_DB_SCHEMA` on all nodes to a release that allows \
+             it and works with the other zones. The writes fail with this error:"
         )
     } else {
         text!("Fix the cause of this error, which the zone's `ovn-ic` also logs:")
@@ -209,7 +213,7 @@ fn explain(
         issue.what = text!("{} is taken", what);
     }
     let rule = text!(
-        "The table {:name} allows {:name} only once in {:name}",
+        "In the {:name} table, the value {:name} must be unique in column {:name}",
         duplicate.table,
         duplicate.values,
         duplicate.columns

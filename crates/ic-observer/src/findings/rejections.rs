@@ -94,8 +94,9 @@ pub fn too_old(zone: &Zone) -> Issue {
 fn of_unknown_zone(platform: Platform) -> Issue {
     let what = Text::from("The southbound database keeps rejecting writes");
     let remedy = Text::from(
-        "Find the ovn-ic or other client that logs the error. If it is an ovn-ic older than OVN 22.12, upgrade it, \
-         because it is too old for the schema. Otherwise change the duplicate name or tunnel address.",
+        "Find the ovn-ic or other client that logs the error. If it is an ovn-ic older than OVN \
+         22.12, upgrade it, because it is too old for the schema. If the error reports a \
+         duplicate name or tunnel address, change that value.",
     );
     let mut issue = Issue::critical(
         FindingKind::WritesRejected,

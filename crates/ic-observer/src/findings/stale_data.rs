@@ -12,8 +12,9 @@ const MAX_NAMED: usize = 3;
 pub fn of_standalone(clients: Text, databases: &str, platform: Platform) -> Issue {
     let what = text!("{} keep disconnecting without reading any rows", clients);
     let remedy = text!(
-        "If the clients log `does not have`, they are using the wrong port. Correct their northbound and \
-         southbound ports. If they time out, check their network connectivity and the server's load."
+        "If the clients' logs contain \"does not have\", the clients are using the wrong port. \
+         Correct their northbound and southbound ports. If they time out, check their network \
+         connectivity and the server's load."
     );
     let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
@@ -33,9 +34,9 @@ pub fn of_cluster(clients: Text, databases: &str, zones: &[&Zone], hosts: usize)
     let platform = Platform::common(zones.iter().map(|zone| zone.platform));
     let mut issue = of_standalone(clients, databases, platform);
     issue.remedy = text!(
-        "{} If the clients log `stale data` and the databases were rebuilt, first restore \
-         a backup or create the transit switches. A zone deletes any switch that it does \
-         not find here. Then restart each `ovn-ic` that logs this message.",
+        "{} If their logs contain \"stale data\" and the databases were rebuilt, first restore a \
+         backup or create the transit switches, because zones delete any switch that is missing \
+         from the database. Then restart each `ovn-ic` that logs this message.",
         issue.remedy
     );
     let places = match (hosts..=MAX_NAMED).contains(&zones.len()) {

@@ -282,7 +282,10 @@ fn cause_of_others(now: Timestamp, visits: &[&HostVisits], round: Duration) -> O
 }
 
 fn others_at_followers(clients: Text, databases: &str, members: &[String]) -> Issue {
-    let what = text!("{} look for the leader, but try only followers", clients);
+    let what = text!(
+        "{} keep contacting only followers in search of the leader",
+        clients
+    );
     let remedy = text!(
         "If the clients need the leader, give them the addresses of all members \
          ({:code}), or turn their leader-only option off (followers forward writes to the \
@@ -293,8 +296,9 @@ fn others_at_followers(clients: Text, databases: &str, members: &[String]) -> Is
     let mut issue = Issue::warning(kind, key, what, remedy);
     issue.effect = Text::from("A client that requires the leader cannot connect.");
     issue.evidence = text!(
-        "The clients keep disconnecting from followers of {} because they want the leader. Their \
-         sessions are not handed over to the leader, and the clients are not standard OVN programs.",
+        "The clients keep disconnecting from followers of {} because they require the leader. \
+         They are not standard OVN programs, and the followers do not proxy their sessions to \
+         the leader.",
         databases
     );
     issue.grace = REPORT_DELAY;
@@ -320,18 +324,20 @@ fn follower_only(
     );
     let transfer = format!("ovn-ic-db cluster transfer-leader {reached}");
     let remedy = text!(
-        "As a workaround until the next election, transfer leadership to a member that the clients can \
-         reach: {:code}. Then find out why sessions are not handed over: a member may be too old, have \
-         `OVN_IC_DB_HAND_OVER=false`, or be unable to reach the leader's Raft port. Alternatively, \
-         give the clients the addresses of all members, and open the client ports on every member. ",
+        "As a workaround until the next election, transfer leadership to a member that the \
+         clients can reach: {:code}. Then find out why followers do not proxy sessions to the \
+         leader: a member may be too old, have `OVN_IC_DB_HAND_OVER=false`, or be unable to \
+         reach the leader's Raft port. Alternatively, give the clients the addresses of all \
+         members, and open the client ports on every member. ",
         transfer
     );
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only".to_owned());
     let mut issue = Issue::critical(kind, key, what, text!("{}{}", remedy, setting));
-    issue.effect = Text::from("An ovn-ic requires the leader, so its zone gets no updates.");
+    issue.effect =
+        Text::from("A zone receives no updates while its ovn-ic cannot reach the leader.");
     issue.evidence = text!(
-        "The clients keep disconnecting from followers of {} because they want the leader. Their sessions \
-         are not being handed over to the leader. If a hand-over fails, the follower logs the reason.",
+        "The clients keep disconnecting from followers of {} because they require the leader. \
+         Followers normally proxy such sessions to the leader, and log the reason if that fails.",
         databases
     );
     let kube_ovn = kube_ovn::while_stopped("the zone", [kube_ovn::edit("the zone", hosts)]);

@@ -174,12 +174,13 @@ impl Withdrawals {
         let remedy = match &blocking[..] {
             [] => cure,
             others if is_curable => text!(
-                "First remove {}, but only if gone for good. {}",
+                "If you have decommissioned {}, run `ovn-ic-db zone remove` first. {}",
                 zones(others),
                 cure
             ),
             others => text!(
-                "Advertising the subnet again would bring back the overlap. First give {:name} or {} another subnet.",
+                "Advertising the subnet again would bring back the overlap. First move {:name} \
+                 or {} to a different subnet.",
                 zone.name,
                 zones(others)
             ),
@@ -196,7 +197,7 @@ impl Withdrawals {
             zone.name
         );
         issue.evidence = text!(
-            "The route was deleted within {} s of the start of the overlap.",
+            "The route was deleted at most {} s after the overlap began.",
             REACTION_TIME.as_secs()
         );
         let show = |nbctl: &str| format!("{nbctl} get NB_Global . options");

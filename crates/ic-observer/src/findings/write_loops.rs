@@ -209,8 +209,9 @@ impl Series {
 
 fn remedy(zone: &Zone, row: &Identity<String>) -> Text {
     let unknown = text!(
-        "Check the zone's `ovn-ic` log. The row may keep changing inside the zone, a second cluster may \
-         have the same name, or another client may be writing the row, which `events` would show."
+        "Check the zone's `ovn-ic` log. The row may keep changing inside the zone, a second \
+         cluster may have the same name, or another client may be writing the row. Run \
+         `ovn-ic-db events` to check for other clients."
     );
     let Identity::Route { prefix, switch } = row else {
         return unknown;

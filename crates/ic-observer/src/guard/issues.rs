@@ -42,7 +42,9 @@ pub fn withheld(
     let routes = counted(zone.withheld_count, "route");
     let what = text!("The guard {} {} of ", verb, routes);
     let remedy = if zone.rule.is_none() {
-        Text::from("Give the zone a rule, or remove the zone if it does not belong here.")
+        Text::from(
+            "Create a guard rule for the zone, or remove the zone if it does not belong here.",
+        )
     } else if zone.above_limit < zone.withheld_count {
         text!(
             "Stop advertising these routes. If they do belong to the zone, add them to its rule \
@@ -155,7 +157,7 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
         (true, RefusalKind::Raft) => "The node cannot join the cluster.",
     });
     issue.evidence = text!(
-        "Seen: {}. The finding clears {} after the last attempt.",
+        "Details: {}. The finding clears {} after the last attempt.",
         guard_wording::refusal(refusal),
         duration(0.plus(REFUSAL_TIME))
     );

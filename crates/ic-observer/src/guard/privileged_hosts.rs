@@ -76,7 +76,8 @@ impl PrivilegedHosts {
                     Some(_) => (
                         text!("{:address}, {} host,", host, whose),
                         text!(
-                            "Remove that {} rule, or give the zone a certificate and name it in the zone's rule.",
+                            "Remove that {} rule, or issue a certificate for the zone and add \
+                             its common name to the zone's rule.",
                             role.as_str()
                         ),
                     ),

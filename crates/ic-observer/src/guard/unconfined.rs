@@ -94,7 +94,8 @@ impl Unconfined {
                 ),
                 (true, Some(_)) => (
                     text!("connects from {:address}, an operator's host", client.host),
-                    "Remove that operator rule, or give the zone a certificate and name it in the zone's rule.",
+                    "Remove that operator rule, or issue a certificate for the zone and add its \
+                     common name to the zone's rule.",
                     removal(rules, Role::Operator, client),
                 ),
                 (true, None) => (
@@ -106,8 +107,9 @@ impl Unconfined {
             let what = text!("The guard does not confine {:name}, which {}", zone, why);
             let (kind, key) = (FindingKind::ZoneUnconfined, key_of("unconfined", zone));
             let mut issue = Issue::warning(kind, key, what, Text::from(remedy));
-            issue.effect =
-                Text::from("The zone learns routes that should be withheld, and can change other zones' rows.");
+            issue.effect = Text::from(
+                "The zone learns routes that should be withheld, and can change other zones' rows.",
+            );
             issue.subjects = vec![Subject::Zone(zone.clone())];
             issue.commands = vec![command(line)];
             issue.grace = GRACE;

@@ -28,10 +28,12 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
         _ => text!("the missing transit switches {}", names),
     };
     let remedy = text!(
-        "Do not restart `ovn-ic`: its zone would no longer be held back, and could lose its ports. If the \
-         server is missing its volume or settings such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise \
-         restore a backup from before the loss, or create {}. The zones are released at most 60 s after you \
-         last add a switch. If nothing is missing, or you meant to start empty, run `ovn-ic-db zone release`.",
+        "Do not restart `ovn-ic`: a restart bypasses this protection, and the zone could lose \
+         its ports. If the server was started without its data volume, or without settings such \
+         as `NODE_IPS` or `TS_NUM`, fix its configuration. Otherwise restore a backup from \
+         before the loss, or create {}. The zones are released at most 60 s after you last add a \
+         switch. If nothing is missing, or you meant to start empty, run `ovn-ic-db zone \
+         release`.",
         missing
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());

@@ -56,8 +56,12 @@ fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
     let databases = reports.iter().flat_map(|report| &report.databases);
     let mut clusters = databases.filter_map(|database| database.raft.as_ref());
     let all_hand_over = clusters.all(|raft| raft.hand_over_failure.is_none());
-    (all_answer && have_joined && all_hand_over)
-        .then(|| format!("Ports {} answer between all members", members.ports()))
+    (all_answer && have_joined && all_hand_over).then(|| {
+        format!(
+            "Ports {} are reachable between all members",
+            members.ports()
+        )
+    })
 }
 
 fn clocks(members: &Members, now: Timestamp) -> Option<String> {

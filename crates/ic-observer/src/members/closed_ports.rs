@@ -63,7 +63,8 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
             let tls = closed_ports(report).next()?;
             let remedy = match &tls.key_error {
                 Some(error) => text!(
-                    "Install the files named in the SSL row. The port then opens without a restart. {}.",
+                    "Install the files named in the SSL row. The port then opens without a \
+                     restart. Loading the keys failed: {}.",
                     error
                 ),
                 None => {

@@ -31,7 +31,8 @@ pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Op
         host
     );
     let remedy = Text::from(
-        "To keep the data that the server is using now, move the new file away. To use the new file, restart ovn-ic-db on that node.",
+        "To keep the data that the server is using now, move the new file out of the database \
+         directory. To use the new file, restart ovn-ic-db on that node.",
     );
     let (kind, severity) = (FindingKind::FileReplaced, Severity::Critical);
     let mut issue = issue(kind, severity, "replaced", host, what, remedy);

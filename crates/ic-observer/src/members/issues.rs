@@ -86,9 +86,9 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let stalled = list.iter().filter(|member| member.takes_no_entries());
     let stalled: Vec<&str> = stalled.map(|member| member.host.as_str()).collect();
     let (what, remedy) = if gone.is_empty() && !stalled.is_empty() && lacking > 0 {
-        let verb = if stalled.len() == 1 { "takes" } else { "take" };
+        let verb = if stalled.len() == 1 { "has" } else { "have" };
         let what = format!(
-            "{} of {} members {verb} no new Raft log entries",
+            "{} of {} members {verb} stopped replicating the Raft log",
             stalled.len(),
             list.len()
         );
@@ -117,8 +117,8 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
             ),
             false => {
                 let count = match lacking {
-                    1 => "one of them is enough".to_owned(),
-                    _ => format!("{lacking} of them are enough"),
+                    1 => "starting one of them restores quorum".to_owned(),
+                    _ => format!("starting {lacking} of them restores quorum"),
                 };
                 let hosts = addresses(Text::from("Start ovn-ic-db on "), &gone, "or");
                 text!("{}; {}.", hosts, count)
@@ -126,7 +126,10 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         };
         (
             Text::from(what),
-            text!("{} If it is already running, check the network.", remedy),
+            text!(
+                "{} If ovn-ic-db is already running, check the network.",
+                remedy
+            ),
         )
     };
     let kind = FindingKind::NoQuorum;
@@ -194,7 +197,7 @@ fn disk(
     let (what, remedy) = match (&report.disk_failure, report.disk_free) {
         (Some(_), _) if report.is_disk_stalled => (
             text!("{} hangs", of_member("The disk")),
-            "Find out what is blocking its storage, such as a lost storage path or a frozen file \
+            "Find out what is blocking disk I/O, such as a lost storage path or a frozen file \
              system. The server resumes automatically once that is fixed.",
         ),
         (Some(_), _) if is_disk_full(report) => (
@@ -243,7 +246,11 @@ fn disk(
         evidence = text!("{}{}.", evidence, failure.trim_end_matches('.'));
     }
     if let Some(lag) = member.lag.filter(|&lag| lag > 0 && has_failed) {
-        evidence = text!("{} It is {} entries behind.", evidence, format::count(lag));
+        evidence = text!(
+            "{} The member is {} Raft log entries behind.",
+            evidence,
+            format::count(lag)
+        );
     }
     issue.evidence = evidence;
     issue.commands = vec![match report.is_disk_stalled {
@@ -270,7 +277,8 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
         ),
         None => (Severity::Critical, text!("{} has expired", what)),
     };
-    let remedy = text!("Install a new `key` and `cert`. No restart is needed.");
+    let remedy =
+        text!("Replace the member's private key and certificate files. No restart is needed.");
     let kind = FindingKind::CertificateEnds;
     let mut issue = issue(kind, severity, "certificate", host, what, remedy);
     let time = format::utc(end).strftime("%-d %B %Y, %H:%M UTC");

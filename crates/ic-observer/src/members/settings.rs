@@ -87,7 +87,7 @@ pub(super) fn issue(members: &Members, now: Timestamp) -> Option<Issue> {
     );
     if different.contains_key("TS_NUM") {
         issue.remedy = text!(
-            "{} A lower `TS_NUM` deletes switches, along with the zones' ports on them.",
+            "{} Lowering `TS_NUM` deletes transit switches, along with the zones' ports on them.",
             issue.remedy
         );
     }

@@ -108,7 +108,10 @@ pub(super) fn stalled(
     if member.note != Member::STALLED || members.fresh(now, host).is_some_and(waits_for_cluster) {
         return None;
     }
-    let what = text!("Member {:address} takes no new Raft log entries", host);
+    let what = text!(
+        "Member {:address} has stopped replicating the Raft log",
+        host
+    );
     let remedy = with_margin("Check the member's log, disk and network.", databases);
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "stalled", host, what, remedy);

@@ -64,12 +64,15 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
         OpenBySetting => (
             "overridden",
             OPEN,
-            text!("`ENABLE_SSL` overrides the rows. {}", decide()),
+            text!(
+                "The `ENABLE_SSL` setting overrides the Connection rows. {}",
+                decide()
+            ),
         ),
         OpenWithoutKeys => (
             "keyless",
             OPEN,
-            text!("There is no SSL row that names the keys. {}", decide()),
+            text!("No key files are configured in the SSL table. {}", decide()),
         ),
         OpenUntilRestart => (
             "open",

@@ -132,7 +132,7 @@ impl Contests {
             if is_over {
                 events.push((
                     zone.clone(),
-                    Text::from("one cluster alone is registered again"),
+                    Text::from("only one cluster uses this zone name now"),
                 ));
             }
             !is_over

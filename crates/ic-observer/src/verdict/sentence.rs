@@ -96,13 +96,13 @@ pub fn verdict<'a>(
         (0, ..) => Text::from("No zone is registered yet"),
         (2, 2, _) => Text::from("Both zones are connected"),
         _ if connected == all => text!("All {} zones are connected", all),
-        _ if unknown == all => text!("It is not known yet which of {} zones are connected", all),
+        _ if unknown == all => text!("The connection state of the {} zones is not known yet", all),
         _ => {
             let verb = if connected == 1 { "is" } else { "are" };
             let rest = match unknown {
                 0 => " at the moment".to_owned(),
-                1 => "; 1 is unknown".to_owned(),
-                _ => format!("; {unknown} are unknown"),
+                1 => "; the state of 1 zone is unknown".to_owned(),
+                _ => format!("; the state of {unknown} zones is unknown"),
             };
             text!("{} of {} zones {} connected{}", connected, all, verb, rest)
         }

@@ -113,7 +113,9 @@ fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
     issue.effect = "Other zones have no tunnel to this port.".into();
     issue.evidence = match port.chassis {
         Some(_) => "The zone has no Gateway row for that chassis.".into(),
-        None => "The port's Port_Binding row names no gateway. Reinstalling a node changes the node's chassis name.".into(),
+        None => "The port's Port_Binding row has no gateway. This can happen after a node is \
+            reinstalled, because its chassis name changes."
+            .into(),
     };
     issue.grace = match port.chassis {
         Some(_) => UNKNOWN_GATEWAY_GRACE,

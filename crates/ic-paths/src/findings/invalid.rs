@@ -22,7 +22,7 @@ pub fn invalid_routes(analysis: &Analysis) -> Vec<Issue> {
         let ids = &analysis.zones.get(&zone.id)?.invalid_routes;
         let prefix = analysis.routes.get(ids.first()?)?.network.to_string();
         let what = text!(
-            "{:name} advertises \"{:name}\", which is not a prefix",
+            "{:name} advertises \"{:name}\", which is not a valid prefix",
             zone.name,
             prefix
         );
@@ -75,7 +75,7 @@ pub fn invalid_addresses(analysis: &Analysis) -> Vec<Issue> {
     let of_zones = found.into_iter().map(|(zone, noun, name, value, command)| {
         let zone = NamedZone::new(analysis, zone);
         let what = text!(
-            "{}{:name} of {:name} has \"{:name}\", which is not an address",
+            "{}{:name} of {:name} has \"{:name}\", which is not a valid address",
             noun,
             name,
             zone.name,

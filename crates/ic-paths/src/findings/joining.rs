@@ -91,8 +91,8 @@ pub fn alone(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
         let remedy = match zone.platform {
             Platform::Incus => {
                 text!(
-                    "Give the peered networks the same project and name, or set the integration's \
-                     `ovn.transit.pattern`. Then recreate the peering."
+                    "Use the same Incus project and network name in each zone, or set the \
+                     integration's `ovn.transit.pattern`. Then recreate the peering."
                 )
             }
             platform => platform.remedy(
@@ -292,8 +292,8 @@ pub fn no_way_back(analysis: &Analysis) -> Vec<Issue> {
             remedy,
         );
         issue.evidence = text!(
-            "{:name} advertises a static route that takes traffic from {:name} to this zone, \
-             but no route for the replies. This check cannot see unadvertised static routes.",
+            "The hub {:name} advertises a static route for the traffic that {:name} sends, but \
+             none for the replies. This check cannot see unadvertised static routes.",
             hub.name,
             other.name
         );

@@ -100,7 +100,10 @@ fn issue(analysis: &Analysis, zone: &NamedZone, stray: &Stray) -> Issue {
     };
     let has_address = port.addresses.ips().next().is_some();
     let remedy = match has_address {
-        true => text!("Give its router port an address in {:address}.", network),
+        true => text!(
+            "Give the zone's router port an address in {:address}.",
+            network
+        ),
         false => text!(
             "Check that the zone's router is enabled and has the port named in `options:router-port`."
         ),

@@ -72,7 +72,7 @@ fn unknown<'a>(
         .map(|it| Span::Address(it.to_string()));
     let what = text!("Routes of {:name} point to ", zone.name);
     let what = text!(
-        "{}, which none of its ports has",
+        "{} instead of the zone's own transit switch port",
         list(what, addresses, "addresses")
     );
     let remedy = text!(
@@ -85,7 +85,11 @@ fn unknown<'a>(
     issue.commands = zone.platform.ovn_ic_log(&zone.name);
     if !left.is_empty() {
         let names = left.iter().map(|name| Span::Name((*name).to_owned()));
-        let remedy = list(Text::from("Remove its routes on "), names, "switches");
+        let remedy = list(
+            Text::from("Remove the zone's routes on "),
+            names,
+            "switches",
+        );
         issue.remedy = text!("{}, where it no longer has a port.", remedy);
         let remove = |switch: &&str| {
             let (zone, switch) = (uuid(zone.id), column_argument("transit_switch", switch));
@@ -111,7 +115,9 @@ fn without_ipv6(
         "{:name} has IPv6 subnets, but no IPv6 address on ",
         zone.name
     );
-    let remedy = text!("Give the router ports on that switch IPv6 addresses in the same network.");
+    let remedy = text!(
+        "Assign an IPv6 address to each router port on that switch, all from the same network."
+    );
     let what = list(what, names, "switches");
     let mut issue = zone.critical(FindingKind::UnknownNextHop, "next-hop", what, remedy);
     issue.evidence =

@@ -147,8 +147,8 @@ impl<'a> Inner<'a> {
             remedy,
         );
         issue.evidence = text!(
-            "{:address} of {:name} lies within {:address} of {:name}, and the longer prefix \
-             wins.",
+            "{:address} (from {:name}) lies within {:address} (from {:name}), and the longer \
+             prefix wins.",
             network,
             zone.name,
             outer,

@@ -101,7 +101,7 @@ pub fn quoted(address: &IpNet) -> String {
 /// Returns how Kube-OVN makes the ports of a zone again. It removes the zone's rows by itself.
 pub fn rejoin_remedy(who: Text, purpose: impl Into<Text>) -> Text {
     text!(
-        "Make {} rejoin {}: turn `enable-ic` off there, then on again.",
+        "Make {} rejoin {}: in that zone, turn `enable-ic` off and then on again.",
         who,
         purpose.into()
     )

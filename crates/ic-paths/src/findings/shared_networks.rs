@@ -100,7 +100,7 @@ fn issue(analysis: &Analysis, switch: &str, renumbering: &Renumbering) -> Issue 
         switch
     );
     let remedy = text!(
-        "Give the ports on {:name} addresses in another network.",
+        "Move the ports on {:name} to a different IP network.",
         switch
     );
     let key = key("network-twice", &[text_key(switch)]);

@@ -26,8 +26,9 @@ pub fn no_gateway(analysis: &Analysis) -> Vec<Issue> {
     let zones = find(analysis, |_, zone| zone.gateways.is_empty());
     together_if_many(&zones, |zones| {
         let remedy = platform(zones).remedy(
-            text!("Check that `gw-nodes` in the zone's ConfigMap `ovn-ic-config` names a node where \
-                   `ovn-controller` runs. If you change the setting, restart `ovn-ic-controller`."),
+            text!("In the zone's ConfigMap `ovn-ic-config`, the `gw-nodes` setting must include \
+                a node that runs `ovn-controller`. If you change the setting, restart \
+                `ovn-ic-controller`."),
             text!("Check that the chassis hosting the zone's router port has `ovn-is-interconn=true` and runs `ovn-controller`."),
         );
         let has = if zones.len() == 1 { " has" } else { " have" };
@@ -136,11 +137,11 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
             remedy,
         );
         issue.effect = text!(
-            "No zone learns a route to {}. Static routes still work.",
+            "Other zones cannot learn routes to {}. Static routes still work.",
             it
         );
-        issue.evidence = "Other zones advertise routes. An ovn-ic older than OVN 22.12 may be \
-         unable to write its routes to a database with a newer schema."
+        issue.evidence = "The other zones do advertise routes. An ovn-ic older than OVN 22.12 \
+            may be unable to write its routes to a database with a newer schema."
             .into();
         let turn_on = "ovn-nbctl set NB_Global . options:ic-route-adv=true options:ic-route-learn=true  # if they are off";
         let edit = kube_ovn::edit(&zone.name, "auto-route: \"true\"");

@@ -39,7 +39,7 @@ fn nested_subnets_are_a_critical_overlap() {
         overlap-az1-az4 (critical): Subnets of az1 and az4 overlap
           Give az4 another subnet instead of 10.16.128.0/17. The routes conflict on transit switch ts.
           Traffic to 10.16.128.0/17 is sent to az4, even from az1’s own subnets.
-          10.16.128.0/17 of az4 lies within 10.16.0.0/16 of az1, and the longer prefix wins.
+          10.16.128.0/17 (from az4) lies within 10.16.0.0/16 (from az1), and the longer prefix wins.
           az4$ kubectl get subnet | grep -wF -e 10.16.128.0/17
           about az1 10.16.0.0/16, az4 10.16.128.0/17";
     check(rows, expected);
@@ -56,7 +56,7 @@ fn subnet_contains_those_of_several_zones() {
         overlap-10.0.0.0.8 (critical): Subnets of az1, az2 and 2 more zones overlap
           Give hub a smaller subnet instead of 10.0.0.0/8. The routes conflict on transit switch ts.
           Traffic to 10.1.0.0/16 is sent to az1, even from hub’s own subnets.
-          10.1.0.0/16 of az1 lies within 10.0.0.0/8 of hub, and the longer prefix wins. 2 more zones have subnets in that range.
+          10.1.0.0/16 (from az1) lies within 10.0.0.0/8 (from hub), and the longer prefix wins. 2 more zones have subnets in that range.
           hub$ kubectl get subnet | grep -wF -e 10.0.0.0/8
           about az1 10.1.0.0/16, az2 10.2.0.0/16, az3 10.3.0.0/16, az3 10.4.0.0/16, hub 10.0.0.0/8";
     check(rows, expected);
@@ -134,7 +134,7 @@ fn zones_use_the_same_address() {
         datapath ts1 2";
     let expected = "
         address-az1-az4 (critical): az1 and az4 use the same address on ts1
-          Make az4 rejoin with an address other than 169.254.101.41: turn enable-ic off there, then on again.
+          Make az4 rejoin with an address other than 169.254.101.41: in that zone, turn enable-ic off and then on again.
           Other zones can reach only one of them directly over ts1.
           Both have 169.254.101.41. Kube-OVN picks a free address when a zone joins, so two zones that join at the same time can pick the same address.
           az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"
@@ -158,14 +158,14 @@ fn zones_lack_something() {
         port az9 ts 169.254.100.49 w9";
     let expected = "
         no-gateway-az6 (critical): az6 has no gateway
-          Check that gw-nodes in the zone's ConfigMap ovn-ic-config names a node where ovn-controller runs. If you change the setting, restart ovn-ic-controller.
+          In the zone's ConfigMap ovn-ic-config, the gw-nodes setting must include a node that runs ovn-controller. If you change the setting, restart ovn-ic-controller.
           No zone can reach az6, although all zones learn its subnet.
           Its port on ts is not bound to a gateway, so there is no tunnel to it.
           az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           az6$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
           about az6
         no-gateway-az7 (critical): az7 has no gateway
-          With Kube-OVN: Check that gw-nodes in the zone's ConfigMap ovn-ic-config names a node where ovn-controller runs. If you change the setting, restart ovn-ic-controller. Otherwise: Check that the chassis hosting the zone's router port has ovn-is-interconn=true and runs ovn-controller.
+          With Kube-OVN: In the zone's ConfigMap ovn-ic-config, the gw-nodes setting must include a node that runs ovn-controller. If you change the setting, restart ovn-ic-controller. Otherwise: Check that the chassis hosting the zone's router port has ovn-is-interconn=true and runs ovn-controller.
           No zone can reach az7.
           The zone is registered, but has neither a gateway nor a port.
           az7$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
@@ -183,8 +183,8 @@ fn zones_lack_something() {
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet
           Check whether auto-route is off, or the subnets have disableInterConnection set. After you fix the setting, the subnets may still be in ic-route-blacklist. Remove them from that list, unless they overlap another zone's subnets.
-          No zone learns a route to it. Static routes still work.
-          Other zones advertise routes. An ovn-ic older than OVN 22.12 may be unable to write its routes to a database with a newer schema.
+          Other zones cannot learn routes to it. Static routes still work.
+          The other zones do advertise routes. An ovn-ic older than OVN 22.12 may be unable to write its routes to a database with a newer schema.
           az9$ kubectl ko nbctl get NB_Global . options
           az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=0
           az9$ kubectl -n kube-system wait --for=delete pod -l app=ovn-ic-controller
@@ -218,7 +218,7 @@ fn routes_lead_to_addresses_of_ports() {
         route az1 ts fd01::/64 fe80::ff:fe00:2";
     let expected = "
         next-hop-az1 (critical): az1 has IPv6 subnets, but no IPv6 address on ts
-          Give the router ports on that switch IPv6 addresses in the same network.
+          Assign an IPv6 address to each router port on that switch, all from the same network.
           No zone has a route to these subnets.
           These routes have a link-local next hop, so no ovn-ic learns them. The zone's own ovn-ic keeps deleting and reinserting them.
           $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'
@@ -317,7 +317,7 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
         overlap-az1-b (critical): Subnets of az1 and b overlap
           Give b another subnet instead of 10.16.1.0/24. The routes conflict on transit switch ts.
           Traffic to 10.16.1.0/24 is sent to b, even from az1’s own subnets.
-          10.16.1.0/24 of b lies within 10.16.0.0/16 of az1, and the longer prefix wins.
+          10.16.1.0/24 (from b) lies within 10.16.0.0/16 (from az1), and the longer prefix wins.
           b$ ovn-nbctl --columns=name,networks list Logical_Router_Port
           about az1 10.16.0.0/16, b 10.16.1.0/24
         no-gateway-b (critical): b has no gateway

@@ -97,7 +97,7 @@ fn troubles_are_the_issues_of_the_view() {
         "Subnets of az1 and az2 overlap",
         "az3 has no gateway",
         "Port ts2-az1 of az1 is bound to chassis-lost, which is not one of its gateways",
-        "Routes of az1 point to 169.254.103.41, which none of its ports has",
+        "Routes of az1 point to 169.254.103.41 instead of the zone's own transit switch port",
         "ts and ts2 have the same tunnel key",
         "Transit switch ts3 is missing from the southbound database",
         "Transit switch gone is missing from the northbound database",

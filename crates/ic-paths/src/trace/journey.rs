@@ -87,7 +87,8 @@ impl Analysis {
             && from.addr().is_ipv6() != to.addr().is_ipv6()
         {
             return Err(
-                "One address is IPv4 and the other IPv6: give two of the same family.".into(),
+                "One address is IPv4 and the other IPv6: specify two addresses of the same family."
+                    .into(),
             );
         }
         let issues = self.issues();

@@ -126,7 +126,12 @@ impl Analysis {
             ),
             Fault::Hop(HopFault::Unknown) => (
                 text!("the route of {} does not point to any of its ports", to),
-                text!("no port of {} on {} has {}", to, switch(), hop()),
+                text!(
+                    "{} has no port on {} with the address {}",
+                    to,
+                    switch(),
+                    hop()
+                ),
             ),
             Fault::Hop(HopFault::LinkLocal) => (
                 text!("the port of {} has no IPv6 address", to),
@@ -143,7 +148,7 @@ impl Analysis {
                 let line = match own.is_empty() {
                     true => text!("{} has no address", port(step.from)),
                     false => text!(
-                        "{} has {:address}, which does not contain {}",
+                        "{} is in the network {:address}, which does not contain {}",
                         port(step.from),
                         own.join(", "),
                         hop()
@@ -215,7 +220,7 @@ impl Analysis {
                     .map(|it| it.tunnels_text())
                     .reduce(|a, b| text!("{}, but {}", a, b));
                 (
-                    "their gateways have no tunnel in common".into(),
+                    "their gateways have incompatible tunnel settings".into(),
                     line.unwrap_or_default(),
                 )
             }
@@ -230,7 +235,7 @@ impl TransitGateway {
         let tunnels = tunnels.map(|(kind, address)| text!("{:name} {:address}", kind, address));
         let tunnels = tunnels.reduce(|a, b| text!("{} and {}", a, b));
         text!(
-            "{:name} has {}",
+            "{:name} uses {}",
             self.host,
             tunnels.unwrap_or_else(|| "no tunnel".into())
         )

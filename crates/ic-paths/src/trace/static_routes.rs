@@ -103,7 +103,8 @@ impl Analysis {
             };
             if open.is_none() && traces.len() <= MAX_PAIRS {
                 trace.text = text!(
-                    "{} No zone advertises {} as its own, so the trace assumes that it is in a zone that advertises no routes.",
+                    "{} The trace assumes that {} is in a zone that advertises no routes, \
+                     because no other zone claims it.",
                     trace.text,
                     end
                 );
@@ -116,7 +117,7 @@ impl Analysis {
         }
         trace.finding = None;
         trace.conclude_unknown(&text!(
-            "no zone advertises {} as its own, so it may be in a zone that advertises nothing",
+            "{} is not in any known subnet, but may be in a zone that advertises no routes",
             end
         ));
         let silent = silent.iter().take(MAX_PAIRS).map(|it| self.zone_name(*it));

@@ -85,7 +85,7 @@ impl Analysis {
             text!("{}: no zone advertises a subnet that contains it.", text),
         );
         trace.remedy = match inner {
-            Some(inner) => text!("Trace a subnet within it, such as {:address}.", inner),
+            Some(inner) => text!("Trace a smaller subnet within that range, such as {:address}.", inner),
             None => "Check that the zone containing this address advertises routes and does not exclude \
                      that subnet. Load balancers and unadvertised static routes are not visible here."
                 .into(),
@@ -275,7 +275,7 @@ impl Analysis {
         match direction.subnets {
             Some((arrived, all)) if all > 1 && arrived == all => {
                 notes.push(text!(
-                    "There is a path to each of the {} subnets; this is the first.",
+                    "There is a path to each of the {} subnets. Only the first path is shown.",
                     all
                 ));
             }
@@ -304,8 +304,13 @@ impl Analysis {
             return None;
         }
         let zone = self.zone_text(step.zone);
-        let option =
-            |route: &str, option: &str| text!("{} is only learned with {:code}.", route, option);
+        let option = |route: &str, option: &str| {
+            text!(
+                "{} is learned only by zones that enable {:code}.",
+                route,
+                option
+            )
+        };
         let end = match (step.origin?, to.owners.contains(&step.zone)) {
             (Origin::Connected, _) => return None,
             (Origin::LoadBalancer, _) => {

@@ -272,7 +272,7 @@ pub fn view(verdict: &str, zones: Vec<Zone>, mut findings: Vec<Finding>) -> View
 /// Returns what `doctor` finds in order on a healthy cluster.
 pub fn checks() -> Vec<Text> {
     let checks = [
-        "Ports 6645 to 6648 answer between all members.",
+        "Ports 6645 to 6648 are reachable between all members.",
         "Clocks differ by at most 3 ms.",
         "Disk syncs take at most 1.6 ms (p99).",
         "Free disk: at least 38 GiB.",

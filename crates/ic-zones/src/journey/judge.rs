@@ -102,7 +102,8 @@ impl<'a> Walk<'a, '_, '_> {
             {
                 lost(
                     text!("{} sends {} to another next hop", policy.policy(), packet),
-                    "Allow the packets with a higher-priority policy. Kube-OVN adds one for each learned route, but not for static routes.",
+                    "Add a higher-priority policy that allows the packets. Kube-OVN adds such a \
+                     policy for each learned route, but not for static routes.",
                 )
             }
             (End::Output(port), None) => lost(

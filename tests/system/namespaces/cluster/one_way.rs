@@ -29,13 +29,16 @@ fn port_that_is_closed_one_way_is_a_finding_until_it_opens() -> Result<()> {
         let cli = cluster.node(leader).container_cli();
         cli.wait_shown("doctor", &format!("cannot connect to {address}:{port}"))?;
         let said = cli.wait_shown("doctor", "cannot hand sessions over to leader")?;
-        ensure!(!said.contains("answer between all members"), "{said}");
+        ensure!(
+            !said.contains("are reachable between all members"),
+            "{said}"
+        );
         cli.wait("cluster members", 0, "Quorum: 3 of 3")?;
         assert_eq!(open(&mut unix(cluster, follower)?)?["leader"], false);
 
         rule("del")?;
         eventually(|| at_leader(unix(cluster, follower)?))?;
-        cli.wait_shown("doctor", "answer between all members")
+        cli.wait_shown("doctor", "are reachable between all members")
             .map(drop)
     })
 }
