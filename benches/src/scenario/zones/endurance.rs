@@ -216,7 +216,9 @@ fn thirds(values: &[u64]) -> [(u64, u64); 3] {
 /// make a sawtooth, so the low points count.
 fn levels_off(resource: &Resource, [_, (before, _), (now, _)]: [(u64, u64); 3]) -> bool {
     let noise = match resource {
-        Resource::Memory | Resource::File(_) => 1024,
+        // A member's low point depends on when it compacted, and on how full the allocator's pages stay afterwards.
+        Resource::Memory => (before / 20).max(1024),
+        Resource::File(_) => 1024,
         // Zones move between the nodes.
         Resource::Descriptors => ZONES as u64 / 2,
         Resource::Files => 2,
@@ -239,5 +241,6 @@ mod tests {
         assert!(passes(|at| at % 30 * 500));
         assert!(passes(|at| at.min(40) * 500));
         assert!(!passes(|at| at % 30 * 500 + at * 50));
+        assert!(!passes(|at| 70_000 + at % 30 * 500 + at * 150));
     }
 }
