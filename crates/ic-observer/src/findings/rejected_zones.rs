@@ -213,7 +213,7 @@ fn explain(
         issue.what = text!("{} is taken", what);
     }
     let rule = text!(
-        "In the {:name} table, the value {:name} must be unique in column {:name}",
+        "Only one row of the {:name} table can have {:name} as its {:name}",
         duplicate.table,
         duplicate.values,
         duplicate.columns

@@ -337,7 +337,7 @@ fn follower_only(
         Text::from("A zone receives no updates while its ovn-ic cannot reach the leader.");
     issue.evidence = text!(
         "The clients keep disconnecting from followers of {} because they require the leader. \
-         Followers normally proxy such sessions to the leader, and log the reason if that fails.",
+         The followers are not proxying these sessions to the leader. If a follower tried and failed, its log says why.",
         databases
     );
     let kube_ovn = kube_ovn::while_stopped("the zone", [kube_ovn::edit("the zone", hosts)]);

@@ -174,7 +174,7 @@ impl Withdrawals {
         let remedy = match &blocking[..] {
             [] => cure,
             others if is_curable => text!(
-                "If you have decommissioned {}, run `ovn-ic-db zone remove` first. {}",
+                "First remove {}, but only if permanently decommissioned. {}",
                 zones(others),
                 cure
             ),

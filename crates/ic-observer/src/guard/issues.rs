@@ -73,12 +73,12 @@ pub fn withheld(
     });
     if !zone.seen_by.is_empty() {
         issue.effect = text!(
-            "The routes are not withheld from {}, which the guard cannot restrict.",
+            "The routes are not withheld from {}, which the guard does not restrict.",
             guard_wording::names(&zone.seen_by)
         );
     } else if let Some(host) = privileged {
         issue.effect = text!(
-            "The routes are not withheld from the ovn-ic at {:address}, which the guard cannot restrict.",
+            "The routes are not withheld from the ovn-ic at {:address}, which the guard does not restrict.",
             host
         );
     }

@@ -117,8 +117,8 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
             ),
             false => {
                 let count = match lacking {
-                    1 => "starting one of them restores quorum".to_owned(),
-                    _ => format!("starting {lacking} of them restores quorum"),
+                    1 => "one of them is enough for a quorum".to_owned(),
+                    _ => format!("{lacking} of them are enough for a quorum"),
                 };
                 let hosts = addresses(Text::from("Start ovn-ic-db on "), &gone, "or");
                 text!("{}; {}.", hosts, count)

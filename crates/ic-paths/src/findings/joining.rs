@@ -85,7 +85,7 @@ pub fn alone(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
         let connect = match switch_for(analysis, zone) {
             Some(switch) => text!("Connect its router to {:name}.", switch),
             None => {
-                text!("Connect the zone to the same transit switch as the zones it must reach.")
+                text!("Connect its router to the transit switch of the zones it must reach.")
             }
         };
         let remedy = match zone.platform {

@@ -148,7 +148,7 @@ impl Analysis {
                 let line = match own.is_empty() {
                     true => text!("{} has no address", port(step.from)),
                     false => text!(
-                        "{} is in the network {:address}, which does not contain {}",
+                        "{} has {:address}, and {} is outside that port's networks",
                         port(step.from),
                         own.join(", "),
                         hop()

@@ -117,7 +117,7 @@ impl Analysis {
         }
         trace.finding = None;
         trace.conclude_unknown(&text!(
-            "{} is not in any known subnet, but may be in a zone that advertises no routes",
+            "no zone advertises {} as its own, so it may be in a zone that advertises no routes",
             end
         ));
         let silent = silent.iter().take(MAX_PAIRS).map(|it| self.zone_name(*it));

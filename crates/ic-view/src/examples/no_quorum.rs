@@ -39,7 +39,7 @@ pub fn no_quorum() -> View {
         "18T13:58:18",
         [
             "2 of 3 members do not answer",
-            "Start ovn-ic-db on [192.168.65.4] or [192.168.65.5]; starting one of them restores quorum.",
+            "Start ovn-ic-db on [192.168.65.4] or [192.168.65.5]; one of them is enough for a quorum.",
             "Zones keep their existing routes, and traffic continues. New subnets, gateways and \
              zones are not propagated until there is a quorum.",
             "Both refuse connections. If both are lost permanently, you can start a new cluster from this member's data.",
