@@ -10,17 +10,8 @@ use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 
-/// The engine's checks at the end of a transaction.
-const COMMIT: &str = "ovsdb_engine::commit::finish";
-
-/// The steps. Entering or leaving one of its functions switches the counting on or off.
-const STEPS: [(&str, &[&str]); 5] = [
-    ("parse", &["*::workload::parse"]),
-    ("execute", &["*::workload::execute", COMMIT]),
-    ("commit", &[COMMIT]),
-    ("encode", &["*::workload::encode"]),
-    ("append", &["*::workload::append"]),
-];
+/// The steps. Each is a function of the workload that is never inlined.
+const STEPS: [&str; 4] = ["parse", "execute", "encode", "append"];
 
 fn main() -> Result<()> {
     if let Some(directory) = env::args_os().nth(1) {
@@ -29,14 +20,14 @@ fn main() -> Result<()> {
     ensure!(!cfg!(debug_assertions), "build with --release");
     let path = format!("{}/{}.txt", env!("CARGO_MANIFEST_DIR"), env::consts::ARCH);
     if env::var_os("UPDATE_EXPECT").is_some() || !Path::new(&path).exists() {
-        let lines = STEPS.map(|(step, functions)| Ok(format!("{step} {}\n", count(functions)?)));
+        let lines = STEPS.map(|step| Ok(format!("{step} {}\n", count(step)?)));
         fs::write(&path, lines.into_iter().collect::<Result<String>>()?)?;
         println!("nothing compared: the counts are now recorded in {path}");
         return Ok(());
     }
     let recorded = fs::read_to_string(&path)?;
-    for (step, functions) in STEPS {
-        let (before, now) = (number_after(&recorded, step)?, count(functions)?);
+    for step in STEPS {
+        let (before, now) = (number_after(&recorded, step)?, count(step)?);
         let growth = (now as f64 / before as f64 - 1.0) * 100.0;
         println!("{step:8} {now:6} instructions per transaction ({growth:+.1} %)");
     }
@@ -44,17 +35,13 @@ fn main() -> Result<()> {
 }
 
 /// Runs the workload, and returns the instructions of a step per transaction.
-fn count(functions: &[&str]) -> Result<u64> {
+fn count(step: &str) -> Result<u64> {
     let directory = tempfile::tempdir()?;
     let profile = directory.path().join("profile");
     let status = Command::new("valgrind")
         .args(["--quiet", "--tool=callgrind"])
         .arg(format!("--callgrind-out-file={}", profile.display()))
-        .args(
-            functions
-                .iter()
-                .map(|name| format!("--toggle-collect={name}")),
-        )
+        .arg(format!("--toggle-collect=*::workload::{step}"))
         .arg(env::current_exe()?)
         .arg(directory.path())
         .status()
@@ -63,7 +50,7 @@ fn count(functions: &[&str]) -> Result<u64> {
     let total = number_after(&fs::read_to_string(profile)?, "totals:")?;
     ensure!(
         total > 0,
-        "{functions:?} was never called: it is renamed or inlined"
+        "{step} was never called: it is renamed or inlined"
     );
     Ok(total / workload::TRANSACTIONS)
 }
