@@ -93,6 +93,8 @@ struct State {
     failed: BTreeMap<String, String>,
     /// Whether clients are accepted.
     accepting: bool,
+    /// Whether the server is shutting down. A reconciliation on a blocking thread can still arrive then.
+    is_closed: bool,
 }
 
 /// An open remote.
@@ -149,6 +151,9 @@ impl RemoteManager {
     pub fn set(&self, desired: &DesiredRemotes) {
         let _span = self.service.span.enter();
         let mut state = self.state.lock();
+        if state.is_closed {
+            return;
+        }
         if let Some(served) = &self.served {
             served.set(desired, &self.service);
         }
@@ -211,11 +216,11 @@ impl RemoteManager {
         }
     }
 
-    /// Closes all remotes. Their sessions continue until the service is closed.
+    /// Closes all remotes permanently. Their sessions continue until the service is closed.
     pub fn close(&self) {
         let mut state = self.state.lock();
         state.open.clear();
-        state.accepting = false;
+        state.is_closed = true;
     }
 
     /// Returns the names of the open remotes: `ptcp:6641:0.0.0.0`.
@@ -331,5 +336,24 @@ impl RemoteManager {
             }
         };
         open.task = Some(task);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn late_reconciliation_does_not_reopen_remotes() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let service = Service::new().expect("service");
+        let (keys, tcp) = (SharedTls::default(), TcpAdmission::Plain);
+        let remotes = RemoteManager::new(service, dir.path().to_owned(), keys, tcp, None);
+        let desired = [("punix:socket".to_owned(), SessionOptions::default())].into();
+        remotes.set(&desired);
+        assert!(dir.path().join("socket").exists());
+        remotes.close();
+        remotes.set(&desired);
+        assert!(!dir.path().join("socket").exists() && !remotes.has_failed());
     }
 }
