@@ -22,7 +22,8 @@ compose() {
 clean_up() {
     [ -z "$server" ] || kill "$server" || :
     if [ -e "$work/containers" ]; then
-        compose down --volumes || :
+        # The other parts remove the clone, and with it the Compose file.
+        { clone && compose down --volumes; } || :
         docker rm --force "$project-full" "$project-minimal" >/dev/null 2>&1 || :
         docker image rm "$project" >/dev/null 2>&1 || :
     fi
