@@ -8,11 +8,12 @@ use std::{env, fs};
 /// Freed memory returns to the system after 0.1 s instead of 10 s. A growing message buffer frees several times its
 /// final size, so with the default, peers that send endless messages triple the peak.
 ///
-/// Buffers from 256 KiB on share one arena, where any thread can reuse them. `src/allocator.rs` can have them returned
-/// at once.
+/// All threads share one arena behind their own caches. Tasks move between threads, so with an arena for each thread,
+/// long-lived rows spread over partly used pages in all of them, and resident memory creeps up under a steady load.
+/// Buffers from 256 KiB on have a second arena. `src/allocator.rs` can have them returned at once.
 ///
 /// The settings are linked in, as `cargo install --git` does not read the Cargo configuration of the sources.
-const JEMALLOC_SETTINGS: &str = "dirty_decay_ms:100,oversize_threshold:262144";
+const JEMALLOC_SETTINGS: &str = "dirty_decay_ms:100,narenas:1,oversize_threshold:262144";
 
 /// Number of characters of the commit in the version.
 const COMMIT_LENGTH: usize = 12;
