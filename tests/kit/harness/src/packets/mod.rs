@@ -302,7 +302,7 @@ impl World {
         for log in logs {
             let contents = fs::read_to_string(&log).unwrap_or_default();
             let is_warning = |line: &&str| {
-                ["WARN", "ERR", "EMER", "panic"]
+                ["WARN", "ERR", "EMER", "panic", "SIGSEGV"]
                     .iter()
                     .any(|level| line.contains(level))
             };
