@@ -5,10 +5,15 @@ use std::fs::{File, Metadata};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FlockOperation, fcntl_lock};
-use rustix::process::{Flock, FlockType, fcntl_getlk};
+use rustix::process::{Flock, FlockType, Pid, PidfdFlags, fcntl_getlk, pidfd_open};
+
+/// How long a starting server waits for the previous one to exit. `kill` returns before that has happened.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// PID files of this process, by device and inode. POSIX locks do not exclude the own process, and closing any
 /// descriptor of a file releases its locks: an own PID file must not be opened again.
@@ -53,8 +58,13 @@ fn id_of(found: &Metadata) -> FileId {
 }
 
 impl PidFile {
-    /// Writes the ID of this process to `path`. A file that no process has locked is replaced.
+    /// Writes the ID of this process to `path`. A file that no process has locked is replaced. If another
+    /// process holds the lock, this blocks for a short time in case that process is exiting.
     pub fn create(path: &Path) -> Result<PidFile, PidFileError> {
+        match PidFile::make(path, false) {
+            Err(PidFileError::Running { pid, .. }) => wait_for_exit(pid),
+            outcome => return outcome,
+        }
         PidFile::make(path, false)
     }
 
@@ -123,7 +133,7 @@ impl PidFile {
         if ovsdb_net::runtime_files::is_in_place(&self.path, self.id) {
             return Ok(false);
         }
-        *self = PidFile::create(&self.path)?;
+        *self = PidFile::make(&self.path, false)?;
         Ok(true)
     }
 
@@ -138,6 +148,18 @@ impl Drop for PidFile {
         ovsdb_net::runtime_files::remove(&self.path, self.id);
         self.file = None;
         held.retain(|id| *id != self.id);
+    }
+}
+
+/// Waits for a process to exit, up to [`EXIT_TIMEOUT`]. Waiting for its lock would not be enough, because the kernel
+/// closes its sockets later. Errors only shorten the wait: the caller checks the lock again.
+fn wait_for_exit(pid: u32) {
+    if pid != std::process::id()
+        && let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw)
+        && let Ok(process) = pidfd_open(pid, PidfdFlags::empty())
+        && let Ok(timeout) = Timespec::try_from(EXIT_TIMEOUT)
+    {
+        let _ = poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&timeout));
     }
 }
 

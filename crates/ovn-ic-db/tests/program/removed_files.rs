@@ -105,6 +105,22 @@ fn files_of_a_killed_server_are_replaced() -> Result<()> {
 }
 
 #[test]
+fn start_waits_for_the_previous_server_to_exit() -> Result<()> {
+    let mut previous = Node::started()?;
+    let mut next = Node::new()?;
+    for directory in ["run", "db"] {
+        std::os::unix::fs::symlink(previous.path(directory), next.path(directory))?;
+    }
+    // A server removes this file when it finds the pid file locked.
+    let temporary = next.path("run/ovn_ic_nb_db.pid.tmp");
+    fs::write(&temporary, "")?;
+    next.launch()?;
+    next.wait("its attempt", |_| Ok((!temporary.exists()).then_some(())))?;
+    previous.kill9();
+    wait_for_own_files(&mut next)
+}
+
+#[test]
 fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
