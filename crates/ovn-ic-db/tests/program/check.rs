@@ -105,8 +105,7 @@ fn first_error_of_standalone_file_has_its_location() -> Result<()> {
 /// The server may be writing the record.
 #[test]
 fn incomplete_record_is_a_warning_while_file_is_locked() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let file = program.database("nb")?;
     let torn = record("JSON", "{}");
     let mut written = fs::File::options().append(true).open(&file)?;

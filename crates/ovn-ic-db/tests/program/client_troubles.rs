@@ -13,8 +13,7 @@ use test_harness::world::Side;
 
 #[test]
 fn each_change_of_a_session_has_its_own_comment() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let mut client = client_from("127.0.0.7", program.port("nb")?)?;
     for (name, comment) in [
         ("a", "one\n\u{1b}"),

@@ -73,8 +73,7 @@ fn blocked_console_does_not_block_shutdown() -> Result<()> {
 /// Opening a FIFO that nothing reads blocks, as opening a file on a disk that hangs does.
 #[test]
 fn log_file_that_blocks_when_opened_delays_neither_clients_nor_shutdown() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let log = program.path("log/ovsdb-server-ic-nb.log");
     fs::remove_file(&log)?;
     tool("mkfifo", [&log])?;

@@ -8,8 +8,7 @@ use test_harness::wait::wait_for;
 
 #[test]
 fn each_control_socket_serves_one_database() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     for (db, name, other) in [
         ("nb", "OVN_IC_Northbound", "OVN_IC_Southbound"),
         ("sb", "OVN_IC_Southbound", "OVN_IC_Northbound"),
@@ -56,8 +55,7 @@ fn each_control_socket_serves_one_database() -> Result<()> {
 
 #[test]
 fn compaction_keeps_the_rows() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.add_switch("kept")?;
     for number in 0..50 {
         program.client("nb")?.call(

@@ -16,8 +16,7 @@ use test_harness::wait::wait_until;
 
 #[test]
 fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     for number in 0..50 {
         program.add_switch(&format!("s{number}"))?;
     }
@@ -64,8 +63,7 @@ fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
 
 #[test]
 fn repeatedly_lost_connection_is_reported() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (utf8(&run)?, utf8(&copies)?);
     says(&["backup", "--run-dir", run, directory])?;
@@ -91,8 +89,7 @@ fn repeatedly_lost_connection_is_reported() -> Result<()> {
 
 #[test]
 fn invalid_backup_changes_nothing() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     program.add_switch("one")?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (utf8(&run)?, utf8(&copies)?);
@@ -137,8 +134,7 @@ fn invalid_backup_changes_nothing() -> Result<()> {
 
 #[test]
 fn compact_reduces_the_file_size() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     for name in ["one", "two", "three"] {
         program.add_switch(name)?;
         program.delete_switch(name)?;
@@ -185,8 +181,7 @@ fn missing_local_server_fails_fast() -> Result<()> {
 /// If the second file cannot be written, the error also names the first one.
 #[test]
 fn partial_backup_or_restore_is_reported() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (utf8(&run)?, utf8(&copies)?);
     says(&["backup", "--run-dir", run, directory])?;

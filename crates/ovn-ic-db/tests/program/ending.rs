@@ -28,8 +28,7 @@ fn has_gone(program: &Node) -> Result<()> {
 #[test]
 fn signals_stop_the_server_cleanly() -> Result<()> {
     for signal in [Signal::TERM, Signal::INT] {
-        let mut program = Node::new()?;
-        program.start()?;
+        let mut program = Node::started()?;
         // Neither an idle client nor a blocked transaction delays the shutdown.
         let mut idle = program.client("nb")?;
         idle.call("list_dbs", json!([]))?;
@@ -85,8 +84,7 @@ fn server_can_be_stopped_while_loading() -> Result<()> {
 #[test]
 fn exit_command_stops_the_server() -> Result<()> {
     for db in ["nb", "sb"] {
-        let mut program = Node::new()?;
-        program.start()?;
+        let mut program = Node::started()?;
         assert_eq!(program.control(db, &["exit"])?, "", "the answer comes");
         let status = program.end()?;
         assert!(status.success(), "{status}: {}", program.said());
@@ -116,8 +114,7 @@ fn acknowledged_writes_survive_a_restart() -> Result<()> {
 
 #[test]
 fn sighup_reopens_log_files() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let log = program.path("log/ovsdb-server-ic-sb.log");
     fs::rename(&log, program.path("log/old"))?;
     program.signal(Signal::HUP)?;

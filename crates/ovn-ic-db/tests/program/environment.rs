@@ -10,8 +10,7 @@ use test_harness::server::create_database;
 
 #[test]
 fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.add_switch("kept")?;
     program.stop()?;
     let directory = |name: &str| program.path(name).display().to_string();

@@ -28,8 +28,7 @@ fn guessed_commands_work_or_name_the_right_one() -> Result<()> {
 
 #[test]
 fn check_takes_a_directory_and_restore_a_file() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     program.add_switch("kept")?;
     program.cli().expect("backup copy", 0, "")?;
     let shown = program

@@ -10,8 +10,7 @@ use test_harness::programs::tool;
 
 #[test]
 fn zones_are_connected_from_where_their_rows_are_written() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let mut first = ovn_ic_from("127.0.0.2", &program)?;
     let mut second = ovn_ic_from("127.0.0.3", &program)?;
     register(&mut first, 2)?;

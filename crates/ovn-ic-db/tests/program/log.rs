@@ -35,8 +35,7 @@ fn wait_for_line(program: &mut Node, db: &str, words: &[&str]) -> Result<()> {
 
 #[test]
 fn connections_are_logged_in_their_databases_log() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     drop(connect(&program, "nb")?);
     wait_for_line(
         &mut program,
@@ -73,8 +72,7 @@ fn connections_are_logged_in_their_databases_log() -> Result<()> {
 
 #[test]
 fn repeated_connections_are_rate_limited_in_the_log() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     for _ in 0..60 {
         drop(connect(&program, "nb")?);
     }

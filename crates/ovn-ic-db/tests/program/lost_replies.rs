@@ -8,8 +8,7 @@ use test_harness::relay::{Afterwards, Moment, Relay};
 
 #[test]
 fn outcome_is_read_back_after_a_lost_connection() -> Result<()> {
-    let mut node = Node::new()?;
-    node.start()?;
+    let node = Node::started()?;
     let key = format!("{}gone-az1", ic_view::acceptance::KEY_PREFIX);
     let row = json!({"external_ids": ["map", [[key, "{}"]]]});
     let insert = json!({"op": "insert", "table": "IC_SB_Global", "row": row});

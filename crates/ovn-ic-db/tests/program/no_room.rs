@@ -77,8 +77,7 @@ fn file_size_limit_does_not_stop_the_server() -> Result<()> {
         )?;
         Ok(())
     };
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     limit(&program, Some(32 << 10))?;
     fails_and_recovers(&mut program, "File too large", |program| {
         limit(program, None)

@@ -74,8 +74,7 @@ fn unusable_database_file_fails_start_with_advice() -> Result<()> {
 
 #[test]
 fn second_server_with_the_same_resources_fails_start() -> Result<()> {
-    let mut first = Node::new()?;
-    first.start()?;
+    let mut first = Node::started()?;
     first.add_switch("kept")?;
     let in_directories = |db: &Node, run: &Node| -> Result<Node> {
         Ok(Node::new()?
@@ -142,8 +141,7 @@ fn second_server_with_the_same_resources_fails_start() -> Result<()> {
 
 #[test]
 fn stale_run_files_are_replaced() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.signal(rustix::process::Signal::KILL)?;
     program.end()?;
     assert_eq!(program.run_files()?.len(), 6);

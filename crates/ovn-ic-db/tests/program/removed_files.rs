@@ -34,8 +34,7 @@ fn wait_for_own_files(program: &mut Node) -> Result<()> {
 
 #[test]
 fn removed_files_are_created_again_and_removed_at_exit() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.init_with_connection("nb", "punix:configured.sock")?;
     let configured = program.path("run/configured.sock");
     let wait_for_configured = |program: &mut Node| {
@@ -74,8 +73,7 @@ fn displaced_and_other_server() -> Result<(Node, Node)> {
     fs::create_dir(displaced.path("first"))?;
     std::os::unix::fs::symlink("first", &link)?;
     displaced.start()?;
-    let mut other = Node::new()?;
-    other.start()?;
+    let other = Node::started()?;
     std::os::unix::fs::symlink(other.path("run"), displaced.path("next"))?;
     fs::rename(displaced.path("next"), link)?;
     let pid = other.pid().context("not running")?;
@@ -122,8 +120,7 @@ fn start_waits_for_the_previous_server_to_exit() -> Result<()> {
 
 #[test]
 fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let (socket, control) = (program.path("run/other"), program.control_socket("nb"));
     let _listener = UnixListener::bind(&socket)?;
     let inode = fs::metadata(&socket)?.ino();
@@ -136,8 +133,7 @@ fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
 
 #[test]
 fn deleted_database_is_written_again_and_another_file_is_left_alone() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.add_switch("first")?;
     let file = program.database("nb")?;
     program.cli().wait("status", 0, "standalone")?;

@@ -59,8 +59,7 @@ fn has_copy(program: &Node, contents: &[u8]) -> Result<bool> {
 
 #[test]
 fn unsynced_records_after_a_hole_are_dropped() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let file = program.database("nb")?;
     add(&program, "first")?;
     // A hole that begins with a sector proves nothing.

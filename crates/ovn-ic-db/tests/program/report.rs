@@ -137,8 +137,7 @@ fn report_is_bounded_and_has_no_key() -> Result<()> {
 
 #[test]
 fn file_is_private_and_replaces_only_a_report() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let file = program.path("report.txt");
     fs::write(&file, "")?;
     for _ in 0..2 {

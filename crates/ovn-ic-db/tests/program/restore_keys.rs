@@ -77,8 +77,7 @@ fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
 
 #[test]
 fn live_counters_are_kept() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let count = |value: i64, zones: &[(&str, i64)]| {
         let global = insert(
             "IC_NB_Global",

@@ -9,8 +9,7 @@ use test_harness::node::Node;
 
 #[test]
 fn zone_that_has_seen_the_status_of_a_connection_row_resumes() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let target = format!("punix:{}", program.path("row.sock").display());
     program.init_with_connection("sb", &target)?;
     let stale = json!({"op": "update", "table": "Connection", "where": [], "row": {"status": ["map", [["a", "b"]]]}});

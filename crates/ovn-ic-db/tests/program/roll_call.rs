@@ -14,8 +14,7 @@ fn evidence(program: &Node) -> Result<Value> {
 
 #[test]
 fn roll_call_names_sessions_that_were_only_counted() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     // The sessions come first, so that the zones are never without them.
     let mut daemons = [
         ovn_ic_from("127.0.0.9", &program)?,
@@ -60,8 +59,7 @@ fn roll_call_names_sessions_that_were_only_counted() -> Result<()> {
 
 #[test]
 fn rejected_write_is_reported_with_zone_value_and_holder() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let mut first = ovn_ic_from("127.0.0.2", &program)?;
     let mut second = ovn_ic_from("127.0.0.3", &program)?;
     register(&mut first, 2)?;

@@ -74,8 +74,7 @@ fn new_databases_have_the_selected_schemas() -> Result<()> {
 
 #[test]
 fn conversion_downwards_may_lose_only_counters() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.insert("nb", "Transit_Router", &json!({"name": "tr"}))?;
     let row = json!({"name": "az1", "nb_ic_cfg": 7});
     program.insert("sb", "Availability_Zone", &row)?;
@@ -118,8 +117,7 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
 
 #[test]
 fn new_cluster_keeps_the_counters_in_both_databases_or_neither() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.insert("nb", "Transit_Router", &json!({"name": "tr"}))?;
     program.stop()?;
 
@@ -180,8 +178,7 @@ fn rows_of_incus_select_its_schema() -> Result<()> {
 
 #[test]
 fn schema_for_incus_needs_unique_tunnel_keys_and_stays_without_the_setting() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     for (name, digit) in [("a", 1), ("b", 2)] {
         let uuid = format!("00000000-0000-4000-8000-00000000000{digit}");
         let row = json!({"transit_switch": name, "tunnel_key": 7, "nb_ic_uuid": ["uuid", uuid]});

@@ -11,8 +11,7 @@ use test_harness::wait::wait_for;
 
 #[test]
 fn first_start_creates_both_databases() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     for (db, name) in [("nb", "OVN_IC_Northbound"), ("sb", "OVN_IC_Southbound")] {
         let port = program.port(db)?;
         for mut client in [
@@ -72,8 +71,7 @@ fn only_configured_addresses_accept_clients() -> Result<()> {
 
 #[test]
 fn databases_have_separate_locks() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let mut clients = [program.client("nb")?, program.client("sb")?];
     for client in &mut clients {
         let locked = client.call("lock", json!(["ovn_ic"]))?;

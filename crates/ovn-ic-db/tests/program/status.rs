@@ -84,8 +84,7 @@ fn report_contains_process_rows_file_and_sessions() -> Result<()> {
 #[test]
 fn last_warning_is_reported() -> Result<()> {
     let start = Instant::now();
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let mut nonsense = std::os::unix::net::UnixStream::connect(program.socket("nb"))?;
     nonsense.write_all(b"GET / HTTP/1.1")?;
     let problem = program.wait("a problem", |program| {
@@ -109,8 +108,7 @@ fn last_warning_is_reported() -> Result<()> {
 
 #[test]
 fn client_that_does_not_read_has_a_backlog() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let mut silent = program.client("nb")?;
     // More data than the socket buffers hold.
     silent.request("echo", json!(["x".repeat(8 << 20)]))?;
@@ -186,8 +184,7 @@ fn status_of_an_ovn_ic_db_server() -> Result<()> {
 
 #[test]
 fn silent_server_delays_status_only_until_the_timeout() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let silent = TcpListener::bind("127.0.0.1:0")?;
     let silent = format!("tcp:{}", silent.local_addr()?);
     let [nb, sb] = ["nb", "sb"].map(|db| {

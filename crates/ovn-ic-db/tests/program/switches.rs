@@ -77,8 +77,7 @@ fn transit_switch_is_created_at_start() -> Result<()> {
 
 #[test]
 fn existing_switch_keeps_its_subnet_unless_configured() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.add_switch_with("ts", &[("subnet", "1.2.3.0/24")])?;
     program.stop()?;
     let mut program = program.unset("TS_NAME");
@@ -94,8 +93,7 @@ fn existing_switch_keeps_its_subnet_unless_configured() -> Result<()> {
 /// Kube-OVN's controllers ignore switches without the vendor mark, which containers up to v1.15.2 did not set.
 #[test]
 fn generated_switches_are_marked_at_start() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     for (name, subnet) in [
         ("ts", Some("169.254.100.0/24")),
         ("ts1", Some("169.254.101.0/24")),

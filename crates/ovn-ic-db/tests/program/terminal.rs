@@ -19,8 +19,7 @@ pub fn on_terminal(line: &str) -> Result<String> {
 
 #[test]
 fn colours_are_only_used_on_terminals() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let line = format!(
         "ovn-ic-db status --all --timeout=120 --run-dir {}",
         program.path("run").display()

@@ -84,8 +84,7 @@ fn full_run_directory_fails_start() -> Result<()> {
 
 #[test]
 fn read_only_directory_fails_start() -> Result<()> {
-    let mut made = Node::new()?;
-    made.start()?;
+    let mut made = Node::started()?;
     made.stop()?;
     let before = [made.database("nb")?, made.database("sb")?].map(fs::read);
     for (directory, variable) in [
@@ -116,8 +115,7 @@ fn read_only_directory_fails_start() -> Result<()> {
 
 /// Starts a server, and saves a backup in its directory `kept`.
 fn server_with_backup() -> Result<Node> {
-    let mut server = Node::new()?;
-    server.start()?;
+    let server = Node::started()?;
     server.add_switch("one")?;
     server.cli().expect("backup kept", 0, "")?;
     Ok(server)

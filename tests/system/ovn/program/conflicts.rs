@@ -72,8 +72,7 @@ fn check(mut southbound: Client, [nb, sb]: [String; 2]) -> Result<()> {
 
 #[test]
 fn all_outputs_agree_for_ovn_ic_db() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let remotes = ["nb", "sb"].map(|db| format!("unix:{}", program.socket(db).display()));
     check(program.client("sb")?, remotes)
 }

@@ -10,8 +10,7 @@ use test_harness::programs::tool;
 
 #[test]
 fn configured_connections_are_served() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let (port, secure) = (free_port()?, free_port()?);
     program.ctl("nb", &["init"])?;
     let (plain, tls) = (

@@ -20,8 +20,7 @@ pub fn ask(socket: &Path, command: &str, arguments: &[&str]) -> Result<[Value; 2
 
 #[test]
 fn commands_match_ovsdb_server() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-nb.ovsschema").into());
     let debian_server = Server::start(Program::OvsdbServer, &schema, &Options::default())?;
     for (command, arguments) in [

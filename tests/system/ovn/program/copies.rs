@@ -46,8 +46,7 @@ const SOUTH: [&str; 3] = ["Availability_Zone", "Encap", "Gateway"];
 
 #[test]
 fn backup_is_a_valid_standalone_file() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     program.ctl("nb", &["ts-add", "one"])?;
     let mut south = program.client("sb")?;
     south.transact("OVN_IC_Southbound", &zone("z"))?;
@@ -170,8 +169,7 @@ fn ovsdb_server_can_be_backed_up_and_restored() -> Result<()> {
 
 #[test]
 fn backup_with_data_in_unknown_tables_is_rejected() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let router = json!({"op": "insert", "table": "Transit_Router", "row": {"name": "r"}});
     let mut client = program.client("nb")?;
     client.transact("OVN_IC_Northbound", &[router])?;

@@ -19,8 +19,7 @@ use test_harness::text::utf8;
 
 #[test]
 fn valid_files_of_all_kinds_pass() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     program.ctl("nb", &["ts-add", "one"])?;
     let (nb, sb) = (program.database("nb")?, program.database("sb")?);
     let (code, said) = Cli::new()
@@ -67,8 +66,7 @@ fn valid_files_of_all_kinds_pass() -> Result<()> {
 #[test]
 fn ovsdb_tool_accepts_the_files_after_each_kind_of_exit() -> Result<()> {
     for exit in ["TERM", "INT", "nb", "sb"] {
-        let mut program = Node::new()?;
-        program.start()?;
+        let mut program = Node::started()?;
         match exit {
             "TERM" => program.signal(Signal::TERM)?,
             "INT" => program.signal(Signal::INT)?,
@@ -91,8 +89,7 @@ fn ovsdb_tool_accepts_the_files_after_each_kind_of_exit() -> Result<()> {
 
 #[test]
 fn ovsdb_server_and_ovn_ic_db_lock_each_other_out() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let file = program.database("nb")?;
     let mut command = Command::new(require("ovsdb-server", "openvswitch-common")?);
     let output = command
@@ -123,8 +120,7 @@ fn ovsdb_server_and_ovn_ic_db_lock_each_other_out() -> Result<()> {
 
 #[test]
 fn zone_resumes_after_kill_compaction_and_other_writers() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     let path = program.database("sb")?.display().to_string();
     let mut zone = ResumingZone::default();
     add_zone(&program, "az1", &["10.1.0.0/16"])?;

@@ -115,8 +115,7 @@ Interconnection  1 zone, 1 gateway, 1 port, 2,000 routes
 /// Uses the newest schema with ovn-ic-db, and the oldest one with `ovsdb-server`.
 #[test]
 fn interconnection_is_shown_for_all_servers() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     furnish(&mut program.client("nb")?, &mut program.client("sb")?)?;
     let ovn_ic_db_remotes = ["nb", "sb"].map(|db| format!("unix:{}", program.socket(db).display()));
     let servers = [start_ovsdb_server("nb")?, start_ovsdb_server("sb")?];

@@ -162,8 +162,7 @@ fn newer_schema_is_served_unchanged() -> Result<()> {
 
 #[test]
 fn ovsdb_server_can_use_our_files() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.ctl("nb", &["ts-add", "ours"])?;
     program.stop()?;
     let nb = program.database("nb")?;

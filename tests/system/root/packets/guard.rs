@@ -79,7 +79,7 @@ fn copied_name(world: &World) -> Result<()> {
     world.run_until_ok("db1", "ovn-ic-db guard zone az4 --from 198.51.100.4")?;
     eventually(|| {
         // A twin's ovn-ic of OVN 25.03.0 can crash.
-        world.run("az4", r#"kill -0 "$(cat ovn-ic.pid)" || start_ic"#)?;
+        world.run("az4", "systemctl start ovn-ic")?;
         world.run(
             "db1",
             "ovn-ic-db guard --format json | grep '\"owner\": \"az2\"'",

@@ -61,8 +61,7 @@ fn refuses(program: &mut Node, words: &[&str]) -> Result<()> {
 /// Returns a program of the image's user, with a database that root has created. Only the directories have the right
 /// owner.
 fn of_root() -> Result<Node> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.add_switch("kept")?;
     program.stop()?;
     for directory in ["db", "run", "log"] {
@@ -116,8 +115,7 @@ fn database_files_of_root_fail_start_with_advice() -> Result<()> {
 
 #[test]
 fn run_files_of_root_fail_start_with_advice() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let mut program = Node::started()?;
     program.add_switch("kept")?;
     program.signal(Signal::KILL)?;
     program.end()?;
@@ -193,8 +191,7 @@ fn unreadable_key_fails_start_with_advice() -> Result<()> {
 /// Root creates files for the user of the server.
 #[test]
 fn new_files_get_the_owner_of_their_directory() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
+    let program = Node::started()?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (utf8(&run)?, utf8(&copies)?);
     says(&["backup", "--run-dir", run, directory])?;
