@@ -200,9 +200,12 @@ impl Nodes {
         let files = self.nodes.iter().filter_map(Node::database_file);
         let mut present: BTreeSet<i64> = files.flat_map(|file| file.rows).collect();
         for ((node, path), rows) in self.ledger.backups() {
-            if self.nodes[node].read(&path).map(|file| file.rows).as_ref() != Some(&rows) {
+            let found = self.nodes[node].read(&path).map(|file| file.rows);
+            if found.as_ref() != Some(&rows) {
                 let path = path.display();
-                return Err(format!("{path} of node {node} has lost its rows {rows:?}"));
+                return Err(format!(
+                    "{path} of node {node} had rows {rows:?}, and now has {found:?}"
+                ));
             }
             present.extend(rows);
         }

@@ -136,6 +136,11 @@ impl Ledger {
         state.backups.insert((node, backup), rows);
     }
 
+    /// Does not excuse the backup's rows: those that were acknowledged must still end up in some file.
+    pub fn forget_backup(&self, node: usize, path: PathBuf) {
+        self.state.lock().backups.remove(&(node, path));
+    }
+
     pub fn is_backup(&self, node: usize, path: &Path) -> bool {
         let state = self.state.lock();
         state.backups.contains_key(&(node, path.to_owned()))

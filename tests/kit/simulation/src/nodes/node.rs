@@ -7,6 +7,7 @@ use std::time::Duration;
 use ic_protocol::control::JOIN_OTHER;
 use ovsdb::Uuid;
 use ovsdb::json::Document;
+use ovsdb_file::FileSystem;
 use ovsdb_file::testing::{SimulatedDisk, Writeback};
 use ovsdb_raft::node::Node as RaftMember;
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -93,6 +94,7 @@ impl Node {
             }
             // The end of a process releases its locks.
             self.disk.kill();
+            self.forget_undone_backups();
             let disk = WatchedDisk {
                 node: number,
                 disk: self.disk.clone(),
@@ -104,6 +106,21 @@ impl Node {
             };
             let trace = self.trace.clone();
             self.process = Some(Process::start(&self.variables, disk, network, trace));
+        }
+    }
+
+    /// A power cut can undo the replacement of the database file. The backup is then only a second name of the file
+    /// that the node goes on writing, so its rows may change.
+    fn forget_undone_backups(&self) {
+        let disk = self.disk.mount();
+        let Ok(in_use) = disk.id(&database_file()) else {
+            return;
+        };
+        for (node, path) in self.ledger.backups().into_keys() {
+            if node == self.number && disk.id(&path).is_ok_and(|id| id == in_use) {
+                self.trace.count("renames that a power cut undoes");
+                self.ledger.forget_backup(node, path);
+            }
         }
     }
 
