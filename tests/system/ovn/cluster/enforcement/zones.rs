@@ -68,21 +68,18 @@ pub fn commit(client: &mut Client, operations: &[Value]) -> Result<Vec<Value>> {
 /// Sets a key of the rules in one database, and waits until all members have it.
 pub fn set_rule(cluster: &Cluster, side: Side, key: &str, value: &str) -> Result<()> {
     let key = format!("guard.{key}");
-    let table = match side {
-        Side::Northbound => "IC_NB_Global",
-        Side::Southbound => "IC_SB_Global",
-    };
+    let table = side.global_table();
     let mutations = json!([
         ["external_ids", "delete", key],
         ["external_ids", "insert", ["map", [[key, value]]]]
     ]);
     let mutate = json!({"op": "mutate", "table": table, "where": [], "mutations": mutations});
     let mut operator = cluster.client(cluster.working()[0], side)?;
-    let mut results = operator.transact(side.database(), std::slice::from_ref(&mutate))?;
-    if results[0]["count"] == 0 {
-        results = operator.transact(side.database(), &[insert(table, table, json!({})), mutate])?;
-    }
-    ensure!(error_in(&results).is_none(), "{results:?}");
+    // The leader may create the row at any moment, to copy the other database's rules. The table holds at most one row,
+    // so the row exists after this insertion even if that is refused.
+    let inserted = operator.transact(side.database(), &[insert(table, table, json!({}))])?;
+    let results = operator.transact(side.database(), &[mutate])?;
+    ensure!(results == [json!({"count": 1})], "{inserted:?} {results:?}");
     wait_for_row(
         cluster,
         side,
