@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -46,10 +46,8 @@ pub fn run<T>(options: &Options, test: impl FnOnce(&mut Cluster) -> Result<T>) -
             cluster.dir.disable_cleanup(false);
             Ok(value)
         }
-        Err(error) => {
-            let report = cluster.report();
-            Err(error.context(report))
-        }
+        // The cause comes before the long report, so that truncated output still shows it.
+        Err(error) => Err(anyhow!("{error:?}\n{}", cluster.report())),
     }
 }
 
