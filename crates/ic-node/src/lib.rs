@@ -13,7 +13,6 @@ pub mod member;
 mod observed_server;
 mod open_files;
 mod pod_labels;
-pub mod preflight;
 pub mod run;
 pub mod schemas;
 mod service_manager;

@@ -40,6 +40,7 @@ mod shared;
 pub mod startup;
 pub mod switches;
 mod tls;
+pub mod tls_rows;
 pub mod variables;
 
 pub use cluster::ClusterSettings;

@@ -7,6 +7,7 @@ mod allocator;
 mod command_line;
 mod commands;
 mod lock_file;
+mod preflight;
 mod progress;
 mod screen_output;
 mod stop_signals;

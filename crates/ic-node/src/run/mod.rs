@@ -11,6 +11,7 @@ use anyhow::Context;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::startup::StartupSettings;
+use ic_settings::tls_rows::connections_column;
 use ic_settings::{ConsoleOutput, Environment, Settings};
 use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
 use ovsdb_daemon::logging::Logging;
@@ -309,12 +310,6 @@ fn open_resources(
         // A server may have to join a cluster before it has a database.
         allow_missing_databases: true,
     })
-}
-
-/// Returns the column with the remotes that clients have configured, in the notation of `--remote`.
-pub(crate) fn connections_column(database: IcDatabase) -> String {
-    let table = database.global_table();
-    format!("db:{},{table},connections", database.database())
 }
 
 fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ic_observer::reports::tls::{TlsMismatch, TlsReport};
 use ic_schemas::IcDatabase;
+use ic_settings::tls_rows::TlsConfig;
 use ic_settings::{RowAuthority, Settings};
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_server::admission::Plaintext;
@@ -13,7 +14,6 @@ use ovsdb_server::service::{LOCAL_SOCKET, Service};
 use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
 
-use super::config::TlsConfig;
 use super::mismatch::{self, PortFacts, RowKeys};
 use crate::view::sessions::is_ovn_ic;
 

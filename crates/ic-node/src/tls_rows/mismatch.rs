@@ -2,10 +2,9 @@
 
 use ic_observer::reports::tls::TlsMismatch;
 use ic_settings::RowAuthority;
+use ic_settings::tls_rows::demand::{self, PlainClients};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::Remote;
-
-use super::demand::{self, PlainClients};
 
 /// The keys that the row `SSL` names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,8 +8,6 @@
 //! `check` reports where the rows and the port differ meanwhile.
 
 mod check;
-mod config;
-mod demand;
 mod leadership;
 mod log;
 mod mismatch;
@@ -39,10 +37,9 @@ use tracing::Instrument as _;
 pub use self::check::TlsCheck;
 use ic_files::local_file::LocalFile;
 use ic_settings::directories::Directories;
+use ic_settings::tls_rows::demand::{self, PlainClients};
+use ic_settings::tls_rows::{TlsConfig, unusable_keys};
 use ic_settings::{RowAuthority, Settings};
-
-use self::config::TlsConfig;
-use self::demand::PlainClients;
 
 /// Interval at which the list of keys is compared with the keys in use.
 const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
@@ -55,33 +52,6 @@ enum WithoutKeys {
     Exit,
     /// A member that exited could take the quorum with it. The port opens when the reconciler has loaded the keys.
     ClosePort,
-}
-
-fn unusable_keys(name: &str, port: u16, error: &str) -> String {
-    format!(
-        "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
-         To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
-         to use other keys, set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
-    )
-}
-
-/// Returns whether the row `SSL` names keys that can be used. Blocks.
-///
-/// # Errors
-/// If the client port cannot open without them.
-pub(crate) fn has_keys(
-    database: IcDatabase,
-    settings: &Settings,
-    version: Version,
-) -> anyhow::Result<bool> {
-    let (rows, port) = (TlsConfig::read(database, version), settings.port(database));
-    let are_needed = rows.has_ssl_row
-        && settings.row_authority == RowAuthority::Full
-        && demand::of(rows.targets(), port) == Some(PlainClients::Nowhere);
-    match rows.load_keys() {
-        Err(error) if are_needed => bail!(unusable_keys(database.database(), port, &error)),
-        keys => Ok(keys.is_ok()),
-    }
 }
 
 /// The client port of one database, and what its rows may decide.

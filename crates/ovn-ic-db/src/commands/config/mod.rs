@@ -6,7 +6,6 @@ pub mod running;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use ic_node::preflight::{self, Predecessor};
 use ic_schemas::IcDatabase;
 use ic_settings::config::{Config, Fallback, PRESET, with_values};
 use ic_settings::directories::Directories;
@@ -20,6 +19,7 @@ use ovsdb_util::text;
 use super::run::PROGRAM;
 use crate::command_line::ConfigCommand;
 use crate::lock_file;
+use crate::preflight::{self, Predecessor};
 
 /// What would happen at the next start.
 #[derive(Debug, Default)]

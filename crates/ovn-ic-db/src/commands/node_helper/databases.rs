@@ -4,12 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use ic_node::preflight::files::ExistingFile;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ovsdb_daemon::program;
 use ovsdb_file::{Lock, sync_parent_dir};
 use ovsdb_util::text::shell_word;
+
+use crate::preflight::files::ExistingFile;
 
 /// Returns a line for each file with data, which changes if a server converts the file.
 pub fn formats(directory: &Path) -> Vec<String> {

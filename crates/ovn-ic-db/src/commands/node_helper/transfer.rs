@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use ic_node::preflight::files::ExistingFile;
-use ic_node::preflight::{self, Objections};
 use ic_settings::config::{Config, database_directory};
 use ic_settings::file::{SettingsFile, Values, store};
 use ic_settings::variables;
@@ -20,6 +18,8 @@ use super::keys::Keys;
 use super::start::{IMAGE, IMAGE_ID};
 use super::{create_dated_directory, localize, warn};
 use crate::commands::config::{changes, running};
+use crate::preflight::files::ExistingFile;
+use crate::preflight::{self, Objections};
 
 /// What a node sends. It is one JSON text, so a part of it is never taken for the whole.
 #[derive(Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use ovsdb_server::remote::Remote;
 
 /// Where the rows of a port with TLS admit clients without it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PlainClients {
+pub enum PlainClients {
     Nowhere,
     AtSomeAddresses,
     Everywhere,
@@ -14,7 +14,7 @@ pub(super) enum PlainClients {
 ///
 /// A database that has only `pssl:` rows asks for TLS whatever their ports are: otherwise a port that `ovsdb-server` did
 /// not open would take writes from any host.
-pub(super) fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<PlainClients> {
+pub fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<PlainClients> {
     let (mut tls, mut plain) = (Vec::new(), Vec::new());
     for target in targets {
         match target.parse() {

@@ -1,7 +1,10 @@
-//! Reads the rows `SSL` and `Connection`.
+//! Reads the TLS settings that a database has in its rows `SSL` and `Connection`.
+
+pub mod demand;
 
 use std::sync::Arc;
 
+use anyhow::bail;
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::tls_sources::{ResolvedTls, TlsSources};
 use ovsdb_engine::Version;
@@ -9,10 +12,11 @@ use ovsdb_net::tls::{Tls, TlsParameters};
 use ovsdb_server::remotes::{ColumnPath, DefaultOptions, DesiredRemotes};
 use ovsdb_server::service::DatabaseLookup;
 
-use crate::run::connections_column;
+use self::demand::PlainClients;
+use crate::{RowAuthority, Settings};
 
 /// The TLS configuration in one version of a database.
-pub(super) struct TlsConfig {
+pub struct TlsConfig {
     pub has_ssl_row: bool,
     remotes: DesiredRemotes,
     sources: TlsSources,
@@ -53,5 +57,39 @@ impl TlsConfig {
         self.sources
             .load(&self.resolved)?
             .ok_or_else(|| why.to_owned())
+    }
+}
+
+/// Returns the column with the remotes that clients have configured, in the notation of `--remote`.
+pub fn connections_column(database: IcDatabase) -> String {
+    let table = database.global_table();
+    format!("db:{},{table},connections", database.database())
+}
+
+/// Returns the error message for a port that requires TLS but has no usable keys.
+pub fn unusable_keys(name: &str, port: u16, error: &str) -> String {
+    format!(
+        "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
+         To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
+         to use other keys, set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
+    )
+}
+
+/// Returns whether the row `SSL` names keys that can be used. Blocks.
+///
+/// # Errors
+/// If the client port cannot open without them.
+pub fn has_keys(
+    database: IcDatabase,
+    settings: &Settings,
+    version: Version,
+) -> anyhow::Result<bool> {
+    let (rows, port) = (TlsConfig::read(database, version), settings.port(database));
+    let are_needed = rows.has_ssl_row
+        && settings.row_authority == RowAuthority::Full
+        && demand::of(rows.targets(), port) == Some(PlainClients::Nowhere);
+    match rows.load_keys() {
+        Err(error) if are_needed => bail!(unusable_keys(database.database(), port, &error)),
+        keys => Ok(keys.is_ok()),
     }
 }

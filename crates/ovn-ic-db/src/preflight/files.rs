@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use ic_files::inspection::{Inspected, Problem, inspect};
 use ic_files::local_file::{check_address, check_name};
 use ic_schemas::IcDatabase;
-use ic_settings::Settings;
 use ic_settings::directories::Directories;
+use ic_settings::{Settings, tls_rows};
 use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_util::text::shell_word;
 
 use super::Objections;
-use crate::tls_rows;
 
 /// A database file that exists.
 pub struct ExistingFile {
