@@ -11,9 +11,9 @@ use ovsdb::Uuid;
 use ovsdb_file::{Disk, FileSystem, Lock, LogError, Magic, Reader};
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart, Replayed};
-use ovsdb_server::service::client_host;
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
 use ovsdb_util::text::shell_word;
 

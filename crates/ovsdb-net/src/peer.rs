@@ -2,7 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use crate::address::Host;
 use crate::stream::Connection;
+
+/// The host of clients on Unix domain sockets.
+pub const LOCAL_SOCKET: &str = "local socket";
 
 /// Maximum length of a certificate's common name in bytes, four for each of the 64 characters of RFC 5280. A longer one
 /// is ignored, as the name is copied into messages and lists.
@@ -44,6 +48,21 @@ impl Peer {
     }
 }
 
+/// Returns the host in a client's address, such as `tcp:127.0.0.1:43210` or `ssl:[::1]:43210`: the IP address without
+/// brackets, or `local socket` for a client on a Unix domain socket.
+pub fn client_host(peer: &str) -> String {
+    let network = peer.strip_prefix("tcp:").or(peer.strip_prefix("ssl:"));
+    let Some((host, _)) = network.and_then(|address| address.rsplit_once(':')) else {
+        return LOCAL_SOCKET.to_owned();
+    };
+    let bare = host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'));
+    let host = bare.unwrap_or(host);
+    // IPv6 addresses and names have several spellings.
+    Host::parse(host).map_or_else(|| host.to_owned(), |host| host.to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -59,6 +78,21 @@ mod tests {
         ] {
             let peer = Peer::named(name, None).map(|peer| peer.address.to_string());
             assert_eq!(peer.as_deref(), address, "{name}");
+        }
+    }
+
+    #[test]
+    fn host_is_read_from_address() {
+        for (peer, host) in [
+            ("tcp:127.0.0.1:43210", "127.0.0.1"),
+            ("ssl:[fd00::7]:1", "fd00::7"),
+            ("tcp:[FD00:0::7]:1", "fd00::7"),
+            ("tcp:node1:6647", "node1"),
+            ("unix#7", LOCAL_SOCKET),
+            ("unix:/run/a:1", LOCAL_SOCKET),
+            ("", LOCAL_SOCKET),
+        ] {
+            assert_eq!(client_host(peer), host, "{peer}");
         }
     }
 }

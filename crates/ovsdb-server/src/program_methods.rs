@@ -28,7 +28,7 @@ pub struct MethodCall {
     pub method: String,
     /// The parameters as JSON text.
     pub params: String,
-    /// The client's host, see [`client_host`](crate::service::client_host).
+    /// The client's host, see [`client_host`](ovsdb_net::peer::client_host).
     pub host: String,
     /// Whether the client may write everything.
     pub may_write: bool,

@@ -8,7 +8,7 @@ use crate::report::behavior::LibraryMonitor;
 /// A request of Open vSwitch's C library for the changes since a transaction.
 pub struct ResumeRequest<'a> {
     pub database: &'a Database,
-    /// See [`client_host`](crate::service::client_host).
+    /// See [`client_host`](ovsdb_net::peer::client_host).
     pub host: String,
     pub monitor: LibraryMonitor,
     /// The transaction's ID as the client has sent it, which is never nil. It differs from the database's own ID if a

@@ -35,7 +35,7 @@ use crate::resume_check::ResumeCheck;
 use crate::server_database::{self, Model, Rows, Status};
 use sessions::SessionHandle;
 
-pub use clients::{ClientSession, LOCAL_SOCKET, client_host};
+pub use clients::ClientSession;
 pub(crate) use first_reply::LEADER_TIMEOUT;
 
 /// Updates a row of `_Server`.

@@ -9,8 +9,9 @@ use ic_schemas::IcDatabase;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::{RowAuthority, Settings};
 use ovsdb_daemon::control::server_commands::ServerContext;
+use ovsdb_net::peer::LOCAL_SOCKET;
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::service::{LOCAL_SOCKET, Service};
+use ovsdb_server::service::Service;
 use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
 

@@ -10,8 +10,8 @@ use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::GUARD;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Refusal, RefusalKind};
+use ovsdb_net::peer::client_host;
 use ovsdb_server::program_methods::MethodHandler;
-use ovsdb_server::service::client_host;
 
 use super::clock::{timestamp, timestamp_of};
 use super::{InterconnectionHandle, json};

@@ -2,8 +2,8 @@
 
 use ic_observer::reports::member::JoinWait;
 use ic_view::format::sentence_list;
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{JoinObstacle, MemberState, MemberStatus};
-use ovsdb_server::service::client_host;
 
 /// Returns what a server waits for, or `None` if it has joined. A damaged file has a finding of its own.
 pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {

@@ -4,9 +4,9 @@ use ic_observer::reports::member::{RaftMember, RaftReport};
 use ic_protocol::added_nodes::AddedNodes;
 use ic_view::view::Role;
 use ovsdb_net::address::Host;
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::status::{self as raft, MemberState, MemberStatus, Phase, ServerStatus};
-use ovsdb_server::service::client_host;
 
 /// Returns the report of a member. `node` is `None` while it searches for its cluster.
 pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {

@@ -9,9 +9,10 @@ use ic_observer::reports::clients::{HostFailure, Rejection, Session, Side, Visit
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_net::failed_hosts;
+use ovsdb_net::peer::LOCAL_SOCKET;
 use ovsdb_server::report::behavior::Behavior;
 use ovsdb_server::server_database;
-use ovsdb_server::service::{ClientSession, LOCAL_SOCKET};
+use ovsdb_server::service::ClientSession;
 
 use super::follow::session_number;
 use super::milliseconds;

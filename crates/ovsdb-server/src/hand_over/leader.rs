@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use ovsdb::Uuid;
+use ovsdb_net::peer::client_host;
 use ovsdb_net::stream::Connection;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::replica::Leadership;
@@ -15,7 +16,7 @@ use super::followers::{CHECK_INTERVAL, Contact, Followers};
 use super::route::followed_leader;
 use super::{HandOver, VouchedClient};
 use crate::remote_context::RemoteContext;
-use crate::service::{LEADER_TIMEOUT, Service, client_host};
+use crate::service::{LEADER_TIMEOUT, Service};
 use crate::session::Introduction;
 
 /// The leader's link with the follower that has handed a session over.

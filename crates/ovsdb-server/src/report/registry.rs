@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use ovsdb_net::peer::client_host;
 use parking_lot::Mutex;
 
 use super::behavior::Behavior;
 use crate::locks::SessionId;
-use crate::service::{ClientSession, client_host};
+use crate::service::ClientSession;
 
 /// Maximum number of ended sessions whose address is kept. A command such as `ovn-ic-sbctl` has often ended before its
 /// commit is looked at. When full, the oldest one is dropped.

@@ -5,11 +5,11 @@ use std::time::Instant;
 use ovsdb::json::Json;
 use ovsdb_engine::Transaction;
 use ovsdb_net::failed_hosts::Caller;
+use ovsdb_net::peer::{LOCAL_SOCKET, client_host};
 
 use super::Session;
 use crate::counters::SessionEnd;
 use crate::report::behavior::{LibraryMonitor, bounded};
-use crate::service::{LOCAL_SOCKET, client_host};
 
 /// What a session knows of its recorded behavior without a lock.
 #[derive(Default)]

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use ovsdb::json::write;
+use ovsdb_net::peer::client_host;
 
 use super::pending::ReplyBody;
 use super::{Request, Session};
@@ -10,7 +11,6 @@ use crate::counters::ErrorKind;
 use crate::mailbox::SessionEvent;
 use crate::program_methods::{MethodCall, MethodHandler, MethodResult};
 use crate::server_database;
-use crate::service::client_host;
 
 impl Session {
     /// Starts a call. Its reply keeps its place among those to other requests.

@@ -2,12 +2,12 @@
 
 use ovsdb::Uuid;
 use ovsdb::json::Json;
+use ovsdb_net::peer::client_host;
 
 use super::Session;
 use crate::database::Database;
 use crate::report::behavior::LibraryMonitor;
 use crate::resume_check::ResumeRequest;
-use crate::service::client_host;
 
 impl Session {
     /// Returns whether a valid monitor request may be answered.

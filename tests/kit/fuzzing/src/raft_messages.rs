@@ -3,12 +3,12 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use ovsdb_net::peer::{LOCAL_SOCKET, client_host};
 use ovsdb_net::probe::Probe;
 use ovsdb_raft::database_snapshot::apply;
 use ovsdb_raft::wire::extension::HAND_OVER;
 use ovsdb_raft::wire::{Address, Announcement, Body, Message};
 use ovsdb_server::hand_over::VouchedClient;
-use ovsdb_server::service::{LOCAL_SOCKET, client_host};
 
 use crate::sample_database::version;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use ic_view::view::Member;
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::status::{MemberStatus, Role};
-use ovsdb_server::service::client_host;
 
 use super::catalogue::{
     RAFT_APPLIED_INDEX, RAFT_APPLY_LAG, RAFT_COMMITTED_INDEX, RAFT_CONNECTED, RAFT_DECISION,

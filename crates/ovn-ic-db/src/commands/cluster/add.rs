@@ -7,7 +7,7 @@ use anyhow::{anyhow, bail, ensure};
 use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
-use ovsdb_server::service::client_host;
+use ovsdb_net::peer::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, Standalone, find_member};

@@ -18,9 +18,9 @@ use ic_view::view::{Member, View, Zone};
 use ovsdb_net::address::{Address, Host};
 use ovsdb_net::client::CallError;
 use ovsdb_net::names;
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseStatus};
-use ovsdb_server::service::client_host;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::command_line::{DatabaseFilter, LocalMemberFlags};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::bail;
 use ic_view::view::{Impairment, Member};
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};
-use ovsdb_server::service::client_host;
 
 use super::local_members::canonical;
 

@@ -8,8 +8,8 @@ use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
 use ic_view::view::{Writer, Zone};
 use ovsdb_daemon::program;
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberState, MemberStatus};
-use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};

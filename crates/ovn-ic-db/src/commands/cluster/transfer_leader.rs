@@ -6,8 +6,8 @@ use anyhow::{Context, bail};
 use ic_protocol::control::TRANSFER_LEADERSHIP;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Member, View};
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};
-use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, find_member, leader_host};

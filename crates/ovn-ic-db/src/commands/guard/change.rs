@@ -11,7 +11,7 @@ use ic_observer::guard::{RuleChange, revision, rule_changes};
 use ic_schemas::IcDatabase;
 use ic_view::format::{sentence_list, short_name};
 use ic_view::view::GuardMode;
-use ovsdb_server::service::client_host;
+use ovsdb_net::peer::client_host;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

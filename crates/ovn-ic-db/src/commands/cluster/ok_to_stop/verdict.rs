@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use ic_view::view::{Impairment, Member};
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberState, MemberStatus, ServerStatus};
-use ovsdb_server::service::client_host;
 use serde::Serialize;
 
 use crate::commands::cluster::quorum::{detection_time, has_connected, is_answering, report_of};
