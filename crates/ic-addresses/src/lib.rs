@@ -4,10 +4,14 @@
 //! as octal. [`parse_network`], [`parse_networks`] and
 //! [`parse_endpoint`] also accept what people type or paste.
 
+mod port;
+
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
+
+pub use port::{PortAddresses, port_addresses};
 
 /// Length of `::ffff:0:0/96`, under which an IPv6 socket shows its IPv4 clients.
 const MAPPED_LENGTH: u8 = 96;

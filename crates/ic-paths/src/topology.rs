@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ic_addresses::PortAddresses;
 use ic_rows::contents::Contents;
-use ic_rows::network::{Address, PortAddresses};
+use ic_rows::network::Address;
 use ic_rows::row::{Row, RowId};
 use ic_rows::switches::ROUTER_PORT;
 use ipnet::IpNet;

@@ -1,6 +1,6 @@
 //! Ports that the guard withholds, as another zone had their address first.
 
-use ic_rows::network::PortAddresses;
+use ic_addresses::PortAddresses;
 use ic_rows::row::{Row, RowId};
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use ic_addresses::port_addresses;
 use ic_view::name_order::{OrderedName, compare_names};
 use ic_view::view::{Gateway, Port, Subnet, Zone};
 use ipnet::IpNet;
 
 use super::Contents;
-use crate::network::{Network, port_addresses};
+use crate::network::Network;
 use crate::routes::{Entrance, Origin, Route};
 use crate::row::{Row, RowId};
 
