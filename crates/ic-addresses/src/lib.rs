@@ -11,7 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 
-pub use port::{PortAddresses, port_addresses};
+pub use port::{PortAddresses, port_addresses, port_words};
 
 /// Length of `::ffff:0:0/96`, under which an IPv6 socket shows its IPv4 clients.
 const MAPPED_LENGTH: u8 = 96;

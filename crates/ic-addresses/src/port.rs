@@ -6,9 +6,14 @@ use ipnet::IpNet;
 
 use crate::{Mac, parse_ip, parse_mac, parse_subnet};
 
+/// Splits a port's address into its MAC address, IP addresses and keywords.
+pub fn port_words(text: &str) -> impl Iterator<Item = &str> {
+    text.split([' ', '\t', ',']).filter(|word| !word.is_empty())
+}
+
 /// Returns the IP addresses of a port: `02:00:00:00:00:01 169.254.100.41/24 fe80::1/64` has two.
 pub fn port_addresses(text: &str) -> impl Iterator<Item = IpAddr> + '_ {
-    text.split([' ', ',']).filter_map(parse_ip)
+    port_words(text).filter_map(parse_ip)
 }
 
 /// The parts of a port's address, such as `02:00:00:00:00:01 169.254.100.41/24`.
@@ -26,7 +31,7 @@ pub struct PortAddresses {
 impl PortAddresses {
     pub fn new(text: &str) -> PortAddresses {
         let mut parts = PortAddresses::default();
-        for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
+        for word in port_words(text) {
             if let Ok(network) = parse_subnet(word) {
                 parts.networks.push(network);
             } else if let Ok(address) = word.parse() {

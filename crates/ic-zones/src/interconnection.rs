@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use ic_addresses::{Mac, parse_mac, parse_prefix, route_prefix};
+use ic_addresses::{Mac, PortAddresses, route_prefix};
 use ic_rows::listing::{ListedZone, Listing};
 use ic_rows::row::RowChange;
 use ipnet::IpNet;
@@ -105,14 +105,15 @@ impl Interconnection {
             });
         }
         for port in zone.ports {
-            let words = port.address.split_whitespace();
+            let addresses = PortAddresses::new(&port.address);
+            let hosts = addresses.bare.into_iter().map(IpNet::from);
             self.ports.push(TransitPort {
                 zone: zone.name.clone(),
                 name: port.name,
                 switch: port.switch,
                 key: port.tunnel_key,
-                mac: words.clone().next().and_then(parse_mac),
-                networks: words.filter_map(parse_prefix).collect(),
+                mac: addresses.mac,
+                networks: addresses.networks.into_iter().chain(hosts).collect(),
                 gateway: port.gateway.filter(|it| !it.is_empty()),
             });
         }
@@ -180,5 +181,32 @@ impl Interconnection {
     /// Returns the routes that a zone advertises, including withheld ones.
     pub(crate) fn offers_of<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = &'a Offer> {
         self.offers.iter().filter(move |it| it.zone == zone)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_rows::listing::ListedPort;
+
+    use super::*;
+
+    #[test]
+    fn port_addresses_may_be_separated_by_commas() {
+        let port = ListedPort {
+            name: "ts-az1".into(),
+            switch: "ts".into(),
+            kind: None,
+            gateway: None,
+            chassis: None,
+            tunnel_key: 1,
+            address: "02:00:00:00:00:01 169.254.100.1/24,fd00::1/112 10.0.0.1".into(),
+        };
+        let mut all = Interconnection::default();
+        all.add_zone(ListedZone {
+            ports: vec![port],
+            ..ListedZone::default()
+        });
+        let networks = Vec::from_iter(all.ports[0].networks.iter().map(IpNet::to_string));
+        assert_eq!(networks, ["169.254.100.1/24", "fd00::1/112", "10.0.0.1/32"]);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
-use ic_addresses::{Mac, parse_ip, parse_mac};
+use ic_addresses::{Mac, parse_ip, parse_mac, port_words};
 use ovsdb::{TableId, Uuid};
 use ovsdb_engine::{Row, RowChange, Version};
 
@@ -47,7 +47,7 @@ enum Claim {
 }
 
 fn words(port: Cells<'_>) -> impl Iterator<Item = &str> {
-    port.text("address").split([' ', '\t', ','])
+    port_words(port.text("address"))
 }
 
 fn has_router(port: Cells<'_>) -> bool {

@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
-use ic_addresses::parse_subnet;
+use ic_addresses::{parse_subnet, port_words};
 use ic_paths::findings::remedies::create_switch;
 use ic_rows::contents::Contents;
 use ic_rows::contents::zone_rows::uuid;
@@ -125,7 +125,7 @@ impl DeletedSwitches {
                     address,
                     ..
                 }) if new.is_none() => {
-                    let mut words = address.split_whitespace();
+                    let mut words = port_words(address);
                     // Only the port of a router has a network.
                     let (Some(mac), Some(network)) =
                         (words.next(), words.find(|it| parse_subnet(it).is_ok()))
