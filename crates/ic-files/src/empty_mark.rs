@@ -9,10 +9,10 @@ use ovsdb::json::Document;
 use ovsdb::{Datum, Schema, Uuid};
 use ovsdb_engine::record::{self, Strictness};
 use ovsdb_engine::{Placeholder, Version};
-use serde_json::{Value, json};
+use serde_json::json;
 
 pub const TABLE: &str = "IC_NB_Global";
-pub const COLUMN: &str = "external_ids";
+const COLUMN: &str = "external_ids";
 pub const KEY: &str = "ovn-ic-db-created-empty";
 /// The row of [`new_database`].
 pub const PLACEHOLDER: Placeholder = Placeholder {
@@ -45,15 +45,6 @@ pub fn removed_from(version: &Version) -> anyhow::Result<Version> {
     let pairs = pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()));
     let others = Vec::from_iter(pairs.filter(|(key, _)| *key != KEY));
     with_pairs(version.clone(), row, &others)
-}
-
-/// Returns the operations that remove the mark.
-pub fn removal(comment: &str) -> Vec<Value> {
-    vec![
-        json!({"op": "mutate", "table": TABLE, "where": [], "mutations": [[COLUMN, "delete", KEY]]}),
-        json!({"op": "comment", "comment": comment}),
-        json!({"op": "commit", "durable": true}),
-    ]
 }
 
 fn global_row(version: &Version) -> Option<(Uuid, &Datum)> {

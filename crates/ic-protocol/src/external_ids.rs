@@ -23,15 +23,24 @@ pub fn write_operations(
     comment: &str,
 ) -> Vec<Value> {
     let row = seen.map(|ids| json!({COLUMN: ["map", Vec::from_iter(ids)]}));
-    let pairs = Vec::from_iter(changes.iter().filter(|(_, value)| value.is_some()));
     let write = match seen {
-        None => json!({"op": "insert", "table": table, "row": {COLUMN: ["map", pairs]}}),
-        Some(_) => json!({"op": "mutate", "table": table, "where": [], "mutations": [
-            [COLUMN, "delete", ["set", Vec::from_iter(changes.keys())]], [COLUMN, "insert", ["map", pairs]]]}),
+        None => json!({"op": "insert", "table": table, "row": {COLUMN: new_pairs(changes)}}),
+        Some(_) => mutation(table, changes),
     };
     let wait = json!({"op": "wait", "table": table, "where": [], "columns": [COLUMN], "until": "==",
         "rows": row.as_slice(), "timeout": 0});
     vec![wait, write, json!({"op": "comment", "comment": comment})]
+}
+
+/// Returns the operation that applies `changes` to an existing row, for a write that does not depend on the other keys.
+pub fn mutation(table: &str, changes: &IdChanges) -> Value {
+    json!({"op": "mutate", "table": table, "where": [], "mutations": [
+        [COLUMN, "delete", ["set", Vec::from_iter(changes.keys())]], [COLUMN, "insert", new_pairs(changes)]]})
+}
+
+fn new_pairs(changes: &IdChanges) -> Value {
+    let pairs = changes.iter().filter(|(_, value)| value.is_some());
+    json!(["map", Vec::from_iter(pairs)])
 }
 
 /// The key in `external_ids` of `IC_NB_Global` with the counter that the last roll call has asked for.

@@ -16,6 +16,7 @@ use ic_files::empty_mark;
 use ic_observer::hold::{HoldEnd, UnfilledDatabase};
 use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
+use ic_protocol::external_ids::mutation;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_engine::Version;
@@ -23,7 +24,7 @@ use ovsdb_server::database::Database;
 use ovsdb_server::own_transaction;
 use ovsdb_server::resume_check::ResumeRequest;
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::unfilled::{Unfilled, short_id};
 use crate::observed_server::ObservedServer;
@@ -150,8 +151,10 @@ impl Hold {
 
     async fn remove_mark(self: Arc<Self>, database: Arc<Database>, why: &str) {
         let text = format!("zones of an earlier database are served from now on: {why}");
-        let name = std::iter::once(json!(NORTHBOUND.database()));
-        let params = Value::from_iter(name.chain(empty_mark::removal(&text))).to_string();
+        let removal = [(empty_mark::KEY.to_owned(), None)].into();
+        let params = json!([NORTHBOUND.database(), mutation(empty_mark::TABLE, &removal),
+            {"op": "comment", "comment": text}, {"op": "commit", "durable": true}])
+        .to_string();
         let version = database.committed().version.clone();
         let results = own_transaction::execute(&database, &version, params).await;
         drop((database, version));

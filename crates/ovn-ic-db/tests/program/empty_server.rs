@@ -7,6 +7,7 @@ use test_harness::fixtures::resume::kill_and_start;
 use test_harness::fixtures::zones::wait_for_finding;
 use test_harness::node::Node;
 use test_harness::ovn_ic::monitor;
+use test_harness::relay::{Afterwards, Moment, Relay};
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
@@ -155,6 +156,22 @@ fn setting_turns_the_hold_off() -> Result<()> {
     ensure!(resume(&node, FOREIGN)?.is_some());
     node.cli()
         .wait("zone release --dry-run", 0, "No zone is held back")?;
+    Ok(())
+}
+
+#[test]
+fn release_succeeds_although_its_connection_is_lost() -> Result<()> {
+    for moment in [Moment::InRequest, Moment::BeforeAnswer] {
+        let node = Node::started()?;
+        ensure!(resume(&node, FOREIGN)?.is_none());
+        let server = ([127, 0, 0, 1], node.port("nb")?).into();
+        let relay = Relay::start(server, "zone release", moment, Afterwards::Relayed)?;
+        let (nb, sb) = (relay.remote(), node.port("sb")?);
+        let line = format!("zone release --nb {nb} --sb tcp:127.0.0.1:{sb}");
+        node.cli().expect(&line, 0, "All zones are served")?;
+        relay.wait_until_cut()?;
+        eventually(|| resume(&node, FOREIGN)?.context("still held"))?;
+    }
     Ok(())
 }
 

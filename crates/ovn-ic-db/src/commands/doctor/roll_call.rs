@@ -8,7 +8,7 @@ use anyhow::{Context, bail, ensure};
 use ic_client::flags::QueryFlags;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
-use ic_protocol::external_ids::ROLL_CALL_KEY;
+use ic_protocol::external_ids::{ROLL_CALL_KEY, mutation};
 use ic_schemas::IcDatabase;
 use ic_view::format::{counted, sentence_list, short_name};
 use ic_view::view::{Evidence, View};
@@ -183,8 +183,7 @@ fn target(current: i64, zones: &[(String, i64)]) -> anyhow::Result<i64> {
 fn raise(requested: Option<i64>, target: i64, mark: Option<i64>) -> Vec<Value> {
     let table = "IC_NB_Global";
     let rows: Vec<Value> = requested.iter().map(|it| json!({COUNTER: it})).collect();
-    let mark = mark.map(|it| json!([ROLL_CALL_KEY, it.to_string()]));
-    let mark = json!(["map", Vec::from_iter(mark)]);
+    let mark = [(ROLL_CALL_KEY.to_owned(), mark.map(|it| it.to_string()))];
     let mut operations = vec![
         json!({"op": "wait", "table": table, "timeout": 0, "where": [],
         "columns": [COUNTER], "until": "==", "rows": rows}),
@@ -194,8 +193,7 @@ fn raise(requested: Option<i64>, target: i64, mark: Option<i64>) -> Vec<Value> {
     }
     operations.extend([
         json!({"op": "update", "table": table, "where": [], "row": {COUNTER: target}}),
-        json!({"op": "mutate", "table": table, "where": [], "mutations": [
-            ["external_ids", "delete", ["set", [ROLL_CALL_KEY]]], ["external_ids", "insert", mark]]}),
+        mutation(table, &mark.into()),
     ]);
     operations
 }

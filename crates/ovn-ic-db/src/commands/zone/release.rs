@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
-use ic_client::{LeaderRequirement, ServerConnection, TransactionOutcome, exit, read_results};
+use ic_client::{GlobalIds, exit};
 use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ic_view::view::View;
@@ -56,7 +56,12 @@ async fn release(
     flags: &ReleaseZonesFlags,
     preview: &Preview,
 ) -> anyhow::Result<bool> {
-    let is_marked = is_marked(query).await.context("nothing was changed")?;
+    let database = IcDatabase::Northbound;
+    let read = async || {
+        let ids = GlobalIds::read(query.servers.of(database), database, query.limit);
+        ids.await.context("nothing was changed")
+    };
+    let is_marked = read().await?.get(empty_mark::KEY).is_some();
     if !is_marked || flags.dry_run {
         return Ok(is_marked);
     }
@@ -64,32 +69,9 @@ async fn release(
         preview.confirm(!flags.yes)?;
     }
     // A connection from before the question may have missed an inactivity probe.
-    let mut server = connect(query).await.context("nothing was changed")?;
-    let results = server.transact(empty_mark::removal("ovn-ic-db zone release"), query.limit);
-    let results = results.await.context("outcome unknown: run it again")?;
-    if let TransactionOutcome::Rejected(why) = read_results(&results, 0) {
-        bail!("nothing was changed: {}: {why}", server.remote);
-    }
+    let mut ids = read().await?;
+    let removal = |_: &GlobalIds| Ok([(empty_mark::KEY.to_owned(), None)].into());
+    ids.change("ovn-ic-db zone release", removal).await?;
     record(&query.servers, "released the zones of an earlier database").await;
     Ok(true)
-}
-
-async fn is_marked(query: &ViewQuery) -> anyhow::Result<bool> {
-    let select = json!({"op": "select", "table": empty_mark::TABLE, "where": [], "columns": [empty_mark::COLUMN]});
-    let results = connect(query)
-        .await?
-        .transact(vec![select], query.limit)
-        .await?;
-    let pairs = results
-        .first()
-        .and_then(|it| it["rows"][0][empty_mark::COLUMN][1].as_array());
-    Ok(pairs
-        .into_iter()
-        .flatten()
-        .any(|pair| pair[0] == empty_mark::KEY))
-}
-
-async fn connect(query: &ViewQuery) -> anyhow::Result<ServerConnection> {
-    let database = IcDatabase::Northbound;
-    query.connect(database, LeaderRequirement::Leader).await
 }
