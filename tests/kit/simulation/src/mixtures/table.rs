@@ -4,17 +4,30 @@ use super::{Kind, Mixture, plots};
 use crate::bootstrap::LeaderIp;
 use crate::legacy::PreVotes;
 
+/// An existing cluster of three ovn-ic-db members. Each mixture sets its own name, times and actions.
+const DEFAULTS: Mixture = Mixture {
+    name: "",
+    members: &[3],
+    legacy: &[&[]],
+    bootstrap: &[None],
+    election_timers: &[300, 1000],
+    networks: &[500, 2_000, 20_000],
+    bandwidths: &[None],
+    disks: &[1_000, 10_000],
+    length: 0,
+    pause: 0,
+    max_fault: 0,
+    kinds: &[],
+    plot: None,
+};
+
 /// All mixtures.
 pub const MIXTURES: &[Mixture] = &[
     // Many elections, with disks that are slower than the election timer.
     Mixture {
         name: "elections",
         members: &[3, 3, 5],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[100],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
         disks: &[100_000, 400_000],
         length: 20_000,
         pause: 25,
@@ -29,16 +42,12 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Isolate, 30),
             (Kind::Transfer, 3),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     Mixture {
         name: "disks",
         members: &[1, 3, 3],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
         networks: &[500, 2_000],
-        bandwidths: &[None],
         disks: &[1_000, 4_000, 50_000],
         length: 20_000,
         pause: 40,
@@ -58,17 +67,12 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::HangingDisk, 3),
             (Kind::Compact, 10),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     Mixture {
         name: "partitions",
         members: &[3, 3, 5],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
         networks: &[500, 20_000, 200_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 20_000,
         pause: 40,
         max_fault: 2_000,
@@ -89,17 +93,13 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Transfer, 5),
             (Kind::Date, 1),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Connections that are replaced while messages are in flight, also by those of the member's next process.
     Mixture {
         name: "connections",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[1000, 2000],
         networks: &[20_000, 100_000],
-        bandwidths: &[None],
         disks: &[1_000],
         length: 15_000,
         pause: 25,
@@ -115,18 +115,13 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Cut, 10),
             (Kind::Transfer, 2),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Clients with sessions, at members that are isolated or paused for longer than the clients wait.
     Mixture {
         name: "clients",
         members: &[3, 3, 5],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[300],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 12_000,
         pause: 80,
         max_fault: 3_000,
@@ -144,17 +139,12 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Transfer, 2),
             (Kind::Rest, 4),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Tools at followers whose links fail, mostly in one direction, and return before the members give each other up.
     Mixture {
         name: "hand-over",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
         networks: &[500, 2_000],
-        bandwidths: &[None],
         disks: &[1_000],
         length: 5_000,
         pause: 60,
@@ -165,19 +155,13 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Isolate, 1),
             (Kind::Crash, 1),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Faults that seldom cause an election, and many rests, so that the next fault does not repair what one has left
     // stuck. With an election timer of 1 s, a leader repeats its request just when the follower has reopened its file.
     Mixture {
         name: "quiet",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[1000, 2000, 2000],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 6_000,
         pause: 40,
         max_fault: 3_000,
@@ -192,34 +176,23 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Compact, 5),
             (Kind::Rest, 30),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Pipelines that fill the leader's queue, without faults.
     Mixture {
         name: "floods",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[1000],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
         disks: &[1_000],
         length: 450,
         pause: 150,
         max_fault: 1,
         kinds: &[(Kind::Flood, 1)],
-        plot: None,
+        ..DEFAULTS
     },
     // Schema conversions during changes of the leader.
     Mixture {
         name: "conversions",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[300],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 15_000,
         pause: 40,
         max_fault: 800,
@@ -235,18 +208,12 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Reset, 5),
             (Kind::Transfer, 10),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Changes of the guard's rules and of routes during changes of the leader.
     Mixture {
         name: "guard",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[300],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 15_000,
         pause: 25,
         max_fault: 800,
@@ -260,17 +227,11 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Compact, 3),
             (Kind::Transfer, 8),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     Mixture {
         name: "members",
         members: &[1, 3, 3],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 30_000,
         pause: 60,
         max_fault: 2_000,
@@ -292,23 +253,18 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Kick, 2),
             (Kind::Wipe, 4),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Nodes that decide which one creates the cluster. All faults are shorter than the time after which an unreachable
     // node counts as having no cluster: after that time, a second cluster is correct behavior.
     Mixture {
         name: "bootstrap",
         members: &[3, 3, 5],
-        legacy: &[&[]],
         bootstrap: &[
             Some(LeaderIp::Unset),
             Some(LeaderIp::First),
             Some(LeaderIp::FirstOnOthers),
         ],
-        election_timers: &[300, 1000],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 20_000,
         pause: 50,
         max_fault: 800,
@@ -325,23 +281,19 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Transfer, 10),
             (Kind::Wipe, 15),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Whole nodes, among which a second cluster arises. Writes are rare, as only a cluster without data gives way by
     // itself.
     Mixture {
         name: "two-clusters",
         members: &[2, 3, 3, 3, 3, 5, 5],
-        legacy: &[&[]],
         bootstrap: &[
             Some(LeaderIp::Unset),
             Some(LeaderIp::First),
             Some(LeaderIp::FirstOnOthers),
         ],
         election_timers: &[1000],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 60_000,
         pause: 5_000,
         max_fault: 6_000,
@@ -356,18 +308,15 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Wipe, 1),
         ],
         plot: Some(plots::add_second_cluster),
+        ..DEFAULTS
     },
     // Links on which a transaction or a snapshot takes many election timers. Faults are rare, so that the leader mostly
     // has to stay.
     Mixture {
         name: "far",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
         election_timers: &[1000],
         networks: &[2_000, 20_000],
         bandwidths: &[Some(20_000), Some(50_000)],
-        disks: &[1_000, 10_000],
         length: 40_000,
         pause: 250,
         max_fault: 3_000,
@@ -383,7 +332,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Crash, 1),
             (Kind::Restart, 1),
         ],
-        plot: None,
+        ..DEFAULTS
     },
     // Members that run ovsdb-server. Each cluster has at most one with confused pre-votes: two of them can elect two
     // leaders for one term.
@@ -397,11 +346,6 @@ pub const MIXTURES: &[Mixture] = &[
             &[PreVotes::None, PreVotes::Correct, PreVotes::Correct],
             &[PreVotes::None, PreVotes::None, PreVotes::Confused],
         ],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
-        networks: &[500, 2_000, 20_000],
-        bandwidths: &[None],
-        disks: &[1_000, 10_000],
         length: 20_000,
         pause: 40,
         max_fault: 1_000,
@@ -418,6 +362,6 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Cut, 3),
             (Kind::Transfer, 5),
         ],
-        plot: None,
+        ..DEFAULTS
     },
 ];
