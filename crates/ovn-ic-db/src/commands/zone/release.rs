@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
-use ic_client::{GlobalIds, exit};
+use ic_client::{GlobalIds, LeaderRequirement, exit};
 use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ic_view::view::View;
@@ -14,6 +14,8 @@ use serde_json::json;
 use crate::command_line::ReleaseZonesFlags;
 use crate::commands::preview::{Preview, awaited_switches};
 use crate::screen_output::{print_json, print_screen};
+
+const DATABASE: IcDatabase = IcDatabase::Northbound;
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &ReleaseZonesFlags) -> Result<ExitCode, ExitCode> {
@@ -56,12 +58,7 @@ async fn release(
     flags: &ReleaseZonesFlags,
     preview: &Preview,
 ) -> anyhow::Result<bool> {
-    let database = IcDatabase::Northbound;
-    let read = async || {
-        let ids = GlobalIds::read(query.servers.of(database), database, query.limit);
-        ids.await.context("nothing was changed")
-    };
-    let is_marked = read().await?.get(empty_mark::KEY).is_some();
+    let is_marked = is_marked(query).await.context("nothing was changed")?;
     if !is_marked || flags.dry_run {
         return Ok(is_marked);
     }
@@ -69,9 +66,17 @@ async fn release(
         preview.confirm(!flags.yes)?;
     }
     // A connection from before the question may have missed an inactivity probe.
-    let mut ids = read().await?;
+    let ids = GlobalIds::read(query.servers.of(DATABASE), DATABASE, query.limit).await;
+    let mut ids = ids.context("nothing was changed")?;
     let removal = |_: &GlobalIds| Ok([(empty_mark::KEY.to_owned(), None)].into());
     ids.change("ovn-ic-db zone release", removal).await?;
     record(&query.servers, "released the zones of an earlier database").await;
     Ok(true)
+}
+
+/// Reads a copy, because `GlobalIds::read` sends an operation that a read-only remote rejects, and a dry run must work there.
+async fn is_marked(query: &ViewQuery) -> anyhow::Result<bool> {
+    let server = query.connect(DATABASE, LeaderRequirement::Leader).await?;
+    let ids = GlobalIds::read_copy(&server.remote, DATABASE, query.limit).await?;
+    Ok(ids.contains_key(empty_mark::KEY))
 }
