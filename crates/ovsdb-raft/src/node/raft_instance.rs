@@ -113,6 +113,7 @@ impl RaftInstance {
     pub(super) fn state(&self, unhandled_bytes: usize) -> RaftState {
         let (members, applied_members) = (self.members(), self.shared.progress().members);
         let (applied, stored_term) = (self.shared.last(), self.store.term());
+        let (_, last) = self.store.ends();
         debug_assert!(
             applied.index <= self.store.commit_index(),
             "only committed entries are applied"
@@ -124,6 +125,7 @@ impl RaftInstance {
             leader: metrics.current_leader,
             term: metrics.current_term,
             stored_term,
+            last_term: last.term,
             applied_term: applied.term,
             applied_index: applied.index,
             members,

@@ -49,6 +49,8 @@ pub(super) struct RaftState {
     pub term: Term,
     /// The term in the log, which can be newer.
     pub stored_term: Term,
+    /// The term of the last entry, applied or not.
+    pub last_term: Term,
     /// The term of the last applied entry.
     pub applied_term: Term,
     /// The index of the last applied entry.

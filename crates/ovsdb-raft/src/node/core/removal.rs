@@ -72,11 +72,17 @@ impl MemberCore {
         })
     }
 
-    /// Handles a notice. It counts only if this server has lost its quorum, and knows of no later term and no later
-    /// entry: a leader that had added this server since would have sent it both.
+    /// Handles a notice. It counts only if this server has lost its quorum, and has no entry that is later than
+    /// the notice: a leader that had added this server since would have sent it one.
+    ///
+    /// This server's own term proves nothing. A removed server raises it with each election that it starts without
+    /// pre-votes, and the cluster never follows, so every later notice would look outdated.
     pub fn on_removal_notice(&mut self, raft: &RaftState, notice: RemovalNotice) -> NoticeAction {
-        let is_outdated = notice.term < raft.stored_term
-            || notice.index.is_some_and(|index| index < raft.applied_index);
+        let is_outdated = match notice.index {
+            Some(index) => notice.term < raft.last_term || index < raft.applied_index,
+            // Without an index, only the term can show that the sender lags.
+            None => notice.term < raft.stored_term,
+        };
         let has_quorum = self.leadership.reported().connected || self.leadership.is_catching_up();
         if raft.is_leader || has_quorum || is_outdated {
             return NoticeAction::Ignore;

@@ -140,6 +140,7 @@ fn change(raft: &mut RaftState, line: Line<'_>) {
     }
     if let Some(index) = line.value("applied") {
         (raft.applied_term, raft.applied_index) = (raft.term, index);
+        raft.last_term = raft.term;
     }
     if let Some(members) = line.list("members") {
         raft.members = servers(members);
