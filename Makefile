@@ -11,7 +11,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run demo build release image dist clean help check test soak lint advisories packages base-images test-runner \
+.PHONY: run demo build release image dist clean help check test doctests soak lint advisories packages base-images test-runner \
 	simulate catalogue days endurance upgrade-test package-test kubernetes-test from-nothing-test fuzz bench faults world instructions
 
 ## Build and run
@@ -78,6 +78,9 @@ check: lint ## the lints and `cargo test`; needs no root and no OVN
 
 test: ## that, and real OVN, packets, containers and the package; installs what it can
 	@$(SETUP)/run-tests.sh $(NEXTEST) nextest run $(LOCKED)
+
+doctests:
+	$(CARGO) test $(LOCKED) --workspace --doc
 
 # Runs the system tests whose names start with a match of $(1), including ignored ones.
 system_tests = $(NEXTEST) nextest run $(LOCKED) --workspace --test system --profile soak --run-ignored all \

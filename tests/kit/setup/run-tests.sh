@@ -91,6 +91,8 @@ fi
 # Most system tests wait for timers of real programs, so several share a CPU. The limit bounds their memory.
 threads=$(($(nproc) * 4))
 [ $threads -le 24 ] || threads=24
+# nextest runs no doctests. They come first, so that its summary is the last line.
+$make --no-print-directory doctests || status=$?
 "$@" --workspace --no-fail-fast --test-threads "${NEXTEST_TEST_THREADS:-$threads}" --filterset "$filter" || status=$?
 [ -z "$left_out" ] || report
 exit $status

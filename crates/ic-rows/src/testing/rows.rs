@@ -1,13 +1,15 @@
 //! Rows as text, one a line. A line that begins with `-` deletes the row.
 //!
-//!     switch ts 169.254.100.0/24
-//!     router tr
-//!     datapath ts 5
-//!     zone az1
-//!     gateway az1 az1-worker 192.168.71.11
-//!     port az1 ts 169.254.100.41 az1-worker
-//!     route az1 ts 10.16.0.1/16 169.254.100.41
-//!     join az1 41 10.16.0.1/16
+//! ```text
+//! switch ts 169.254.100.0/24
+//! router tr
+//! datapath ts 5
+//! zone az1
+//! gateway az1 az1-worker 192.168.71.11
+//! port az1 ts 169.254.100.41 az1-worker
+//! route az1 ts 10.16.0.1/16 169.254.100.41
+//! join az1 41 10.16.0.1/16
+//! ```
 //!
 //! `port` is named as Kube-OVN does it, `plain-port` is not. Its addresses are separated by commas, and in a /24 unless
 //! they have a length; its router may follow its gateway. A gateway's tunnel type may follow its address. `static` and
