@@ -234,7 +234,7 @@ pub(crate) fn time(now: Timestamp, utc: bool, format: &str) -> String {
     } else {
         TimeZone::system()
     };
-    let formatted = jiff::fmt::strtime::format(format, &now.to_zoned(zone));
+    let formatted = jiff::fmt::strtime::format(format, &now.to_zoned_datetime(zone));
     let text = formatted.unwrap_or_else(|_| format.to_owned());
     let Some(begin) = text.find('#') else {
         return text;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use openraft::error::RPCError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use ovsdb_util::counters::Histogram;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -13,13 +13,13 @@ use super::pending_requests::ReplyKey;
 use super::pipeline::AwaitResponse;
 use super::rpc::{PendingReply, RpcClient, RpcFailure};
 use crate::entry::{Index, ServerId, Term};
-use crate::raft::{TypeConfig, from_raft};
+use crate::raft::{LogId, TypeConfig, from_raft};
 use crate::wire::Body;
 use crate::wire::message::{AppendRequest, AppendResult, EntryBatch};
 use crate::wire::transport::ConnectionId;
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Response = AppendEntriesResponse<TypeConfig>;
+type Response = openraft::raft::AppendResult<TypeConfig>;
 
 /// Sender of append requests to one peer.
 #[derive(Debug)]
@@ -86,9 +86,8 @@ impl AppendClient {
         request: Request,
     ) -> Result<PendingAppend, RpcFailure> {
         let term = request.vote.leader_id.term;
-        let (prev_term, prev_index) = request
-            .prev_log_id
-            .map_or((0, 0), |id| (id.leader_id, id.index));
+        let (prev, last) = (request.prev_log_id, request.last_log_id());
+        let (prev_term, prev_index) = prev.map_or((0, 0), |id| (id.leader_id, id.index));
         let key = ReplyKey::Append {
             prev_index,
             prev_term,
@@ -106,7 +105,8 @@ impl AppendClient {
         Ok(PendingAppend {
             reply: wire.send_request(self.target, link, key, &body, timeout)?,
             term,
-            prev_index,
+            prev,
+            last,
             sent_at: Instant::now(),
             round_trips: self.round_trips(),
         })
@@ -127,7 +127,10 @@ impl AppendClient {
 pub(super) struct PendingAppend {
     reply: PendingReply,
     term: Term,
-    prev_index: Index,
+    /// The entry before those of the request, or `None` if they begin the log.
+    prev: Option<LogId>,
+    /// The last entry that a success confirms.
+    last: Option<LogId>,
     sent_at: Instant,
     round_trips: Option<Arc<Histogram>>,
 }
@@ -146,11 +149,13 @@ impl PendingAppend {
             // The reply may be to a request that this server sent as leader of that term, with other entries at the
             // same indexes.
             _ if reply.term < self.term => return failed("reply from an earlier term"),
-            _ if reply.term > self.term => Response::HigherVote(bare(reply.term)),
-            AppendResult::Ok => Response::Success,
-            AppendResult::Inconsistency if self.prev_index > 0 => Response::Conflict,
-            // Without a preceding entry there can be no conflict, and openraft has no earlier entry to go back to.
-            AppendResult::Inconsistency => return failed("the peer rejected the first log entry"),
+            _ if reply.term > self.term => Err(AppendError::HigherVote(bare(reply.term))),
+            AppendResult::Ok => Ok(self.last),
+            AppendResult::Inconsistency => match self.prev {
+                Some(log_id) => Err(AppendError::Conflict { log_id, hint: None }),
+                // Without a preceding entry there can be no conflict, and openraft has no earlier entry to go back to.
+                None => return failed("the peer rejected the first log entry"),
+            },
             AppendResult::IoError => return failed("the peer cannot write its log"),
         };
         Ok((response, reply.log_end))

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use uuid::Uuid;
 
 use super::core::elections::{TimerAction, VoteDecision};
@@ -118,10 +118,7 @@ impl RunningMember {
     /// names it. If there is no vote to name, nothing is sent.
     async fn consider_vote(&self, instance: &RaftInstance, from: ServerId, request: &WireVote) {
         let candidate = Vote::new(request.term, from);
-        let mut rpc = VoteRequest::<TypeConfig>::new(candidate, last_log_id(request));
-        // The core has accepted the candidate already, so openraft must ignore its lease.
-        rpc.leadership_transfer = true;
-        let Ok(response) = instance.raft.vote(rpc).await else {
+        let Some(response) = instance.request_vote(candidate, last_log_id(request)).await else {
             return;
         };
         let votes = match response.vote_granted {
@@ -220,10 +217,28 @@ impl RaftInstance {
         // This is a vote request of the nil ID, with a log that is never behind. `LeaderId` orders that vote below all
         // others of its term, so it replaces no real vote, and a real one can still follow.
         let last = LogId::new(u64::MAX, u64::MAX);
-        let mut rpc = VoteRequest::<TypeConfig>::new(bare(term), Some(last));
-        rpc.leadership_transfer = true;
-        // This fails only if openraft has stopped.
-        let _ = self.raft.vote(rpc).await;
+        self.request_vote(bare(term), Some(last)).await;
+    }
+
+    /// Asks this server's openraft for a vote. Returns `None` if openraft has stopped.
+    ///
+    /// The core has accepted the candidate already, so openraft must ignore its lease. It does that for a leadership
+    /// transfer from its current leader. If the request has named an outdated one, the response has the current one.
+    async fn request_vote(
+        &self,
+        candidate: Vote,
+        last: Option<LogId>,
+    ) -> Option<VoteResponse<TypeConfig>> {
+        let mut current = self.vote();
+        loop {
+            let mut rpc = VoteRequest::<TypeConfig>::new(candidate, last);
+            rpc.leadership_transfer_from = Some(current);
+            let response = self.raft.vote(rpc).await.ok()?;
+            if response.vote_granted || response.vote == current {
+                return Some(response);
+            }
+            current = response.vote;
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use tokio::sync::mpsc;
 
 use super::core::election_timer::MAX_HANDLING_TIMERS;
@@ -256,20 +256,20 @@ impl RunningMember {
         // Only what is on disk may be confirmed. The term and the log end are therefore those of openraft's response,
         // and not those of the store, which may have changed since.
         let (result, term, log_end) = match appended {
-            Ok(AppendEntriesResponse::Success) => {
+            Ok(Ok(_)) => {
                 debug_assert!(
                     instance.store.term() >= term,
                     "the leader's term is saved before the reply"
                 );
                 (AppendResult::Ok, term, prev_log_index + n_entries + 1)
             }
-            Ok(rejection) => {
+            Ok(Err(rejection)) => {
                 let log_end = instance.store.ends().1.index + 1;
                 // A later term makes the leader step down, so the reply only contains one if openraft has rejected the
                 // term.
                 let later_term = match rejection {
-                    AppendEntriesResponse::HigherVote(vote) => vote.leader_id.term,
-                    _ => term,
+                    AppendError::HigherVote(vote) => vote.leader_id.term,
+                    AppendError::Conflict { .. } => term,
                 };
                 match instance.synced().await {
                     true => (AppendResult::Inconsistency, later_term, log_end),

@@ -10,7 +10,7 @@ use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError,
 use openraft::impls::BasicNode;
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::time::Instant;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::append_client::AppendClient;
 use super::pending_requests::ReplyKey;
-use super::pipeline::{AwaitResponse, StreamResponse, range_of};
+use super::pipeline::{AwaitResponse, StreamResponse};
 use super::replication::Replication;
 use super::rpc::{RpcClient, RpcFailure};
 use crate::database_snapshot::DatabaseSnapshot;
@@ -97,7 +97,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         self.replication.client.send(rpc)?.response().await
     }
 
@@ -110,11 +110,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let client = &self.replication.client;
-        let heartbeat = move |request| async move {
-            let (prev, last) = range_of(&request);
-            let response = client.heartbeat(request).await?;
-            Ok(response.into_stream_result(prev, last))
-        };
+        let heartbeat = move |request| async move { Ok(client.heartbeat(request).await?) };
         let responses = match self.sends_heartbeats {
             true => requests.then(heartbeat).boxed(),
             false => self.replication.responses(requests),
@@ -259,7 +255,7 @@ fn vote_request(rpc: &VoteRequest<TypeConfig>, term: Term, is_prevote: bool) -> 
         term,
         last_log_index: last.map_or(0, |id| id.index),
         last_log_term: last.map_or(0, |id| id.leader_id),
-        leadership_transfer: rpc.leadership_transfer,
+        leadership_transfer: rpc.leadership_transfer_from.is_some(),
         is_prevote,
     })
 }

@@ -10,15 +10,14 @@ use std::collections::VecDeque;
 use futures_util::{Stream, StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::error::RPCError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 
-use crate::raft::{LogId, ProposalCommand, TypeConfig};
+use crate::raft::{ProposalCommand, TypeConfig};
 
 /// openraft's result of one request.
-pub(super) type StreamResponse = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+pub(super) type StreamResponse = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Response = Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Maximum number of requests without a reply. When it is reached, no further request is taken from openraft.
 const MAX_IN_FLIGHT_APPENDS: usize = 16;
@@ -42,14 +41,12 @@ pub(super) trait AppendTransport: Sync {
 /// A request that was sent and has a response later.
 pub(super) trait AwaitResponse: Send {
     /// Waits for the response. Cancel safe: if the future is dropped, a later call still returns the response.
-    fn response(&mut self) -> impl Future<Output = Response> + Send;
+    fn response(&mut self) -> impl Future<Output = StreamResponse> + Send;
 }
 
 /// A request without a response yet.
 struct InFlightAppend<A> {
     sent: A,
-    prev: Option<LogId>,
-    last: Option<LogId>,
     /// Approximate size of the entries in bytes, or 0 if there are none.
     bytes: usize,
 }
@@ -88,7 +85,7 @@ where
 
 enum PipelineEvent {
     /// Response to the first request in flight.
-    Response(Response),
+    Response(StreamResponse),
     /// A new request, or `None` if there are no more.
     Request(Option<Request>),
 }
@@ -105,7 +102,10 @@ where
                 return None;
             }
             match self.next_event().await {
-                PipelineEvent::Response(response) => return self.finish_first(response),
+                PipelineEvent::Response(response) => {
+                    self.in_flight.pop_front();
+                    return Some(response);
+                }
                 PipelineEvent::Request(Some(request)) => {
                     if let Err(error) = self.send(request) {
                         return Some(Err(error));
@@ -141,27 +141,13 @@ where
     }
 
     fn send(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {
-        let ((prev, last), bytes) = (range_of(&request), size_of_entries(&request));
+        let bytes = size_of_entries(&request);
         self.in_flight.push_back(InFlightAppend {
             sent: self.transport.send(request)?,
-            prev,
-            last,
             bytes,
         });
         Ok(())
     }
-
-    /// Removes the first request in flight, and converts its response to openraft's result.
-    fn finish_first(&mut self, response: Response) -> Option<StreamResponse> {
-        let InFlightAppend { prev, last, .. } = self.in_flight.pop_front()?;
-        Some(response.map(|response| response.into_stream_result(prev, last)))
-    }
-}
-
-/// Returns the entry before those of a request, and its last one. They are the same if it has no entries.
-pub(super) fn range_of(request: &Request) -> (Option<LogId>, Option<LogId>) {
-    let last = request.entries.last().map(|entry| entry.log_id);
-    (request.prev_log_id, last.or(request.prev_log_id))
 }
 
 fn size_of_entries(request: &Request) -> usize {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures_util::{Stream, StreamExt, stream};
 use openraft::base::BoxStream;
 use openraft::error::RPCError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use parking_lot::Mutex;
 
 use super::append_client::{AppendClient, PendingAppend};
@@ -19,7 +19,7 @@ use crate::file::Store;
 use crate::raft::{LogId, TypeConfig};
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Response = AppendEntriesResponse<TypeConfig>;
+type Response = AppendResult<TypeConfig>;
 
 /// A leader's replication to one follower, in one term.
 #[derive(Debug)]
@@ -56,7 +56,6 @@ impl Replication {
         let parts = stream::unfold(Some(requests), move |requests| async move {
             let mut requests = requests?;
             let mut request = requests.next().await?;
-            let (prev, last) = pipeline::range_of(&request);
             let response = match self.compare(&request).await {
                 Ok(Comparison::SendAfter(index)) => {
                     skip_through(&mut request, index);
@@ -64,7 +63,7 @@ impl Replication {
                     let responses = pipeline::responses(self, rest);
                     return Some((responses.map(|it| self.on_response(it)).boxed(), None));
                 }
-                Ok(Comparison::Answered(response)) => Ok(response.into_stream_result(prev, last)),
+                Ok(Comparison::Answered(response)) => Ok(response),
                 Err(failure) => Err(failure.into()),
             };
             let requests = self.note_success(&response).then_some(requests);
@@ -75,8 +74,8 @@ impl Replication {
 
     /// Asks the follower until it is known which entries of a request it needs.
     async fn compare(&self, request: &Request) -> Result<Comparison, RpcFailure> {
-        let (prev, last) = pipeline::range_of(request);
-        let [prev, last] = [prev, last].map(|id| id.map_or(0, |id| id.index));
+        let [prev, last] =
+            [request.prev_log_id, request.last_log_id()].map(|id| id.map_or(0, |id| id.index));
         if prev == last {
             let (response, _) = self.ask(request, prev).await?;
             return Ok(Comparison::Answered(response));
@@ -87,7 +86,7 @@ impl Replication {
             let step = self.follower.lock().next_step(prev, last, log_end);
             let index = match step {
                 AppendStep::Ask(index) => index,
-                AppendStep::Confirm => return Ok(Comparison::Answered(Response::Success)),
+                AppendStep::Confirm => return Ok(Comparison::Answered(Ok(request.last_log_id()))),
                 AppendStep::SendAfter(index) => {
                     debug_assert!((prev..last).contains(&index));
                     return Ok(Comparison::SendAfter(index));
@@ -95,11 +94,11 @@ impl Replication {
             };
             debug_assert!(index >= prev);
             match self.ask(request, index).await? {
-                (Response::Success, _) => self.follower.lock().on_present(index),
-                (Response::Conflict, log_end) => {
+                (Ok(_), _) => self.follower.lock().on_present(index),
+                (conflict @ Err(AppendError::Conflict { .. }), log_end) => {
                     self.follower.lock().on_absent(index, log_end);
                     if index == prev {
-                        return Ok(Comparison::Answered(Response::Conflict));
+                        return Ok(Comparison::Answered(conflict));
                     }
                 }
                 (other, _) => return Ok(Comparison::Answered(other)),
@@ -130,7 +129,7 @@ impl Replication {
 
     /// Records a response of the pipeline, and returns the one for openraft.
     fn on_response(&self, response: StreamResponse) -> StreamResponse {
-        if let Ok(Err(StreamAppendError::Conflict(at))) = &response {
+        if let Ok(Err(AppendError::Conflict { log_id: at, .. })) = &response {
             // The follower has dropped a request, or has lost entries. openraft would take the conflict for one with its
             // own request, which may have begun earlier. After a failure it repeats that request, which is compared anew.
             *self.follower.lock() = FollowerLog::default();

@@ -9,7 +9,7 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use super::types::{ApplyResponse, LogId, TypeConfig, from_raft, membership_of};
+use super::types::{ApplyResponse, LogId, Membership, TypeConfig, from_raft, membership_of};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::{Entry, Payload, Servers, Term};
 use crate::file::replay::DEFAULT_ELECTION_TIMER;
@@ -18,10 +18,9 @@ use crate::replica::Replica;
 use ovsdb_util::blocking::{block_if_large, run_blocking};
 
 /// Snapshot of openraft.
-pub type Snapshot =
-    openraft::Snapshot<Term, uuid::Uuid, openraft::impls::BasicNode, Arc<DatabaseSnapshot>>;
-type Meta = openraft::SnapshotMeta<Term, uuid::Uuid, openraft::impls::BasicNode>;
-type StoredMembership = openraft::StoredMembership<Term, uuid::Uuid, openraft::impls::BasicNode>;
+pub type Snapshot = openraft::Snapshot<Term, Membership, Arc<DatabaseSnapshot>>;
+type Meta = openraft::SnapshotMeta<Term, Membership>;
+type StoredMembership = openraft::StoredMembership<Term, Membership>;
 
 /// Maximum number of entries that are applied at once. It is limited because readers of the log wait meanwhile.
 const MAX_BATCH_ENTRIES: usize = 256;

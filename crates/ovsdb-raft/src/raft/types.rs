@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bytes::Bytes;
+use openraft::EntryPayload;
 use openraft::impls::BasicNode;
 use openraft::raft::responder::Responder;
-use openraft::{EntryPayload, Membership};
 use uuid::Uuid;
 
 use super::LeaderId;
@@ -24,7 +24,9 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Term = Term;
     type LeaderId = LeaderId;
     type Vote = openraft::impls::Vote<LeaderId>;
-    type Payload = EntryPayload<ProposalCommand, ServerId, BasicNode>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::impls::ChangeMembers<ServerId, BasicNode>;
+    type Payload = EntryPayload<ProposalCommand, Membership>;
     type Entry = RaftEntry;
     type Responder<T>
         = ProposalResponder<T>
@@ -55,6 +57,9 @@ where
         (self.0)(result);
     }
 }
+
+/// Members of a cluster, with their addresses.
+pub type Membership = openraft::Membership<ServerId, BasicNode>;
 
 /// Term and index of an entry.
 pub type LogId = openraft::LogId<Term>;
@@ -89,7 +94,7 @@ pub struct ApplyResponse {
 }
 
 /// Log entry of openraft.
-pub type RaftEntry = openraft::Entry<Term, EntryPayload<ProposalCommand, ServerId, BasicNode>>;
+pub type RaftEntry = openraft::Entry<Term, EntryPayload<ProposalCommand, Membership>>;
 
 /// Converts an entry from openraft's type.
 pub fn from_raft(entry: RaftEntry) -> Entry {
@@ -121,7 +126,7 @@ pub fn to_raft(entry: Entry) -> Result<RaftEntry, NoVoters> {
 }
 
 /// Returns the servers of a membership. All of them are voters, as OVSDB has no other members.
-pub fn servers_of(membership: &Membership<ServerId, BasicNode>) -> Servers {
+pub fn servers_of(membership: &Membership) -> Servers {
     membership
         .nodes()
         .map(|(id, node)| (*id, node.addr.clone()))
@@ -134,7 +139,7 @@ pub fn servers_of(membership: &Membership<ServerId, BasicNode>) -> Servers {
 pub struct NoVoters;
 
 /// Returns a membership in which all servers are voters.
-pub fn membership_of(servers: &Servers) -> Result<Membership<ServerId, BasicNode>, NoVoters> {
+pub fn membership_of(servers: &Servers) -> Result<Membership, NoVoters> {
     let voters: BTreeSet<ServerId> = servers.keys().copied().collect();
     let node = |(id, address): (&ServerId, &String)| (*id, BasicNode::new(address));
     let nodes: BTreeMap<ServerId, BasicNode> = servers.iter().map(node).collect();

@@ -2,18 +2,19 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use openraft::error::NetworkError;
+use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use uuid::Uuid;
 
 use super::*;
 use crate::entry::{Entry, Payload};
-use crate::raft::{Vote, to_raft};
+use crate::raft::{LogId, Vote, to_raft};
 
 /// A peer whose responses the test controls.
 #[derive(Default)]
 struct MockPeer {
-    unanswered: Mutex<Vec<oneshot::Sender<AppendEntriesResponse<TypeConfig>>>>,
+    unanswered: Mutex<Vec<(Request, oneshot::Sender<AppendResult<TypeConfig>>)>>,
 }
 
 impl MockPeer {
@@ -21,9 +22,14 @@ impl MockPeer {
         self.unanswered.lock().len()
     }
 
-    /// Responds to the oldest request without a response.
-    fn respond(&self, response: AppendEntriesResponse<TypeConfig>) {
-        let sent = self.unanswered.lock().remove(0).send(response);
+    /// Confirms the oldest request without a response.
+    fn confirm(&self) {
+        self.respond(|request| Ok(request.last_log_id()));
+    }
+
+    fn respond(&self, response: impl FnOnce(&Request) -> AppendResult<TypeConfig>) {
+        let (request, sender) = self.unanswered.lock().remove(0);
+        let sent = sender.send(response(&request));
         assert!(sent.is_ok(), "the pipeline does not wait for the response");
     }
 
@@ -33,17 +39,17 @@ impl MockPeer {
 }
 
 impl AppendTransport for Arc<MockPeer> {
-    type Sent = oneshot::Receiver<AppendEntriesResponse<TypeConfig>>;
+    type Sent = oneshot::Receiver<AppendResult<TypeConfig>>;
 
-    fn send(&self, _: Request) -> Result<Self::Sent, RPCError<TypeConfig>> {
+    fn send(&self, request: Request) -> Result<Self::Sent, RPCError<TypeConfig>> {
         let (sender, receiver) = oneshot::channel();
-        self.unanswered.lock().push(sender);
+        self.unanswered.lock().push((request, sender));
         Ok(receiver)
     }
 }
 
-impl AwaitResponse for oneshot::Receiver<AppendEntriesResponse<TypeConfig>> {
-    async fn response(&mut self) -> Response {
+impl AwaitResponse for oneshot::Receiver<AppendResult<TypeConfig>> {
+    async fn response(&mut self) -> StreamResponse {
         let lost = |error| RPCError::Network(NetworkError::new(&error));
         self.await.map_err(lost)
     }
@@ -117,8 +123,8 @@ async fn only_requests_with_entries_delay_later_ones() {
     }
     run_other_tasks().await;
     assert_eq!(pipeline.peer.unanswered(), 3);
-    pipeline.peer.respond(AppendEntriesResponse::Success);
-    pipeline.peer.respond(AppendEntriesResponse::Success);
+    pipeline.peer.confirm();
+    pipeline.peer.confirm();
     run_other_tasks().await;
     assert_eq!(
         pipeline.peer.unanswered(),
@@ -128,10 +134,10 @@ async fn only_requests_with_entries_delay_later_ones() {
     assert_eq!(pipeline.confirmed_index().await, 5);
     assert_eq!(pipeline.confirmed_index().await, 5);
     assert!(pipeline.responses.recv().now_or_never().is_none());
-    pipeline.peer.respond(AppendEntriesResponse::Success);
+    pipeline.peer.confirm();
     run_other_tasks().await;
     assert_eq!(pipeline.peer.unanswered(), 1);
-    pipeline.peer.respond(AppendEntriesResponse::Success);
+    pipeline.peer.confirm();
     assert_eq!(pipeline.confirmed_index().await, 7);
     assert_eq!(pipeline.confirmed_index().await, 8);
     drop(pipeline.requests);
@@ -147,7 +153,12 @@ async fn conflict_and_lost_connection_end_responses() {
     pipeline.request(5, 0);
     pipeline.request(5, 1);
     run_other_tasks().await;
-    pipeline.peer.respond(AppendEntriesResponse::Conflict);
+    pipeline.peer.respond(|_| {
+        Err(AppendError::Conflict {
+            log_id: LogId::new(1, 5),
+            hint: None,
+        })
+    });
     let response = pipeline.responses.recv().await.expect("a response");
     assert!(response.is_ok_and(|result| result.is_err()));
     assert!(pipeline.responses.recv().await.is_none());
@@ -181,7 +192,7 @@ async fn large_requests_follow_each_other_up_to_the_limit_in_bytes() {
     }
     run_other_tasks().await;
     assert_eq!(pipeline.peer.unanswered(), 4);
-    pipeline.peer.respond(AppendEntriesResponse::Success);
+    pipeline.peer.confirm();
     run_other_tasks().await;
     assert_eq!(pipeline.peer.unanswered(), 4);
 }
