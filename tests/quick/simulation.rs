@@ -119,6 +119,13 @@ fn cluster_with_slow_links_keeps_its_leader_and_repeats_nothing() {
     check_seeds("far");
 }
 
+#[test]
+fn cluster_with_slow_disks_keeps_its_leader_and_commits() {
+    let tally = check_range("slow", 0..16);
+    let event = "writes while disks are slow";
+    assert!(tally.contains_key(event), "no {event}: {tally:?}");
+}
+
 fn story(mixture: &Mixture, seed: u64) -> Story {
     let mut story = mixture.story(seed);
     let early = story.steps.partition_point(|step| step.at < LENGTH);

@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::bootstrap::{LeaderIp, NodeSettings, address, new_cluster};
+use crate::checks::progress::Progress;
 use crate::checks::promises::Promises;
 use crate::checks::steady_leader::Steadiness;
 use crate::clients::{Clients, TransactionKind, has_accounts};
@@ -30,6 +31,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const RESTART_DELAY: Duration = Duration::from_millis(200);
 /// Maximum time until all initial servers are members.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of slow syncs that each initial server adds to [`JOIN_TIMEOUT`].
+const SYNCS_PER_JOIN: u64 = 4;
 /// Maximum time after the last fault until all members serve clients.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum delay of a node's first start, in milliseconds.
@@ -68,6 +71,12 @@ pub struct Cluster {
     /// The members with disk faults, and when the faults end.
     pub(crate) faulty_disks: Vec<(Instant, usize)>,
     pub(crate) steadiness: Steadiness,
+    /// The time of each member's syncs in milliseconds, or an empty list if no disk is slow.
+    slow_syncs: Vec<u64>,
+    /// The check of the progress. `None` unless disks are slow and the steps are running.
+    pub(crate) progress: Option<Progress>,
+    /// The servers that served clients at the last check of the progress.
+    pub(crate) connected: Vec<Uuid>,
 }
 
 /// Plays a story, ends all faults, and checks that the cluster recovers.
@@ -76,6 +85,11 @@ pub async fn play(story: &Story, trace: Trace) {
     match story.bootstrap {
         Some(leader_ip) => cluster.bootstrap(story, leader_ip),
         None => cluster.create(story).await,
+    }
+    if !story.slow_syncs.is_empty() {
+        cluster.wait_for_members(story).await;
+        cluster.steadiness = Steadiness::Disturbed(Instant::now());
+        cluster.progress = Progress::of(story);
     }
     if !cluster.trace.has_fault() {
         cluster.run_steps(story).await;
@@ -136,6 +150,9 @@ impl Cluster {
             next_check: Instant::now(),
             faulty_disks: Vec::new(),
             steadiness: Steadiness::Unchecked,
+            slow_syncs: story.slow_syncs.clone(),
+            progress: None,
+            connected: Vec::new(),
         }
     }
 
@@ -167,8 +184,18 @@ impl Cluster {
             self.promises.watch_legacy(number, member.raft().clone());
             self.legacy.push(member);
         }
+        if story.slow_syncs.is_empty() {
+            self.wait_for_members(story).await;
+        }
+        self.set_delays(story);
+    }
+
+    /// Waits until all initial servers are members, and the accounts exist.
+    async fn wait_for_members(&mut self, story: &Story) {
         let all = story.members + story.legacy.len();
-        let deadline = Instant::now() + JOIN_TIMEOUT;
+        let sync = story.slow_syncs.iter().max().copied().unwrap_or(0);
+        let syncs = Duration::from_millis(sync * SYNCS_PER_JOIN * all as u64);
+        let deadline = Instant::now() + JOIN_TIMEOUT + syncs;
         while !self.has_accounts || self.settled() != Some(all) {
             if Instant::now() > deadline {
                 let text = "not all servers became members in time".to_owned();
@@ -178,7 +205,6 @@ impl Cluster {
             sleep(TICK_INTERVAL).await;
         }
         self.trace.note("all servers are members");
-        self.set_delays(story);
     }
 
     /// Starts nodes with empty disks, which decide which one creates the cluster.
@@ -239,6 +265,8 @@ impl Cluster {
         self.promises.watch(member.number, disk, path);
         member.start = Some(Instant::now());
         member.has_guard = self.has_guard;
+        let sync = self.slow_syncs.iter().cycle().nth(member.number);
+        member.disk_delay.set_slow_sync(sync.copied().unwrap_or(0));
         self.members.push(member);
         &self.members[self.members.len() - 1]
     }
@@ -276,6 +304,7 @@ impl Cluster {
             self.next_check = now + CHECK_INTERVAL;
             self.reconnect_clients();
             self.check_steady_leader();
+            self.check_progress();
             GuardedZones::check(&self.members, &self.trace);
             if !self.has_accounts {
                 self.create_accounts();
@@ -362,9 +391,11 @@ impl Cluster {
     /// Waits until all faults have ended, and resets the delays.
     async fn end_faults(&mut self) {
         self.wait_for_end_of_faults().await;
+        self.progress = None;
         self.network.set_max_delay(LOW_DELAY);
         for member in &mut self.members {
             member.disk_delay.set_max_delay(LOW_DELAY);
+            member.disk_delay.set_slow_sync(0);
             member.disk_delay.cancel_failure();
         }
     }

@@ -27,6 +27,8 @@ pub struct DelayedLogScheduler {
 pub struct DiskDelay {
     /// The usual maximum in microseconds, see [`delay`].
     max_delay: AtomicU64,
+    /// The time that each round of writes takes in addition, in milliseconds.
+    slow_sync: AtomicU64,
     /// The end of the last stall. The disk writes nothing before.
     stalled_until: Mutex<Instant>,
     /// The disk and its faults for the next round of writes only, or `None` if no such failure is planned.
@@ -38,6 +40,7 @@ impl DiskDelay {
     pub fn new(max_delay: u64) -> Arc<DiskDelay> {
         Arc::new(DiskDelay {
             max_delay: AtomicU64::new(max_delay),
+            slow_sync: AtomicU64::new(0),
             stalled_until: Mutex::new(Instant::now()),
             failure: Mutex::default(),
         })
@@ -46,6 +49,11 @@ impl DiskDelay {
     /// Sets the usual maximum delay in microseconds.
     pub fn set_max_delay(&self, max: u64) {
         self.max_delay.store(max, Ordering::Relaxed);
+    }
+
+    /// Sets the time that each round of writes takes in addition, in milliseconds.
+    pub fn set_slow_sync(&self, time: u64) {
+        self.slow_sync.store(time, Ordering::Relaxed);
     }
 
     /// Stops all writes for some time.
@@ -77,7 +85,8 @@ impl DiskDelay {
 
     async fn wait(&self, seed: u64, purpose: &[u64]) {
         let max = self.max_delay.load(Ordering::Relaxed);
-        sleep(delay(&mut draws(seed, purpose), max)).await;
+        let sync = Duration::from_millis(self.slow_sync.load(Ordering::Relaxed));
+        sleep(sync + delay(&mut draws(seed, purpose), max)).await;
         let until = *self.stalled_until.lock();
         sleep_until(until).await;
     }

@@ -36,6 +36,10 @@ pub struct Story {
     pub bandwidth: Option<u64>,
     /// The usual maximum delay of a disk write, in microseconds.
     pub disk: u64,
+    /// The time that each sync of a member takes from its first start on, in milliseconds. The list is repeated for
+    /// members that join later. A story with such times also checks the progress while they last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slow_syncs: Vec<u64>,
     /// The steps, ordered by time.
     pub steps: Vec<Step>,
 }
@@ -326,6 +330,9 @@ impl fmt::Display for Story {
         )?;
         if let Some(bandwidth) = self.bandwidth {
             writeln!(f, "links carry {bandwidth} bytes per second")?;
+        }
+        if !self.slow_syncs.is_empty() {
+            writeln!(f, "the members' syncs take {:?} ms", self.slow_syncs)?;
         }
         for Step { at, action } in &self.steps {
             writeln!(f, "{at:>7} ms  {action}")?;

@@ -3,6 +3,7 @@
 mod end;
 mod hanging_leader;
 pub mod history;
+pub mod progress;
 pub mod promises;
 mod repeats;
 pub mod steady_leader;

@@ -29,6 +29,8 @@ impl Cluster {
     pub(crate) fn expect_elections_for(&mut self, action: &Action) {
         let is_harmless = match *action {
             Action::Write { .. }
+            | Action::Pipeline { .. }
+            | Action::Join
             | Action::Read { .. }
             | Action::Connect { .. }
             | Action::Monitor { .. }
@@ -39,10 +41,15 @@ impl Cluster {
                 let status = self.members[member].status();
                 status.is_some_and(|status| status.role != Role::Leader)
             }
+            // The pauses of a slow story are far shorter than the election timer.
+            Action::Stall { .. } => self.progress.is_some(),
             _ => false,
         };
         if !is_harmless && !matches!(self.steadiness, Steadiness::Unchecked) {
             self.steadiness = Steadiness::Disturbed(Instant::now() + AFTERMATH);
+            if let Some(progress) = &mut self.progress {
+                progress.expect_election();
+            }
         }
     }
 

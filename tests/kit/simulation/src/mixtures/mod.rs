@@ -1,6 +1,7 @@
 //! Mixtures: kinds of actions and their frequencies, with the cluster settings that make their faults effective.
 
 mod plots;
+mod slowness;
 mod table;
 
 use ovsdb_file::testing::Random;
@@ -53,6 +54,8 @@ pub struct Mixture {
     kinds: &'static [(Kind, u64)],
     /// Adds steps that depend on each other. A story with a plot is played with whole nodes.
     plot: Option<fn(&mut Story, &mut Random)>,
+    /// Whether disks are slow and messages late for the whole story.
+    is_slow: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -125,10 +128,14 @@ impl Mixture {
             network,
             bandwidth,
             disk,
+            slow_syncs: Vec::new(),
             steps: steps.collect(),
         };
         if let Some(plot) = self.plot {
             plot(&mut story, &mut draws(seed, &[2]));
+        }
+        if self.is_slow {
+            slowness::make_slow(&mut story, &mut draws(seed, &[3]));
         }
         story
     }

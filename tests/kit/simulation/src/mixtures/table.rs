@@ -19,6 +19,7 @@ const DEFAULTS: Mixture = Mixture {
     max_fault: 0,
     kinds: &[],
     plot: None,
+    is_slow: false,
 };
 
 /// All mixtures.
@@ -332,6 +333,33 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Crash, 1),
             (Kind::Restart, 1),
         ],
+        ..DEFAULTS
+    },
+    // Slow syncs, short pauses and long delays from the first start on. Faults are rare, so that the leader mostly has to
+    // stay.
+    Mixture {
+        name: "slow",
+        members: &[1, 3, 3, 3, 3, 5],
+        bootstrap: &[None, None, Some(LeaderIp::Unset), Some(LeaderIp::First)],
+        election_timers: &[1000, 1000, 2500, 5000],
+        length: 40_000,
+        pause: 500,
+        max_fault: 30_000,
+        kinds: &[
+            (Kind::Write, 100),
+            (Kind::Pipeline, 20),
+            (Kind::Connect, 4),
+            (Kind::WriteAsOwner, 5),
+            (Kind::Convert, 2),
+            (Kind::Stall, 20),
+            (Kind::Compact, 4),
+            (Kind::Join, 1),
+            (Kind::Wipe, 1),
+            (Kind::Crash, 2),
+            (Kind::Restart, 1),
+            (Kind::Transfer, 1),
+        ],
+        is_slow: true,
         ..DEFAULTS
     },
     // Members that run ovsdb-server. Each cluster has at most one with confused pre-votes: two of them can elect two
