@@ -6,8 +6,8 @@
 //!
 //! A sync covers what was written before it began. A round first writes all its batches, then syncs, and then calls
 //! their callbacks. A batch that arrives meanwhile stays in the queue, so no callback relies on a sync that began
-//! before its write. Under [`SyncPolicy::OnRequest`], the batches before the first durable one are acknowledged after
-//! the write. Those after it wait for the sync even if they do not need it, which keeps the callbacks in order.
+//! before its write. Unless the policy is [`SyncPolicy::Always`], the batches before the first durable one are
+//! acknowledged after the write. Those after it wait for the sync even if they do not need it, which keeps the callbacks in order.
 //!
 //! # Failures
 //!
@@ -60,8 +60,8 @@ pub(crate) struct Committer {
     queue: Arc<Queue<Committer>>,
     stats: Arc<LogStats>,
     compacting: Arc<AtomicBool>,
-    /// The time of the oldest write that is acknowledged but not synced; `None` if everything is
-    /// synced.
+    /// The time of the oldest write that needs a sync in the background, or `None` if there is
+    /// none.
     unsynced_since: Option<Instant>,
     /// Whether the last background sync failed. It is retried every second, but logged only once.
     is_sync_failing: bool,
@@ -254,7 +254,7 @@ impl Committer {
         self.buffer.clear();
         let outcome = written.and_then(|()| {
             let mut acknowledged = start;
-            if self.policy == SyncPolicy::OnRequest {
+            if self.policy != SyncPolicy::Always {
                 while waiting.front().is_some_and(|(_, durable, _)| !durable) {
                     if let Some((end, _, done)) = waiting.pop_front() {
                         acknowledged = end;
@@ -262,7 +262,9 @@ impl Committer {
                     }
                 }
                 if waiting.is_empty() {
-                    self.unsynced_since.get_or_insert_with(Instant::now);
+                    if self.policy == SyncPolicy::OnRequest {
+                        self.unsynced_since.get_or_insert_with(Instant::now);
+                    }
                     return Ok(());
                 }
             }

@@ -69,6 +69,6 @@ pub use queue_item::{Batch, CompactionStats, SubmitError, WriteCallback};
 pub use reader::{LogEnd, Reader, Record};
 pub use record::{Header, MAX_HEADER_LENGTH, Magic, RecordBuffer, parse_header};
 pub use scheduler::{LogScheduler, ScheduledLog, WakeCallback};
-pub use stall::STALL_TIME;
+pub use stall::{MAX_SLOW_SYNC, STALL_TIME};
 pub use symlink::resolve;
 pub use torn_record::TornRecord;

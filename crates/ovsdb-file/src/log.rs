@@ -26,6 +26,9 @@ pub enum SyncPolicy {
     /// Durable batches, and those after them in the same round, wait for the sync. Other batches
     /// only wait for the write. They are synced at most 10 ms after the write.
     OnRequest,
+    /// As [`OnRequest`](Self::OnRequest), but the other batches are synced only with the next durable one. This is for
+    /// records that nobody relies on: a sync of their own would delay the next durable batch.
+    DurableOnly,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +70,7 @@ pub struct Status {
     pub displaced: Option<Arc<LogError>>,
 }
 
-/// The time that a batch without `durable` waits for others under [`SyncPolicy::OnRequest`], so
+/// The time that a batch without `durable` waits for others, unless every batch is synced, so
 /// that they are written together.
 const BATCHING_DELAY: Duration = Duration::from_micros(200);
 
@@ -106,7 +109,7 @@ impl Log {
         let scheduler = appender.fs.scheduler();
         let batching_delay = match options.sync {
             SyncPolicy::Always => Duration::ZERO,
-            SyncPolicy::OnRequest => BATCHING_DELAY,
+            SyncPolicy::OnRequest | SyncPolicy::DurableOnly => BATCHING_DELAY,
         };
         let queue = Arc::new(Queue::new(
             options.max_bytes,

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::{Access, FileId, FileSystem, Lock, LogError, LogFile, LogScheduler, Replace};
 
+/// The longest sync with which a disk counts as slow. A cluster waits for such a disk, and does not give it up.
+pub const MAX_SLOW_SYNC: Duration = Duration::from_secs(5);
 /// The time after which a call that has not returned means that the disk hangs.
 pub const STALL_TIME: Duration = Duration::from_secs(10);
 

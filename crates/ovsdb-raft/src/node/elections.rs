@@ -39,6 +39,9 @@ impl RunningMember {
     /// Carries out what the core has found to be due.
     pub(super) async fn on_timer(&self, instance: &RaftInstance, action: TimerAction) {
         match action {
+            TimerAction::SendHeartbeat if instance.log.activity().is_queue_full => {
+                self.send_heartbeats_directly(instance)
+            }
             // This fails only if openraft has stopped.
             TimerAction::SendHeartbeat => drop(instance.raft.trigger().heartbeat().await),
             TimerAction::Campaign => self.start_election(instance).await,
@@ -97,8 +100,10 @@ impl RunningMember {
             VoteDecision::ConsiderPreVote => {
                 self.consider_pre_vote(&instance, from, &request).await
             }
-            VoteDecision::RejectPreVote => self.reject_pre_vote(&instance, from).await,
-            VoteDecision::IgnoreOutdated | VoteDecision::Abstain => {}
+            VoteDecision::RejectPreVote => self.reject_pre_vote(&instance, from),
+            VoteDecision::IgnoreOutdated
+            | VoteDecision::IgnoreWhileSaving
+            | VoteDecision::Abstain => {}
             VoteDecision::IgnoreWhileLeaderIsAlive => {
                 self.counters.votes_refused.increment();
                 let term = request.term;
@@ -159,15 +164,14 @@ impl RunningMember {
         }
         match would_vote(instance, from, request).await {
             true => self.reply(from, request.term, from, true),
-            false => self.reject_pre_vote(instance, from).await,
+            false => self.reject_pre_vote(instance, from),
         }
     }
 
-    async fn reject_pre_vote(&self, instance: &RaftInstance, from: ServerId) {
-        let term = instance.store.term();
-        if instance.synced().await {
-            self.reply(from, term, self.identity.server_id, true);
-        }
+    fn reject_pre_vote(&self, instance: &RaftInstance, from: ServerId) {
+        // openraft reports the vote that is on disk. The term in the store can be newer.
+        let term = instance.vote().leader_id.term;
+        self.reply(from, term, self.identity.server_id, true);
     }
 
     /// Sends a vote reply. `vote` is the server that gets the vote, which is this server if a pre-vote is rejected.
@@ -208,6 +212,9 @@ impl RunningMember {
         let last = (last.index > 0).then(|| LogId::new(last.term, last.index));
         let request = TransferLeaderRequest::new(leader, self.identity.server_id, last);
         let _ = instance.raft.handle_transfer_leader(request).await;
+        // openraft answers when its vote is on disk. The leader has to wait for that, or it would end its term itself.
+        let vote_saved = instance.raft.with_raft_state(|_| ());
+        let _ = self.with_receipts(from, vote_saved).await;
     }
 }
 

@@ -173,6 +173,7 @@ async fn handle_events(
     let mut ticks = tokio::time::interval(TICK_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut last_requests = Instant::now();
+    let mut last_role = None;
     loop {
         let is_leader = instance.is_leader();
         let (deadline, is_catching_up) = {
@@ -190,9 +191,15 @@ async fn handle_events(
                 if changed.is_err() {
                     return ExitReason::Failed(failure(instance));
                 }
-                server_metrics.borrow_and_update();
-                member.core.lock().next_heartbeat = Instant::now();
-                member.update_leadership(instance);
+                // These metrics also change with each message of the leader, which is no reason to act.
+                let role = {
+                    let current = server_metrics.borrow_and_update();
+                    Some((current.vote, current.state, current.current_leader, *current.membership_config.log_id()))
+                };
+                if std::mem::replace(&mut last_role, role) != role {
+                    member.core.lock().next_heartbeat = Instant::now();
+                    member.update_leadership(instance);
+                }
             }
             () = member.wake.notified() => member.update_leadership(instance),
             Ok(()) = metrics.changed(), if is_catching_up => {

@@ -6,7 +6,6 @@ use std::time::Instant;
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use tokio::sync::mpsc;
 
-use super::core::election_timer::MAX_HANDLING_TIMERS;
 use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
 use super::rpc::NO_QUORUM_COMMENT;
@@ -16,13 +15,11 @@ use crate::entry::{Entry, Index, ServerId, Term};
 use crate::failure_test::FailureTest;
 use crate::raft::{LogId, RaftEntry, TypeConfig, Vote, to_raft};
 use crate::wire::message::{AppendReply, AppendRequest, AppendResult};
-use crate::wire::transport::{ConnectionId, MessageMemory, RECEIPT_INTERVAL};
+use crate::wire::transport::{ConnectionId, MessageMemory};
 use crate::wire::{Body, Head, Message};
 
 /// Maximum number of queued append requests per member. Further ones are dropped; the leader sends them again.
 const MAX_QUEUED_APPENDS: usize = 128;
-/// Size of entries in bytes from which writing them may take long even on a healthy disk.
-const LARGE_APPEND_BYTES: usize = 4 << 20;
 /// Limit for terms and log indexes. No cluster reaches it, and calculations below it cannot overflow. If a
 /// message reaches it, the connection is closed.
 const TERM_AND_INDEX_LIMIT: u64 = 1 << 62;
@@ -71,7 +68,10 @@ impl RunningMember {
         }
         let (member, raft_instance) = (self.clone(), instance.clone());
         match message.body {
-            Body::AppendRequest(_) => self.queue_append(instance, message, memory),
+            Body::AppendRequest(ref request) => {
+                self.count_heartbeat(instance, &message.head, request);
+                self.queue_append(instance, message, memory);
+            }
             Body::AppendReply(ref reply) => {
                 if reply.result != AppendResult::IoError && reply.term == instance.store.term() {
                     self.core.lock().on_append_reply(from, Instant::now());
@@ -194,6 +194,28 @@ impl RunningMember {
         }
     }
 
+    /// Counts an append request as a heartbeat when it arrives. Its turn may come only after several slow syncs.
+    fn count_heartbeat(&self, instance: &RaftInstance, head: &Head, request: &AppendRequest) {
+        if request.term < instance.store.term() {
+            return;
+        }
+        let committed = request.leader_commit;
+        let is_heartbeat = request.log.is_empty() && committed <= instance.store.commit_index();
+        let is_ovsdb_server = self.wire.peers.announcement(head.from).is_none();
+        let quorum_lost = head.comment.as_deref() == Some(NO_QUORUM_COMMENT);
+        let mut core = self.core.lock();
+        core.timer.appended(
+            Instant::now(),
+            is_ovsdb_server.then_some(is_heartbeat),
+            chance(),
+        );
+        if core.leadership.leader_reports(quorum_lost, committed) {
+            self.wake.notify_one();
+        }
+        drop(core);
+        self.counters.note_leader_commit(committed);
+    }
+
     fn queue_append(
         self: &Arc<Self>,
         instance: &Arc<RaftInstance>,
@@ -218,12 +240,11 @@ impl RunningMember {
         let from = head.from;
         let (prev_log_index, prev_log_term) = (request.prev_log_index, request.prev_log_term);
         let n_entries = request.log.len() as u64;
-        let (term, leader_commit) = (request.term, request.leader_commit);
+        let term = request.term;
         if n_entries > 0 {
             let test = FailureTest::CrashAfterReceivingAppendRequestUpdate;
             self.wire.failing.crash_if(test);
         }
-        let bytes: usize = request.log.iter().map(Entry::data_len).sum();
         let rpc = match append_rpc(instance, from, request) {
             Ok(rpc) => rpc,
             Err(why) => {
@@ -231,30 +252,12 @@ impl RunningMember {
                     .warn_limited(|| format!("rejecting append_request from {from}: {why}"));
             }
         };
-        if term >= instance.store.term() {
-            let is_heartbeat = n_entries == 0 && leader_commit <= instance.store.commit_index();
-            let is_ovsdb_server = self.wire.peers.announcement(from).is_none();
-            let heartbeat = is_ovsdb_server.then_some(is_heartbeat);
-            self.core
-                .lock()
-                .timer
-                .appended(Instant::now(), heartbeat, chance());
-            let quorum_lost = head.comment.as_deref() == Some(NO_QUORUM_COMMENT);
-            let is_new = (self.core.lock().leadership).leader_reports(quorum_lost, leader_commit);
-            if is_new {
-                self.wake.notify_one();
-            }
-            self.counters.note_leader_commit(leader_commit);
-        }
         let appending = instance.raft.append_entries(rpc);
-        let appended = match bytes < LARGE_APPEND_BYTES {
-            true => appending.await,
-            false => self.with_receipts(from, appending).await,
-        };
-        // The disk may have been slow, and the leader's next heartbeats may still be unread.
+        let appended = self.with_receipts(from, appending).await;
+        // The entries may have been large, and the leader's next heartbeats may still be unread.
         self.core.lock().timer.listen(Instant::now());
         // Only what is on disk may be confirmed. The term and the log end are therefore those of openraft's response,
-        // and not those of the store, which may have changed since.
+        // and not those of the store, which may have changed since. A rejection confirms nothing, and needs no sync.
         let (result, term, log_end) = match appended {
             Ok(Ok(_)) => {
                 debug_assert!(
@@ -271,9 +274,9 @@ impl RunningMember {
                     AppendError::HigherVote(vote) => vote.leader_id.term,
                     AppendError::Conflict { .. } => term,
                 };
-                match instance.synced().await {
-                    true => (AppendResult::Inconsistency, later_term, log_end),
-                    false => (AppendResult::IoError, term, prev_log_index),
+                match instance.store.failure() {
+                    None => (AppendResult::Inconsistency, later_term, log_end),
+                    Some(_) => (AppendResult::IoError, term, prev_log_index),
                 }
             }
             Err(error) => {
@@ -291,20 +294,6 @@ impl RunningMember {
             result,
         });
         self.send_lossy(from, &reply, None);
-    }
-
-    /// Sends receipts to the leader while large entries are written, as the replies to its heartbeats wait for that. The
-    /// receipts end after some election timers, or a stalled disk would look like progress for ever.
-    async fn with_receipts<T>(&self, leader: ServerId, work: impl Future<Output = T>) -> T {
-        let end = Instant::now() + self.wire.election_timer() * MAX_HANDLING_TIMERS;
-        tokio::pin!(work);
-        while Instant::now() < end {
-            match tokio::time::timeout(RECEIPT_INTERVAL, &mut work).await {
-                Ok(result) => return result,
-                Err(_) => self.wire.peers.send_receipt(leader),
-            }
-        }
-        work.await
     }
 }
 

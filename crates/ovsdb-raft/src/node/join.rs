@@ -230,7 +230,7 @@ impl RunningMember {
             Err(StoreError::Failed(error)) => return Err(ExitReason::Failed(error.to_string())),
             Err(reason) => return Err(ExitReason::Failed(reason.to_string())),
         }
-        match receiver.await {
+        match self.with_receipts(from, receiver).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => return Err(ExitReason::Failed(error.to_string())),
             Err(_) => return Err(ExitReason::Failed("the log has stopped".to_owned())),

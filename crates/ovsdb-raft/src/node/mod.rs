@@ -30,6 +30,7 @@ mod replica_inbox;
 mod replication;
 mod rpc;
 mod shutdown;
+mod slow_disk;
 mod snapshots;
 mod start;
 mod transfer_request;

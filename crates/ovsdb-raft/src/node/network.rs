@@ -32,6 +32,9 @@ use crate::wire::message::{BecomeLeader, VoteRequest as WireVote};
 
 /// Time between attempts to reach a peer that is not connected. A new connection ends the wait.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Time to wait for the reply to a vote request. The voter may have to finish a sync, and to sync a term and its vote.
+/// The election timer decides when the election is repeated, and a late vote counts until then.
+const VOTE_TIMEOUT: Duration = ovsdb_file::MAX_SLOW_SYNC.saturating_mul(4);
 /// Time to wait for the reply to a snapshot after its transfer has last made progress. It is long because the
 /// installation shows no progress. A peer that rejects a snapshot closes the connection, which ends the wait.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -121,14 +124,14 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.check_vote_requests_enabled()?;
         let term = rpc.vote.leader_id.term;
         let body = vote_request(&rpc, term, false);
         let reply = self
             .wire
-            .call(self.target, ReplyKey::Vote(term), body, option.hard_ttl())
+            .call(self.target, ReplyKey::Vote(term), body, VOTE_TIMEOUT)
             .await?;
         let Body::VoteReply(reply) = reply else {
             return Err(RpcFailure::Failed("unexpected reply".to_owned()).into());
@@ -148,7 +151,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.check_vote_requests_enabled()?;
         if !self.wire.peers.is_connected(self.target) {
@@ -161,7 +164,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let body = vote_request(&rpc, rpc.vote.leader_id.term.saturating_sub(1), true);
         let reply = self
             .wire
-            .call(self.target, ReplyKey::PreVote, body, option.hard_ttl())
+            .call(self.target, ReplyKey::PreVote, body, VOTE_TIMEOUT)
             .await?;
         let Body::VoteReply(reply) = reply else {
             return Err(RpcFailure::Failed("unexpected reply".to_owned()).into());

@@ -86,7 +86,9 @@ impl PendingRequests {
         let (sender, receiver) = oneshot::channel();
         let mut all = self.0.lock();
         let waiting = all.entry(peer).or_default();
-        waiting.retain(|request| !request.sender.is_closed());
+        // A peer ignores some pre-vote requests. They must not take the replies to later ones.
+        let is_replaced = |request: &PendingRequest| key == ReplyKey::PreVote && request.key == key;
+        waiting.retain(|request| !request.sender.is_closed() && !is_replaced(request));
         if waiting.len() >= MAX_PENDING_REQUESTS {
             waiting.pop_front();
         }
@@ -198,6 +200,24 @@ mod tests {
         assert_eq!(reply.try_recv(), Err(oneshot::error::TryRecvError::Empty));
         pending.forget(peer, ConnectionId(2));
         assert_eq!(reply.try_recv(), Err(oneshot::error::TryRecvError::Closed));
+    }
+
+    #[test]
+    fn pre_vote_reply_goes_to_the_last_request() {
+        let (pending, peer) = (PendingRequests::default(), Uuid::from_u128(1));
+        let mut ignored = pending.register(peer, ReplyKey::PreVote, None);
+        let mut last = pending.register(peer, ReplyKey::PreVote, None);
+        let reply = Body::VoteReply(VoteReply {
+            term: 6,
+            vote: peer,
+            is_prevote: true,
+        });
+        pending.deliver(peer, reply.clone());
+        assert_eq!(last.try_recv(), Ok(reply));
+        assert_eq!(
+            ignored.try_recv(),
+            Err(oneshot::error::TryRecvError::Closed)
+        );
     }
 
     #[test]

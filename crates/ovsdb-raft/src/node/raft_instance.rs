@@ -32,8 +32,8 @@ pub(super) type RaftHandle = Raft<TypeConfig, StateMachine>;
 /// With an endless lease, a leader that rejects one proposal of a term also rejects all later ones. Transactions that
 /// build on each other depend on that.
 const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
-/// Timeout of a vote request. The election timer repeats the election earlier.
-const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time in which openraft expects the reply to a vote request. It only logs a delay, and uses a later reply too.
+const EXPECTED_VOTE_TIME: Duration = Duration::from_secs(2);
 /// Maximum number of entries in an append request. Further entries follow in the next one. The size in bytes is
 /// limited, too.
 const MAX_ENTRIES_PER_REQUEST: u64 = 2048;
@@ -48,6 +48,8 @@ type Appends = std::collections::HashMap<Option<ServerId>, mpsc::Sender<(Message
 pub(super) struct RaftInstance {
     /// Log on the open file.
     pub(super) store: Arc<Store>,
+    /// openraft's side of that log.
+    pub(super) log: LogStore,
     /// Last applied entry, and the cluster's settings as of it.
     pub(super) shared: Arc<SharedState>,
     /// Handle of the openraft task.
@@ -71,8 +73,8 @@ impl RaftInstance {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {
             cluster_name: store.identity().name,
-            heartbeat_interval: millis(VOTE_TIMEOUT / 2),
-            election_timeout_min: millis(VOTE_TIMEOUT),
+            heartbeat_interval: millis(EXPECTED_VOTE_TIME / 2),
+            election_timeout_min: millis(EXPECTED_VOTE_TIME),
             election_timeout_max: millis(LEASE),
             max_payload_entries: MAX_ENTRIES_PER_REQUEST,
             // A follower gets a snapshot only if entries that it lacks were purged.
@@ -97,11 +99,12 @@ impl RaftInstance {
             store: store.clone(),
         };
         // openraft's task inherits the current span, so its log lines name the database.
-        let raft = Raft::new(own, config, network, log, machine)
+        let raft = Raft::new(own, config, network, log.clone(), machine)
             .await
             .map_err(|error| crate::raft::error_text(&error))?;
         Ok(RaftInstance {
             store,
+            log,
             shared,
             raft,
             appends: parking_lot::Mutex::default(),
@@ -113,7 +116,7 @@ impl RaftInstance {
     pub(super) fn state(&self, unhandled_bytes: usize) -> RaftState {
         let (members, applied_members) = (self.members(), self.shared.progress().members);
         let (applied, stored_term) = (self.shared.last(), self.store.term());
-        let (_, last) = self.store.ends();
+        let ((_, last), activity) = (self.store.ends(), self.log.activity());
         debug_assert!(
             applied.index <= self.store.commit_index(),
             "only committed entries are applied"
@@ -131,6 +134,8 @@ impl RaftInstance {
             members,
             applied_members,
             unhandled_bytes,
+            is_saving_vote: activity.is_saving_vote,
+            last_vote: activity.last_vote,
         }
     }
 
@@ -144,7 +149,7 @@ impl RaftInstance {
     /// Waits until the current state of the store is on disk. Returns false if the store has failed. Replies to other
     /// servers may contain that state only afterwards.
     pub(super) async fn synced(&self) -> bool {
-        LogStore::new(self.store.clone()).synced().await.is_ok()
+        self.log.synced().await.is_ok()
     }
 
     /// Returns the election timer as of the last applied entry, in milliseconds.

@@ -4,53 +4,81 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver;
-use tokio::time::timeout_at;
 
 use super::raft_instance::RaftInstance;
 use super::{Node, RunningMember, chance};
-use crate::entry::ServerId;
+use crate::entry::{ServerId, Term};
+use crate::wire::transport::RECEIPT_INTERVAL;
 
 /// Maximum time to wait until the next leader has all entries. The leadership is then transferred anyway.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum time to wait for the election of the next leader. This server then steps down.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// Whether a leadership transfer takes longer than its timeouts for a successor whose disk is slow.
+#[derive(Debug, Clone, Copy)]
+enum Patience {
+    WaitForSlowDisk,
+    /// The process is about to exit, and the others then elect a leader anyway.
+    None,
+}
+
+/// Waits briefly for a change of openraft's state. Returns false if the deadline has passed or openraft has stopped.
+async fn wait_for_change(instance: &RaftInstance, deadline: Instant) -> bool {
+    let mut metrics = instance.raft.metrics();
+    metrics.borrow_and_update();
+    Instant::now() < deadline
+        && !matches!(
+            tokio::time::timeout(RECEIPT_INTERVAL, metrics.changed()).await,
+            Ok(Err(_))
+        )
+}
+
 impl RunningMember {
     /// Transfers the leadership to another member, if this server is the leader and another member can take over. From
     /// then on, all proposals are rejected. Only the member `to` can take over if it is given.
-    pub(super) async fn transfer_away(&self, instance: &RaftInstance, to: Option<ServerId>) {
+    async fn transfer_away(
+        &self,
+        instance: &RaftInstance,
+        to: Option<ServerId>,
+        patience: Patience,
+    ) {
         // Without a possible successor, proposals are still accepted.
         if !instance.is_leader() || self.successor(instance, to).is_none() {
             return;
         }
+        let term = instance.raft.metrics().borrow_watched().current_term;
         self.core.lock().leadership.is_transferring = true;
         self.update_leadership(instance);
-        let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
-        let mut metrics = instance.raft.metrics();
+        let began = Instant::now();
         let next = loop {
             let last = instance.store.ends().1.index;
-            match self.successor(instance, to) {
-                None => break None,
-                Some((server, matched)) if matched >= last => break Some(server),
-                Some((server, _)) => {
-                    let changed = timeout_at(deadline, metrics.changed()).await;
-                    if !matches!(changed, Ok(Ok(()))) {
-                        break Some(server);
-                    }
-                }
+            let Some((server, matched)) = self.successor(instance, to) else {
+                return self.step_down(instance, term).await;
+            };
+            let deadline = self.last_receipt(server, began, patience) + CATCH_UP_TIMEOUT;
+            if matched >= last || !wait_for_change(instance, deadline).await {
+                break server;
             }
-        };
-        let Some(next) = next else {
-            return self.step_down(instance).await;
         };
         tracing::info!(db = self.db(), "Transferring leadership to server {next}");
         let _ = instance.raft.trigger().transfer_leader(next).await;
-        let deadline = tokio::time::Instant::now() + ELECTION_TIMEOUT;
-        while instance.is_leader()
-            && matches!(timeout_at(deadline, metrics.changed()).await, Ok(Ok(())))
-        {}
-        if instance.is_leader() {
-            self.step_down(instance).await;
+        let began = Instant::now();
+        while instance.leads_in() == Some(term) && instance.is_leader() {
+            let deadline = self.last_receipt(next, began, patience) + ELECTION_TIMEOUT;
+            if !wait_for_change(instance, deadline).await {
+                return self.step_down(instance, term).await;
+            }
+        }
+    }
+
+    /// Returns the time from which a timeout for a successor counts: `began`, or the last time that it reported waiting for
+    /// its disk.
+    fn last_receipt(&self, server: ServerId, began: Instant, patience: Patience) -> Instant {
+        let receipt = self.wire.peers.progress(server).receipt;
+        match patience {
+            Patience::WaitForSlowDisk => receipt.map_or(began, |at| at.max(began)),
+            Patience::None => began,
         }
     }
 
@@ -61,7 +89,8 @@ impl RunningMember {
         if self.stop.is_cancelled() {
             return;
         }
-        self.transfer_away(instance, to).await;
+        self.transfer_away(instance, to, Patience::WaitForSlowDisk)
+            .await;
         self.core.lock().leadership.is_transferring = false;
     }
 
@@ -82,11 +111,12 @@ impl RunningMember {
 
     /// Ends this server's term as leader. Proposals may have been rejected in this term, and later transactions that
     /// build on them must not be proposed in it.
-    async fn step_down(&self, instance: &RaftInstance) {
+    ///
+    /// The store may be in the next term already, with a vote for the successor that is still being synced. That election
+    /// is left alone.
+    async fn step_down(&self, instance: &RaftInstance, term: Term) {
         self.core.lock().timer.postpone(Instant::now(), chance());
-        instance
-            .take_term(instance.store.term().saturating_add(1))
-            .await;
+        instance.take_term(term.saturating_add(1)).await;
     }
 
     /// Returns the member with the highest log index among those that are alive, with that index. `None` if there is
@@ -120,7 +150,7 @@ impl Node {
         // A leadership transfer in progress ends the term by itself.
         let is_leader = instance.is_leader() && instance.store.term() == term;
         if is_leader && !member.core.lock().leadership.is_transferring {
-            member.step_down(&instance).await;
+            member.step_down(&instance, term).await;
         }
     }
 
@@ -140,7 +170,9 @@ impl Node {
     pub async fn stop(&self) {
         let only_one = self.member.transferring.lock().await;
         if let Some(instance) = self.member.instance() {
-            self.member.transfer_away(&instance, None).await;
+            self.member
+                .transfer_away(&instance, None, Patience::None)
+                .await;
         }
         self.member.stop.cancel();
         drop(only_one);

@@ -85,7 +85,7 @@ impl RunningMember {
         (last_index, last_term): (u64, u64),
     ) -> Result<(), String> {
         let term = instance.store.term();
-        if !instance.synced().await {
+        if !self.with_receipts(to, instance.synced()).await {
             return Err("cannot sync the log to disk".to_owned());
         }
         let reply = Body::InstallSnapshotReply(InstallSnapshotReply {
@@ -135,8 +135,9 @@ impl RunningMember {
             Err(error) => return Err(error.to_string()),
         };
         let snapshot = snapshot_of(Arc::new(snapshot), None).map_err(|error| error.to_string())?;
-        let installed = instance.raft.install_full_snapshot(vote, snapshot).await;
-        installed
+        let installing = instance.raft.install_full_snapshot(vote, snapshot);
+        self.with_receipts(from, installing)
+            .await
             .map(|_| ())
             .map_err(|error| crate::raft::error_text(&error))
     }

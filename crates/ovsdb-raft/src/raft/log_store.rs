@@ -4,14 +4,16 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::types::{LogId, RaftEntry, TypeConfig, from_raft, to_raft};
-use crate::entry::{Entry, Index};
+use crate::entry::{Entry, Index, ServerId, Term};
 use crate::file::{Position, RejectedWrite, Store, StoreError, TermRecord};
 
 pub type Vote = openraft::impls::Vote<super::LeaderId>;
@@ -21,16 +23,55 @@ const MAX_READ_BYTES: usize = 1 << 20;
 /// Free space in the file's queue to wait for before a rejected change is tried again, in bytes.
 const RETRY_SPACE: usize = 4096;
 
+/// What openraft waits for in its log. It handles no message and sends no heartbeat meanwhile.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LogActivity {
+    /// Whether a vote or a term is being synced.
+    pub is_saving_vote: bool,
+    /// Whether a change waits for space in the file's queue.
+    pub is_queue_full: bool,
+    /// The last vote for a candidate that was synced, or `None` if there was none since the file was opened.
+    pub last_vote: Option<VoteSave>,
+}
+
+/// The sync of a vote for this or another server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct VoteSave {
+    pub ended: Instant,
+    pub duration: Duration,
+}
+
 /// openraft's log storage on a clustered file.
 #[derive(Debug, Clone)]
 pub struct LogStore {
     store: Arc<Store>,
+    activity: Arc<Mutex<LogActivity>>,
 }
 
 impl LogStore {
     /// Creates the log storage of a file in use.
     pub fn new(store: Arc<Store>) -> LogStore {
-        LogStore { store }
+        LogStore {
+            store,
+            activity: Arc::default(),
+        }
+    }
+
+    /// Returns what openraft waits for.
+    pub fn activity(&self) -> LogActivity {
+        *self.activity.lock()
+    }
+
+    /// Writes the leader of the current term, without waiting for the disk.
+    ///
+    /// Raft does not need to remember a leader, and a sync here would be one more in each election. openraft takes a
+    /// saved vote for proof that all earlier entries are on disk. That still holds: the term was synced after them, and
+    /// no entry is appended in a term before its leader is known.
+    async fn note_leader(&self, term: Term, server: ServerId) -> io::Result<()> {
+        while let Err(reason) = self.store.note_leader(term, server) {
+            self.wait_for_space(reason).await?;
+        }
+        Ok(())
     }
 
     fn entries(&self, from: Index, until: Index, max_bytes: usize) -> io::Result<Vec<RaftEntry>> {
@@ -157,13 +198,27 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let (term, server) = (vote.leader_id.term, vote.leader_id.server);
         let record = if server.is_nil() {
             TermRecord::Term(term)
+        } else if vote.committed && term == self.store.term() {
+            return self.note_leader(term, server).await;
         } else if vote.committed {
             TermRecord::Leader { term, server }
         } else {
             TermRecord::Vote { term, server }
         };
-        self.write_durably(|done| self.store.save(record, done))
-            .await
+        let began = Instant::now();
+        self.activity.lock().is_saving_vote = true;
+        let saved = self
+            .write_durably(|done| self.store.save(record, done))
+            .await;
+        let mut activity = self.activity.lock();
+        activity.is_saving_vote = false;
+        if matches!(record, TermRecord::Vote { .. }) {
+            activity.last_vote = Some(VoteSave {
+                ended: Instant::now(),
+                duration: began.elapsed(),
+            });
+        }
+        saved
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
@@ -201,7 +256,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 Ok(()) => return Ok(()),
                 Err(rejected) => {
                     done = rejected.done;
-                    self.wait_for_space(rejected.reason).await?;
+                    self.activity.lock().is_queue_full = true;
+                    let waited = self.wait_for_space(rejected.reason).await;
+                    self.activity.lock().is_queue_full = false;
+                    waited?;
                 }
             }
         }

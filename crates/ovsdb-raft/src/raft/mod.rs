@@ -8,7 +8,7 @@ mod types;
 
 pub use error_text::error_text;
 pub use leader_id::LeaderId;
-pub use log_store::{LogStore, Vote};
+pub use log_store::{LogActivity, LogStore, Vote, VoteSave};
 pub use state_machine::StateMachine;
 pub use types::{
     ApplyResponse, LogId, NoVoters, ProposalCommand, ProposalResponder, RaftEntry, TypeConfig,

@@ -105,7 +105,7 @@ impl ClusterFile {
     /// alone is never synced, because a server can do without it.
     pub fn start(self, options: Options) -> Result<(Store, Option<Snapshot>), LogError> {
         let options = Options {
-            sync: SyncPolicy::OnRequest,
+            sync: SyncPolicy::DurableOnly,
             ..options
         };
         let appender = Appender::open(self.fs, self.lock, &self.end)?.with_counters(self.counters);

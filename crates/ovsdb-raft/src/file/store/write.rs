@@ -110,6 +110,22 @@ impl Store {
 
     /// Saves a new term, a vote or a leader.
     pub fn save(&self, record: TermRecord, done: WriteCallback) -> Result<(), RejectedWrite> {
+        self.write_term_record(record, true, done)
+    }
+
+    /// Writes the leader of the current term. The record is synced with the next entries.
+    pub fn note_leader(&self, term: Term, server: ServerId) -> Result<(), StoreError> {
+        let record = TermRecord::Leader { term, server };
+        self.write_term_record(record, false, Box::new(|_| {}))
+            .map_err(|rejected| rejected.reason)
+    }
+
+    fn write_term_record(
+        &self,
+        record: TermRecord,
+        durable: bool,
+        done: WriteCallback,
+    ) -> Result<(), RejectedWrite> {
         let state = &mut *self.state();
         if record.term() < state.term {
             let text = format!(
@@ -146,7 +162,7 @@ impl Store {
         };
         self.inner.submit(
             state,
-            records(new_records, SMALL_RECORD_SIZE, true, done),
+            records(new_records, SMALL_RECORD_SIZE, durable, done),
             WriteScope::AnyLog,
         )?;
         state.note_term(record.term());

@@ -4,7 +4,10 @@
 
 use std::time::{Duration, Instant};
 
+use ovsdb_file::MAX_SLOW_SYNC;
+
 use super::observed_timer::ObservedTimer;
+use crate::raft::VoteSave;
 
 /// Maximum random addition to the election timer, so that members do not start elections at the same time. It is
 /// shorter in proportion for timers below a second.
@@ -16,6 +19,10 @@ const ELECTION_TIME: Duration = Duration::from_millis(750);
 pub(in crate::node) const MAX_HANDLING_TIMERS: u32 = 8;
 /// Delay between the elections of consecutive members after the leader's process has ended.
 const RANK_DELAY: Duration = Duration::from_millis(60);
+/// Maximum election timer on which the wait after a lost pre-vote depends. A pre-vote disturbs nobody and needs no disk.
+const MAX_PRE_VOTE_TIMER: Duration = Duration::from_secs(1);
+/// Number of syncs that a voter may need: one that is in progress, and that of its vote.
+const SYNCS_PER_VOTE: u32 = 2;
 
 /// Election timer, and what it depends on.
 #[derive(Debug, Clone)]
@@ -34,6 +41,10 @@ pub(in crate::node) struct ElectionTimer {
     delayed: bool,
     /// Time of the next election.
     deadline: Instant,
+    /// The last vote of this server that was given time, if any.
+    last_vote: Option<VoteSave>,
+    /// Number of elections that this server has voted in since it last had a leader.
+    failed_elections: u32,
 }
 
 impl ElectionTimer {
@@ -47,6 +58,8 @@ impl ElectionTimer {
             last_quorum: None,
             delayed: false,
             deadline: now + timer + jitter(timer, chance),
+            last_vote: None,
+            failed_elections: 0,
         }
     }
 
@@ -70,7 +83,7 @@ impl ElectionTimer {
     pub(in crate::node) fn heard(&mut self, now: Instant, chance: f64) {
         self.last_heard = now;
         self.leader_gone = false;
-        self.last_quorum = Some(now);
+        self.quorum_confirmed(now);
         self.deadline = now + self.leader_timer() + jitter(self.timer, chance) + self.delay();
     }
 
@@ -131,10 +144,32 @@ impl ElectionTimer {
         self.deadline = self.deadline.min(now);
     }
 
-    /// Schedules the next election, in case the one that starts now is lost.
+    /// Schedules the next attempt, in case the pre-vote that starts now is lost.
     pub(in crate::node) fn campaign_started(&mut self, now: Instant, chance: f64) {
-        let wait = self.timer / 4 + (self.timer / 2).mul_f64(chance);
+        let wait = retry_wait(self.timer.min(MAX_PRE_VOTE_TIMER), chance);
         self.deadline = now + wait.max(RANK_DELAY * 2);
+    }
+
+    /// Checks again soon, because no election can start while this server syncs a vote or a term.
+    pub(in crate::node) fn wait_for_disk(&mut self, now: Instant) {
+        self.deadline = now + RANK_DELAY;
+    }
+
+    /// Gives the election in which this server has voted the time to end, unless it has ended or was given time before.
+    ///
+    /// The next election would void the votes that are still being synced. The other disks are probably as slow as this
+    /// one. In case they are slower, each election that fails doubles the time, up to what the slowest disk needs.
+    pub(in crate::node) fn voted(&mut self, vote: VoteSave, chance: f64) {
+        let has_ended = self.last_quorum.is_some_and(|at| at >= vote.ended);
+        if self.last_vote.replace(vote) == Some(vote) || has_ended {
+            return;
+        }
+        let backoff = (self.timer / 8).saturating_mul(1 << self.failed_elections.min(16));
+        let syncs = backoff.max(vote.duration * SYNCS_PER_VOTE);
+        let syncs = syncs.min(MAX_SLOW_SYNC * SYNCS_PER_VOTE);
+        let wait = retry_wait(self.timer, chance).max(syncs.mul_f64(1.0 + chance / 2.0));
+        self.deadline = self.deadline.max(vote.ended + wait);
+        self.failed_elections = self.failed_elections.saturating_add(1);
     }
 
     /// Postpones the election to give another server time to win its own.
@@ -175,8 +210,9 @@ impl ElectionTimer {
         self.last_heard
     }
 
-    /// Records that this server is the leader and connected to a quorum.
+    /// Records that this server leads a quorum, or follows a leader.
     pub(in crate::node) fn quorum_confirmed(&mut self, now: Instant) {
+        self.failed_elections = 0;
         self.last_quorum = Some(now);
     }
 
@@ -198,6 +234,10 @@ impl ElectionTimer {
 /// have normally elected a leader, and its clients are better off with them.
 pub(super) fn quorum_timeout(timer: Duration) -> Duration {
     timer + timer.min(ELECTION_TIME)
+}
+
+fn retry_wait(timer: Duration, chance: f64) -> Duration {
+    timer / 4 + (timer / 2).mul_f64(chance)
 }
 
 fn jitter(timer: Duration, chance: f64) -> Duration {

@@ -47,6 +47,8 @@ pub(in crate::node) enum VoteDecision {
     IgnoreWhileLeaderIsAlive,
     /// A pre-vote request of an earlier term gets no reply.
     IgnoreOutdated,
+    /// A pre-vote request gets no reply, because this server is syncing a vote or a term.
+    IgnoreWhileSaving,
     /// A request gets no reply, because this server has lost its log.
     Abstain,
     /// A pre-vote request is rejected with this server's term, so that a candidate in an earlier term can adopt it.
@@ -64,6 +66,9 @@ impl MemberCore {
 
     /// Decides what is due now. The deadline may have moved since the caller has read it.
     pub fn on_deadline(&mut self, raft: &RaftState, now: Instant, chance: f64) -> TimerAction {
+        if let Some(vote) = raft.last_vote {
+            self.timer.voted(vote, chance);
+        }
         if now < self.deadline(raft.is_leader) {
             TimerAction::Wait
         } else if raft.is_leader {
@@ -71,6 +76,9 @@ impl MemberCore {
             // After this server steps down, the next leader needs time for its election.
             self.timer.postpone(now, chance);
             TimerAction::SendHeartbeat
+        } else if raft.is_saving_vote {
+            self.timer.wait_for_disk(now);
+            TimerAction::Wait
         } else if self.may_have_unread_heartbeats(raft, now) {
             self.timer.listen(now);
             TimerAction::Wait
@@ -152,6 +160,9 @@ impl MemberCore {
     /// cannot win from raising its term. The request contains the term before the election, so an equal term is not
     /// outdated. A candidate in an earlier term has to learn the current one: it may be the only one whose log can win,
     /// and could never get a pre-vote otherwise.
+    ///
+    /// A server that is syncing its vote takes part in an election that may still succeed. A pre-vote would let the next
+    /// one void it, and with a slow disk that would happen each time.
     pub fn on_vote_request(
         &self,
         raft: &RaftState,
@@ -167,6 +178,7 @@ impl MemberCore {
                 VoteDecision::IgnoreWhileLeaderIsAlive
             }
             false => VoteDecision::ConsiderVote,
+            true if raft.is_saving_vote => VoteDecision::IgnoreWhileSaving,
             // `ovsdb-server` sends no reply either. The sender learns the later term from this server's own requests.
             true if is_outdated && is_legacy => VoteDecision::IgnoreOutdated,
             true if is_outdated || has_leader => VoteDecision::RejectPreVote,

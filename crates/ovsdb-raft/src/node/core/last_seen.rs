@@ -19,6 +19,11 @@ impl LastSeen {
         }
     }
 
+    /// Adds a member that was heard just now. Does nothing if the server is a member already.
+    pub(in crate::node) fn add_member(&mut self, server: ServerId, now: Instant) {
+        self.0.entry(server).or_insert(Some(now));
+    }
+
     /// Stores that a message from a server has arrived. Does nothing if the server is not a member.
     pub(in crate::node) fn heard(&mut self, server: ServerId, now: Instant) {
         if let Some(last) = self.0.get_mut(&server) {

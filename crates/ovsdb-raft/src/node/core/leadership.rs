@@ -32,6 +32,8 @@ pub(in crate::node) struct LeadershipState {
     pub(in crate::node) is_suspended: bool,
     /// Whether the leadership is being transferred. Proposals are rejected meanwhile.
     pub(in crate::node) is_transferring: bool,
+    /// Whether a leader's request waits for this member's disk, which hangs.
+    pub(in crate::node) is_disk_hanging: bool,
     /// Whether the leader has reported that it has lost its quorum.
     leader_lost_quorum: bool,
     /// The last known leader. `None` if there was none since the start.
@@ -54,6 +56,7 @@ pub(in crate::node) struct LeadershipUpdate {
 impl MemberCore {
     /// Follows a change of Raft's state, of this one, or of the time.
     pub fn update_leadership(&mut self, raft: &RaftState, now: Instant) -> LeadershipUpdate {
+        self.note_added_members(raft, now);
         let mut has_won = false;
         if let Some(election) = &mut self.election
             && raft.is_leader
@@ -68,7 +71,12 @@ impl MemberCore {
                 self.has_replies_of_quorum(raft, now)
                     || self.became_leader_within(quorum_timeout(self.timer.timer()), now)
             }
-            false => self.timer.has_recent_quorum(now) && !self.leadership.leader_lost_quorum,
+            // A follower whose disk hangs still hears its leader, but gets no new data.
+            false => {
+                self.timer.has_recent_quorum(now)
+                    && !self.leadership.leader_lost_quorum
+                    && !self.leadership.is_disk_hanging
+            }
         };
         if raft.is_leader && has_quorum {
             self.timer.quorum_confirmed(now);
@@ -117,6 +125,16 @@ impl MemberCore {
     /// Handles a member's reply to an append request of this leader's term. A late reply counts too.
     pub fn on_append_reply(&mut self, from: ServerId, now: Instant) {
         self.last_replies.heard(from, now);
+    }
+
+    /// Counts a server that this leader has just added as a follower, since it has confirmed its snapshot. The second
+    /// member is needed for the quorum at once, long before a slow disk lets it confirm its own addition.
+    pub(super) fn note_added_members(&mut self, raft: &RaftState, now: Instant) {
+        if raft.is_leader {
+            for server in raft.members.keys() {
+                self.last_replies.add_member(*server, now);
+            }
+        }
     }
 
     /// Returns whether this leader has recently received replies from a quorum.

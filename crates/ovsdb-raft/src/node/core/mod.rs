@@ -34,6 +34,7 @@ use self::leadership::LeadershipState;
 use self::membership::FirstSnapshots;
 use self::removal::RemovalState;
 use crate::entry::{Index, ServerId, Servers, Term};
+use crate::raft::VoteSave;
 use crate::wire::transport::Progress;
 
 /// Time after the first message of a member that was silent in which the other messages that were held up arrive.
@@ -61,6 +62,10 @@ pub(super) struct RaftState {
     pub applied_members: Servers,
     /// Size of the messages that are being received or handled, in bytes.
     pub unhandled_bytes: usize,
+    /// Whether a vote or a term is being synced.
+    pub is_saving_vote: bool,
+    /// The last vote for a candidate that was synced, if any.
+    pub last_vote: Option<VoteSave>,
 }
 
 /// All that a member's decisions depend on, apart from the [`RaftState`].
@@ -121,6 +126,7 @@ impl MemberCore {
         if raft.applied_members.contains_key(&self.own_id) {
             self.removal.is_join_entry_lost = false;
         }
+        self.note_added_members(raft, now);
         self.last_seen.set_members(&raft.members);
         self.last_replies.set_members(&raft.members);
         self.last_returns.set_members(&raft.members);
@@ -153,7 +159,7 @@ impl MemberCore {
         returned.is_some_and(|at| now - at < DELAYED_ARRIVAL_TIME)
     }
 
-    /// Handles the progress of long messages from and to a member.
+    /// Handles the progress of long messages from and to a member, and the receipts of a member with a slow disk.
     ///
     /// Heartbeats and their replies may wait behind such a message for any time, so its progress replaces them. A member
     /// that has stopped shows none, and a message has an end, so this hides no failure for longer than a transfer.

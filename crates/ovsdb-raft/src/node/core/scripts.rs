@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::removal::RemovalNotice;
 use super::{MemberCore, RaftState};
 use crate::entry::{ServerId, Servers};
+use crate::raft::VoteSave;
 use crate::wire::message::VoteRequest;
 use crate::wire::transport::Progress;
 
@@ -102,6 +103,18 @@ fn handle(
             );
         }
         "may-step-aside" => return shown(&core.may_step_aside(raft, now)),
+        "voted" => {
+            let duration = Duration::from_millis(line.value("sync").unwrap_or(0));
+            raft.is_saving_vote = false;
+            raft.last_vote = Some(VoteSave {
+                ended: now,
+                duration,
+            });
+        }
+        "saving-vote" => raft.is_saving_vote = true,
+        "disk-hangs" => core.leadership.is_disk_hanging = true,
+        "disk-works" => core.leadership.is_disk_hanging = false,
+        "add-member" => drop(raft.members.insert(server(), String::new())),
         "tick" => {}
         "timer" => return shown(&core.on_deadline(raft, now, 0.0)),
         "accepts-nonmember" => return shown(&core.accepts_nonmember(raft, server(), now)),

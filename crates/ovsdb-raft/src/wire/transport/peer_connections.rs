@@ -220,7 +220,7 @@ impl PeerConnections {
         self.push(&route, body)
     }
 
-    /// Shows a server that this one still works on its long message.
+    /// Shows a server that this one still works on its long message, or waits for the disk.
     pub fn send_receipt(&self, to: ServerId) {
         let state = self.shared.state.lock();
         if let Some((_, connection)) = state.connection_for(to, OverflowPolicy::Other) {
