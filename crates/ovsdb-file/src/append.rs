@@ -59,17 +59,7 @@ impl Appender {
     /// the file and its directory, so that the replayed records are durable before the caller uses
     /// them.
     pub fn open(fs: Arc<dyn FileSystem>, lock: Lock, end: &LogEnd) -> Result<Appender, LogError> {
-        let path = lock.file().to_path_buf();
-        let failed = |error| LogError::io(&path, "cannot open the database for writing", error);
-        let file = fs.open(&path, Access::ReadWrite).map_err(failed)?;
-        let found = file.len().map_err(failed)?;
-        if found != end.file_len {
-            return Err(LogError::Changed {
-                file: path,
-                expected: end.file_len,
-                found,
-            });
-        }
+        let (path, file) = open_at_end(&*fs, &lock, end)?;
         remove_stale(&*fs, &path)?;
         if end.torn.is_some() {
             file.truncate(end.offset)
@@ -82,6 +72,16 @@ impl Appender {
         let dir = parent_dir(&path);
         fs.sync_dir(&dir)
             .map_err(|e| LogError::io(&dir, "cannot sync the directory", e))?;
+        Appender::new(fs, lock, file, end.magic, end.offset, end.base, end.records)
+    }
+
+    /// Opens a file that this process has [created](Self::create), and has kept locked since. It needs no sync.
+    pub fn open_created(
+        fs: Arc<dyn FileSystem>,
+        lock: Lock,
+        end: &LogEnd,
+    ) -> Result<Appender, LogError> {
+        let (_, file) = open_at_end(&*fs, &lock, end)?;
         Appender::new(fs, lock, file, end.magic, end.offset, end.base, end.records)
     }
 
@@ -332,6 +332,26 @@ impl Appender {
         self.debug_check();
         self.try_repair();
     }
+}
+
+/// Opens a locked file for writing, and checks that it is as long as it was when it was read. Returns its path too.
+fn open_at_end(
+    fs: &dyn FileSystem,
+    lock: &Lock,
+    end: &LogEnd,
+) -> Result<(PathBuf, Arc<dyn LogFile>), LogError> {
+    let path = lock.file().to_path_buf();
+    let failed = |error| LogError::io(&path, "cannot open the database for writing", error);
+    let file = fs.open(&path, Access::ReadWrite).map_err(failed)?;
+    let found = file.len().map_err(failed)?;
+    if found != end.file_len {
+        return Err(LogError::Changed {
+            file: path,
+            expected: end.file_len,
+            found,
+        });
+    }
+    Ok((path, file))
 }
 
 fn last_block(file: &dyn LogFile, path: &Path, end: u64) -> Result<(Vec<u8>, u64), LogError> {

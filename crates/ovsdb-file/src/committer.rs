@@ -7,7 +7,8 @@
 //! A sync covers what was written before it began. A round first writes all its batches, then syncs, and then calls
 //! their callbacks. A batch that arrives meanwhile stays in the queue, so no callback relies on a sync that began
 //! before its write. Unless the policy is [`SyncPolicy::Always`], the batches before the first durable one are
-//! acknowledged after the write. Those after it wait for the sync even if they do not need it, which keeps the callbacks in order.
+//! acknowledged after the write. Those after it wait for the sync even if they do not need it, which keeps the
+//! callbacks in order.
 //!
 //! # Failures
 //!
@@ -229,6 +230,7 @@ impl Committer {
         let mut waiting = VecDeque::with_capacity(batches.len());
         let mut panicked = false;
         self.buffer.follows_sync = self.appender.synced() == start;
+        // Under `DurableOnly`, nobody relies on the records without a sync, so they may be dropped after a power cut.
         self.buffer.is_acknowledged_early = self.policy == SyncPolicy::OnRequest;
         for Batch {
             encode,

@@ -30,6 +30,8 @@ pub struct RecordWriter {
     written: u64,
     synced: u64,
     sync_size: u64,
+    /// The length of the file when it was last finished, or `None` if it never was.
+    finished_at: Option<u64>,
     records: u64,
 }
 
@@ -42,6 +44,7 @@ impl RecordWriter {
             written: 0,
             synced: 0,
             sync_size: SMALL_SYNC_SIZE,
+            finished_at: None,
             records: 0,
         }
     }
@@ -119,10 +122,12 @@ impl RecordWriter {
     /// Writes and syncs everything. Returns the file's length in bytes and the number of records.
     pub(crate) fn finish(&mut self) -> Result<(u64, u64), LogError> {
         self.flush()?;
-        self.file
-            .sync_all()
-            .map_err(|e| LogError::io(&self.path, "cannot sync", e))?;
-        self.synced = self.written;
+        if self.finished_at != Some(self.written) {
+            self.file
+                .sync_all()
+                .map_err(|e| LogError::io(&self.path, "cannot sync", e))?;
+            (self.synced, self.finished_at) = (self.written, Some(self.written));
+        }
         Ok((self.written, self.records))
     }
 }

@@ -8,9 +8,9 @@
 //!    sector with intact records up to the end of one, and zeros from exactly there, is the sector as it was written
 //!    when the file ended there. The next append changed this sector, and any later sync would have written it. So no
 //!    sync has completed since, and nothing that follows was acknowledged as durable.
-//! 2. **No record after the zeros has the [`MARK`].** A writer marks each record that it acknowledges without a sync,
-//!    as the first rule says nothing about those. It also marks the first record after each sync. Such a record shows
-//!    that the zeros were synced after all, so that the disk has lost a write that it had confirmed.
+//! 2. **No record after the zeros has the [`MARK`].** A writer marks each record that it acknowledges to a client without
+//!    a sync, as the first rule says nothing about those. It also marks the first record after each sync. Such a
+//!    record shows that the zeros were synced after all, so that the disk has lost a write that it had confirmed.
 //!
 //! Any other zeros are damage, even those of a power cut: whole sectors in the middle of the last write look the same
 //! whether or not that write was synced. Files of other writers have no marks, so only the first rule applies to them.

@@ -176,14 +176,22 @@ fn check_recovery(policy: SyncPolicy, failures: u64, inject: impl Fn(&Faults)) {
 
 #[test]
 fn log_recovers_from_a_full_disk() {
-    for policy in [SyncPolicy::Always, SyncPolicy::OnRequest] {
+    for policy in [
+        SyncPolicy::Always,
+        SyncPolicy::OnRequest,
+        SyncPolicy::DurableOnly,
+    ] {
         check_recovery(policy, 1, |faults| faults.write.store(1, Ordering::SeqCst));
     }
 }
 
 #[test]
 fn log_recovers_from_a_failed_sync() {
-    for policy in [SyncPolicy::Always, SyncPolicy::OnRequest] {
+    for policy in [
+        SyncPolicy::Always,
+        SyncPolicy::OnRequest,
+        SyncPolicy::DurableOnly,
+    ] {
         check_recovery(policy, 1, |faults| faults.sync.store(1, Ordering::SeqCst));
     }
 }

@@ -381,10 +381,9 @@ proptest! {
         steps in prop::collection::vec(step(), 1..60),
         seed in any::<u64>(),
         any_order in any::<bool>(),
-        always in any::<bool>(),
+        policy in prop::sample::select(vec![SyncPolicy::Always, SyncPolicy::OnRequest, SyncPolicy::DurableOnly]),
     ) {
         let writeback = if any_order { Writeback::AnyOrder } else { Writeback::InOrder };
-        let policy = if always { SyncPolicy::Always } else { SyncPolicy::OnRequest };
         run(&steps, seed, writeback, policy);
     }
 }

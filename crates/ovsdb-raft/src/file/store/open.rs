@@ -22,11 +22,22 @@ pub struct ClusterFile {
     end: LogEnd,
     replayed: Replayed,
     counters: Arc<Counters>,
+    /// Whether this process has just created the file, which is therefore on disk with its name.
+    is_new: bool,
 }
 
 impl ClusterFile {
     pub fn open(fs: Arc<dyn FileSystem>, lock: Lock) -> Result<ClusterFile, LogError> {
-        let mut reader = Reader::open_durable(&*fs, &lock, Some(Magic::Cluster))?;
+        let reader = Reader::open_durable(&*fs, &lock, Some(Magic::Cluster))?;
+        ClusterFile::read(fs, lock, reader, false)
+    }
+
+    fn read(
+        fs: Arc<dyn FileSystem>,
+        lock: Lock,
+        mut reader: Reader,
+        is_new: bool,
+    ) -> Result<ClusterFile, LogError> {
         let replayed = Replay::read(&mut reader, lock.file())?;
         let end = reader.finish()?;
         Ok(ClusterFile {
@@ -35,6 +46,7 @@ impl ClusterFile {
             end,
             replayed,
             counters: Arc::default(),
+            is_new,
         })
     }
 
@@ -53,7 +65,8 @@ impl ClusterFile {
             new_file.write(writer)
         })?;
         let (lock, _) = appender.into_parts();
-        ClusterFile::open(fs, lock)
+        let reader = Reader::open(&*fs, lock.file(), Some(Magic::Cluster))?;
+        ClusterFile::read(fs, lock, reader, true)
     }
 
     /// Atomically replaces the locked file, whatever it contains. This turns a standalone database into the first
@@ -108,7 +121,12 @@ impl ClusterFile {
             sync: SyncPolicy::DurableOnly,
             ..options
         };
-        let appender = Appender::open(self.fs, self.lock, &self.end)?.with_counters(self.counters);
+        let open = if self.is_new {
+            Appender::open_created
+        } else {
+            Appender::open
+        };
+        let appender = open(self.fs, self.lock, &self.end)?.with_counters(self.counters);
         let Replayed {
             header,
             term,
