@@ -63,6 +63,9 @@ pub struct NewClusterSpec {
 }
 
 impl Position {
+    /// The position of the initial snapshot of a cluster that replaces no other.
+    pub const FIRST: Position = Position { term: 1, index: 1 };
+
     /// Returns a position after the log of any cluster that ended before `date`, in milliseconds since the epoch: no
     /// log grows by an entry per millisecond. It is for a cluster that is created from a backup, as the last index that
     /// clients have seen is unknown then.

@@ -119,9 +119,11 @@ impl Replay {
             LogStart::Joining { .. } => Position::default(),
         };
         let term = match &header.origin {
-            // The first leader of a new cluster leads in the term of the initial snapshot.
-            LogStart::Snapshot(snapshot) if is_new_cluster_of(&header, snapshot) => {
-                start.term.saturating_sub(1)
+            // As in `ovsdb-server`, the first leader of a new cluster leads in the term of the initial snapshot.
+            LogStart::Snapshot(snapshot)
+                if start == Position::FIRST && is_new_cluster_of(&header, snapshot) =>
+            {
+                0
             }
             _ => start.term,
         };

@@ -1,6 +1,7 @@
 //! One append request to a peer, and its reply.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use openraft::error::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendError};
@@ -13,13 +14,16 @@ use super::pending_requests::ReplyKey;
 use super::pipeline::AwaitResponse;
 use super::rpc::{PendingReply, RpcClient, RpcFailure};
 use crate::entry::{Index, ServerId, Term};
-use crate::raft::{LogId, TypeConfig, from_raft};
+use crate::raft::{LogId, TypeConfig, from_raft, position_of};
 use crate::wire::Body;
 use crate::wire::message::{AppendRequest, AppendResult, EntryBatch};
 use crate::wire::transport::ConnectionId;
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type Response = openraft::raft::AppendResult<TypeConfig>;
+
+/// Minimum time to wait for the reply to a heartbeat, unless that is more than half of the election timer.
+const MIN_HEARTBEAT_WAIT: Duration = Duration::from_secs(1);
 
 /// Sender of append requests to one peer.
 #[derive(Debug)]
@@ -75,7 +79,9 @@ impl AppendClient {
         let mut pending = self.send_on(link, request)?;
         // openraft sends the next heartbeat only after this one has ended, and the peer must receive it in time even if
         // its replies are late. They still count for the quorum.
-        let reply = tokio::time::timeout(wire.election_timer() / 2, pending.reply()).await;
+        let timer = wire.election_timer();
+        let wait = (timer / 4).max(MIN_HEARTBEAT_WAIT).min(timer / 2);
+        let reply = tokio::time::timeout(wait, pending.reply()).await;
         let (response, _) = reply.map_err(|_| RpcFailure::TimedOut)??;
         Ok(response)
     }
@@ -87,7 +93,9 @@ impl AppendClient {
     ) -> Result<PendingAppend, RpcFailure> {
         let term = request.vote.leader_id.term;
         let (prev, last) = (request.prev_log_id, request.last_log_id());
-        let (prev_term, prev_index) = prev.map_or((0, 0), |id| (id.leader_id, id.index));
+        let (prev_term, prev_index) = prev
+            .map(position_of)
+            .map_or((0, 0), |at| (at.term, at.index));
         let key = ReplyKey::Append {
             prev_index,
             prev_term,

@@ -13,7 +13,7 @@ use super::network::bare;
 use super::raft_instance::RaftInstance;
 use super::{RunningMember, chance};
 use crate::entry::ServerId;
-use crate::raft::{LogId, TypeConfig, Vote};
+use crate::raft::{LogId, TypeConfig, Vote, log_id};
 use crate::status::ElectionReason;
 use crate::wire::Body;
 use crate::wire::message::{VoteReply, VoteRequest as WireVote};
@@ -39,7 +39,7 @@ impl RunningMember {
     /// Carries out what the core has found to be due.
     pub(super) async fn on_timer(&self, instance: &RaftInstance, action: TimerAction) {
         match action {
-            TimerAction::SendHeartbeat if instance.log.activity().is_queue_full => {
+            TimerAction::SendHeartbeat if self.are_heartbeats_blocked(instance) => {
                 self.send_heartbeats_directly(instance)
             }
             // This fails only if openraft has stopped.
@@ -93,7 +93,7 @@ impl RunningMember {
         let decision = self.decide(&instance, |core, raft, now| {
             core.last_campaigns.heard(from, now);
             core.on_candidate(raft, from, &request);
-            core.on_vote_request(raft, &request, is_legacy, now)
+            core.on_vote_request(raft, from, &request, is_legacy, now)
         });
         match decision {
             VoteDecision::ConsiderVote => self.consider_vote(&instance, from, &request).await,
@@ -162,9 +162,11 @@ impl RunningMember {
         if request.term > instance.store.term() {
             instance.take_term(request.term).await;
         }
-        match would_vote(instance, from, request).await {
-            true => self.reply(from, request.term, from, true),
-            false => self.reject_pre_vote(instance, from),
+        if would_vote(instance, from, request).await {
+            self.core.lock().timer.pre_vote_granted(Instant::now());
+            self.reply(from, request.term, from, true);
+        } else {
+            self.reject_pre_vote(instance, from);
         }
     }
 
@@ -209,12 +211,15 @@ impl RunningMember {
             .election_started(ElectionReason::LeadershipTransfer, Instant::now());
         self.counters.elections_by_transfer.increment();
         let last = instance.store.ends().1;
-        let last = (last.index > 0).then(|| LogId::new(last.term, last.index));
+        let last = (last.index > 0).then(|| log_id(last.term, last.index));
         let request = TransferLeaderRequest::new(leader, self.identity.server_id, last);
-        let _ = instance.raft.handle_transfer_leader(request).await;
-        // openraft answers when its vote is on disk. The leader has to wait for that, or it would end its term itself.
-        let vote_saved = instance.raft.with_raft_state(|_| ());
-        let _ = self.with_receipts(from, vote_saved).await;
+        let campaign = async {
+            let _ = instance.raft.handle_transfer_leader(request).await;
+            // openraft answers this only when its vote is on disk.
+            let _ = instance.raft.with_raft_state(|_| ()).await;
+        };
+        // Without receipts, the leader would give up on a slow disk, and end its term itself.
+        self.with_receipts(from, campaign).await;
     }
 }
 
@@ -271,5 +276,5 @@ fn granted_to(vote: &Vote, term: u64) -> Option<ServerId> {
 /// Returns the position of a candidate's last entry, or `None` if its log is empty.
 fn last_log_id(request: &WireVote) -> Option<LogId> {
     let index = request.last_log_index;
-    (index > 0).then(|| LogId::new(request.last_log_term, index))
+    (index > 0).then(|| log_id(request.last_log_term, index))
 }

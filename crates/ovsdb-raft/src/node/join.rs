@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::event_loop::{ExitReason, RETRY};
+use super::inbound::is_out_of_range;
 use super::snapshots::split_request;
 use super::{Events, RunningMember};
 use crate::database_snapshot::DatabaseSnapshot;
@@ -103,7 +104,8 @@ impl RunningMember {
         // Any server can connect to this one and send data of another cluster. Snapshots, entries and addresses are
         // therefore only accepted on connections that this server has opened, or from a leader that has this member.
         let opened_here = self.wire.peers.is_dialled(link);
-        let is_trusted = opened_here || *confirmed_by == Some(from);
+        let is_trusted =
+            (opened_here || *confirmed_by == Some(from)) && !is_out_of_range(&message.body);
         match message.body {
             Body::InstallSnapshotRequest(request) => {
                 if !is_trusted {
@@ -218,7 +220,8 @@ impl RunningMember {
             self.note_lost_log();
         }
         let (sender, receiver) = oneshot::channel();
-        let installed = store.install(
+        let installed = store.install_first(
+            term,
             meta,
             Box::new(move |out| out.extend_from_slice(&text)),
             Box::new(move |result| {

@@ -54,9 +54,11 @@ impl RunningMember {
     }
 
     /// Repeats the request to leave the cluster. A server that was elected meanwhile transfers leadership again, but
-    /// not within its first election timer: if the others are leaving too, one of them has to remove the other.
+    /// not at once, and not during a change of members: if the others are leaving too, one of them has to remove the other.
     pub(super) async fn ask_again_to_leave(&self, instance: &RaftInstance) {
-        if !instance.is_leader() || !self.core.lock().is_new_leader(Instant::now()) {
+        let may_transfer = self.core.lock().has_had_time_to_remove(Instant::now())
+            && self.changing.try_lock().is_ok();
+        if !instance.is_leader() || may_transfer {
             self.ask_to_leave(instance).await;
         }
     }

@@ -45,7 +45,7 @@ use crate::wire::transport::ConnectionId;
 /// Time to wait for a joining server's reply after the transfer of its first snapshot has last made progress.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Size of a snapshot, in bytes, that adds one second to [`CATCH_UP_TIMEOUT`]. The server shows no progress while it
-/// reads and stores a snapshot that it has received.
+/// parses a snapshot that it has received.
 const CATCH_UP_BYTES_PER_SECOND: u64 = 1 << 20;
 /// Maximum number of servers that are being added. Requests of further servers are dropped; those servers repeat them.
 const MAX_JOINING_SERVERS: usize = 32;

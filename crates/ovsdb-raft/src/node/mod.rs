@@ -6,6 +6,7 @@
 //! has received its first snapshot, only connections.
 
 mod append_client;
+mod appends;
 mod compaction;
 mod core;
 mod counters;

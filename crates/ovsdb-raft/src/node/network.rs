@@ -26,7 +26,7 @@ use crate::entry::{Index, ServerId, Term};
 use crate::failure_test::FailureTest;
 use crate::file::Store;
 use crate::raft::state_machine::Snapshot;
-use crate::raft::{LeaderId, TypeConfig, Vote};
+use crate::raft::{LeaderId, TypeConfig, Vote, position_of};
 use crate::wire::Body;
 use crate::wire::message::{BecomeLeader, VoteRequest as WireVote};
 
@@ -35,8 +35,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Time to wait for the reply to a vote request. The voter may have to finish a sync, and to sync a term and its vote.
 /// The election timer decides when the election is repeated, and a late vote counts until then.
 const VOTE_TIMEOUT: Duration = ovsdb_file::MAX_SLOW_SYNC.saturating_mul(4);
-/// Time to wait for the reply to a snapshot after its transfer has last made progress. It is long because the
-/// installation shows no progress. A peer that rejects a snapshot closes the connection, which ends the wait.
+/// Time to wait for the reply to a snapshot after its transfer has last made progress. It is long because an
+/// `ovsdb-server` shows no progress during the installation. A peer that rejects a snapshot closes the connection, which
+/// ends the wait.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Minimum time after the reply to a snapshot before the same snapshot is sent to the peer again.
 const SNAPSHOT_RESEND_INTERVAL: Duration = Duration::from_secs(1);
@@ -257,7 +258,7 @@ fn vote_request(rpc: &VoteRequest<TypeConfig>, term: Term, is_prevote: bool) -> 
     Body::VoteRequest(WireVote {
         term,
         last_log_index: last.map_or(0, |id| id.index),
-        last_log_term: last.map_or(0, |id| id.leader_id),
+        last_log_term: last.map_or(0, |id| position_of(id).term),
         leadership_transfer: rpc.leadership_transfer_from.is_some(),
         is_prevote,
     })

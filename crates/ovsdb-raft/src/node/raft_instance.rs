@@ -32,8 +32,10 @@ pub(super) type RaftHandle = Raft<TypeConfig, StateMachine>;
 /// With an endless lease, a leader that rejects one proposal of a term also rejects all later ones. Transactions that
 /// build on each other depend on that.
 const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
-/// Time in which openraft expects the reply to a vote request. It only logs a delay, and uses a later reply too.
-const EXPECTED_VOTE_TIME: Duration = Duration::from_secs(2);
+/// Time for which the successor in a leadership transfer waits until its entries are on disk. It then drops the transfer.
+const TRANSFER_SYNC_TIMEOUT: Duration = ovsdb_file::STALL_TIME;
+/// Time that a removed leader gives its successor before it steps down.
+const STEP_DOWN_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of entries in an append request. Further entries follow in the next one. The size in bytes is
 /// limited, too.
 const MAX_ENTRIES_PER_REQUEST: u64 = 2048;
@@ -73,17 +75,17 @@ impl RaftInstance {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {
             cluster_name: store.identity().name,
-            heartbeat_interval: millis(EXPECTED_VOTE_TIME / 2),
-            election_timeout_min: millis(EXPECTED_VOTE_TIME),
+            // With openraft's timers off, these three settings have only their secondary meanings.
+            heartbeat_interval: millis(STEP_DOWN_DELAY),
+            election_timeout_min: millis(TRANSFER_SYNC_TIMEOUT),
             election_timeout_max: millis(LEASE),
             max_payload_entries: MAX_ENTRIES_PER_REQUEST,
-            // A follower gets a snapshot only if entries that it lacks were purged.
-            replication_lag_threshold: u64::MAX,
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: MAX_RETAINED_ENTRIES,
             enable_tick: false,
             enable_heartbeat: false,
             enable_elect: false,
+            enable_leader_restore: Some(false),
             enable_pre_vote: Some(true),
             // A peer that has lost the end of its file lacks entries that it has acknowledged. It gets them again.
             allow_log_reversion: Some(true),
@@ -129,6 +131,7 @@ impl RaftInstance {
             term: metrics.current_term,
             stored_term,
             last_term: last.term,
+            last_index: last.index,
             applied_term: applied.term,
             applied_index: applied.index,
             members,

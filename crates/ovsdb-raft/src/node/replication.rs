@@ -16,7 +16,7 @@ use super::pipeline::{self, AppendTransport, StreamResponse};
 use super::rpc::RpcFailure;
 use crate::entry::Index;
 use crate::file::Store;
-use crate::raft::{LogId, TypeConfig};
+use crate::raft::{TypeConfig, log_id};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type Response = AppendResult<TypeConfig>;
@@ -115,7 +115,7 @@ impl Replication {
                 let is_own = |_: &_| self.store.term() == request.vote.leader_id.term;
                 let term = self.store.term_at(index).filter(is_own);
                 let gone = || RpcFailure::Failed(format!("entry {index} is not in the log"));
-                Some(LogId::new(term.ok_or_else(gone)?, index))
+                Some(log_id(term.ok_or_else(gone)?, index))
             }
         };
         let question = Request {

@@ -67,7 +67,11 @@ impl RunningMember {
         while instance.leads_in() == Some(term) && instance.is_leader() {
             let deadline = self.last_receipt(next, began, patience) + ELECTION_TIMEOUT;
             if !wait_for_change(instance, deadline).await {
-                return self.step_down(instance, term).await;
+                // A new term would only delay the exit, which tells the others at once that there is no leader.
+                if matches!(patience, Patience::WaitForSlowDisk) {
+                    self.step_down(instance, term).await;
+                }
+                return;
             }
         }
     }

@@ -50,7 +50,13 @@ impl RunningMember {
         }
     }
 
-    /// Sends heartbeats while openraft cannot, because more entries have arrived than this leader's disk takes.
+    /// Returns whether openraft sends no heartbeats for as long as a slow disk takes: that of this leader, which gets more
+    /// entries than it can queue, or that of the successor in a leadership transfer.
+    pub(super) fn are_heartbeats_blocked(&self, instance: &RaftInstance) -> bool {
+        instance.log.activity().is_queue_full || self.core.lock().leadership.is_transferring
+    }
+
+    /// Sends heartbeats in openraft's place.
     pub(super) fn send_heartbeats_directly(&self, instance: &RaftInstance) {
         // A leadership transfer needs openraft too. So if the disk hangs, only silence gets the cluster another leader.
         if self.counters.file.is_stalled() || instance.leads_in() != Some(instance.store.term()) {

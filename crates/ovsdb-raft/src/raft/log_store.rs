@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-use super::types::{LogId, RaftEntry, TypeConfig, from_raft, to_raft};
+use super::types::{LogId, RaftEntry, TypeConfig, from_raft, log_id, to_raft};
 use crate::entry::{Entry, Index, ServerId, Term};
 use crate::file::{Position, RejectedWrite, Store, StoreError, TermRecord};
 
@@ -144,8 +144,8 @@ impl LogStore {
     }
 }
 
-fn log_id(position: Position) -> Option<LogId> {
-    (position.index > 0).then(|| LogId::new(position.term, position.index))
+fn id_of(position: Position) -> Option<LogId> {
+    (position.index > 0).then(|| log_id(position.term, position.index))
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
@@ -185,8 +185,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let (before, last) = self.store.ends();
         Ok(LogState {
-            last_purged_log_id: log_id(before),
-            last_log_id: log_id(last),
+            last_purged_log_id: id_of(before),
+            last_log_id: id_of(last),
         })
     }
 
@@ -234,9 +234,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         let index = self.store.commit_index();
         let term = self.store.term_at(index);
-        Ok(term
-            .filter(|_| index > 0)
-            .map(|term| LogId::new(term, index)))
+        Ok(term.filter(|_| index > 0).map(|term| log_id(term, index)))
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>

@@ -12,5 +12,5 @@ pub use log_store::{LogActivity, LogStore, Vote, VoteSave};
 pub use state_machine::StateMachine;
 pub use types::{
     ApplyResponse, LogId, NoVoters, ProposalCommand, ProposalResponder, RaftEntry, TypeConfig,
-    from_raft, membership_of, servers_of, to_raft,
+    from_raft, log_id, membership_of, position_of, servers_of, to_raft,
 };

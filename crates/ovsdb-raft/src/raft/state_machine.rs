@@ -9,7 +9,9 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use super::types::{ApplyResponse, LogId, Membership, TypeConfig, from_raft, membership_of};
+use super::types::{
+    ApplyResponse, LogId, Membership, TypeConfig, from_raft, log_id, membership_of, position_of,
+};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::{Entry, Payload, Servers, Term};
 use crate::file::replay::DEFAULT_ELECTION_TIMER;
@@ -218,16 +220,15 @@ impl StateMachine {
     }
 }
 
-/// Converts a position to openraft's type.
-pub fn log_id(position: Position) -> LogId {
-    LogId::new(position.term, position.index)
+fn id_of(position: Position) -> LogId {
+    log_id(position.term, position.index)
 }
 
 fn meta(meta: &SnapshotMeta, members_at: Position) -> io::Result<Meta> {
     let membership = membership_of(&meta.servers).map_err(io::Error::other)?;
     Ok(Meta {
-        last_log_id: Some(LogId::new(meta.term, meta.index)),
-        last_membership: StoredMembership::new(Some(log_id(members_at)), membership),
+        last_log_id: Some(log_id(meta.term, meta.index)),
+        last_membership: StoredMembership::new(Some(id_of(members_at)), membership),
     })
 }
 
@@ -254,8 +255,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let progress = self.shared.progress();
         let membership = membership_of(&progress.members).map_err(io::Error::other)?;
-        let stored = StoredMembership::new(Some(log_id(progress.members_at)), membership);
-        Ok((Some(log_id(progress.last)), stored))
+        let stored = StoredMembership::new(Some(id_of(progress.members_at)), membership);
+        Ok((Some(id_of(progress.last)), stored))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
@@ -314,10 +315,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.file_snapshot = is_ahead.then(|| snapshot.clone());
         let mut progress = applied_state_of(&snapshot.meta);
         if let Some(at) = meta.last_membership.log_id() {
-            progress.members_at = Position {
-                term: at.leader_id,
-                index: at.index,
-            };
+            progress.members_at = position_of(*at);
         }
         *self.shared.progress.lock() = progress;
         self.shared.settings_changed.notify_one();

@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::LeaderId;
 use crate::entry::{Entry, Index, Payload, ServerId, Servers, Term};
+use crate::file::Position;
 
 /// Type configuration for a cluster of OVSDB servers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,8 +62,29 @@ where
 /// Members of a cluster, with their addresses.
 pub type Membership = openraft::Membership<ServerId, BasicNode>;
 
-/// Term and index of an entry.
+/// Term and index of an entry. Use [`log_id`] and [`position_of`] to convert it.
 pub type LogId = openraft::LogId<Term>;
+
+/// Returns openraft's ID of the entry with a term and an index.
+///
+/// openraft requires a new leader's term to be later than that of every entry. In OVSDB, the initial snapshot has the
+/// term of the first leader. So openraft sees that snapshot in term 0, which keeps the order of all IDs.
+pub fn log_id(term: Term, index: Index) -> LogId {
+    let is_first = Position { term, index } == Position::FIRST;
+    LogId::new(if is_first { 0 } else { term }, index)
+}
+
+/// Returns the position of an entry in files and messages.
+pub fn position_of(id: LogId) -> Position {
+    if id == LogId::new(0, Position::FIRST.index) {
+        Position::FIRST
+    } else {
+        Position {
+            term: id.leader_id,
+            index: id.index,
+        }
+    }
+}
 
 /// Payload of a proposal, except for changes of membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,7 +127,7 @@ pub fn from_raft(entry: RaftEntry) -> Entry {
         EntryPayload::Membership(membership) => Payload::Servers(servers_of(&membership)),
     };
     Entry {
-        term: entry.log_id.leader_id,
+        term: position_of(entry.log_id).term,
         index: entry.log_id.index,
         payload,
     }
@@ -120,7 +142,7 @@ pub fn to_raft(entry: Entry) -> Result<RaftEntry, NoVoters> {
         Payload::Servers(servers) => EntryPayload::Membership(membership_of(&servers)?),
     };
     Ok(openraft::Entry {
-        log_id: LogId::new(entry.term, entry.index),
+        log_id: log_id(entry.term, entry.index),
         payload,
     })
 }
@@ -149,6 +171,15 @@ pub fn membership_of(servers: &Servers) -> Result<Membership, NoVoters> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn initial_snapshot_precedes_the_term_of_the_first_leader() {
+        assert!(log_id(1, 1).leader_id < 1);
+        assert_eq!(log_id(1, 2), LogId::new(1, 2));
+        for (term, index) in [(1, 1), (1, 2), (2, 1)] {
+            assert_eq!(position_of(log_id(term, index)), Position { term, index });
+        }
+    }
 
     #[test]
     fn conversion_to_openraft_and_back_keeps_entry() {

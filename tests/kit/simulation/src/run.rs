@@ -30,7 +30,7 @@ pub struct Outcome {
 /// Plays a story in this process. A process can play only one.
 ///
 /// # Panics
-/// If a member or a check panics.
+/// If a check panics. The panic of a member's task is a fault of the story.
 pub fn play_here(story: Story, whole_trace: bool) -> Outcome {
     // A thread that has drawn random numbers keeps its generator, so the story needs a new thread.
     let thread = std::thread::Builder::new().stack_size(16 << 20);
@@ -39,6 +39,12 @@ pub fn play_here(story: Story, whole_trace: bool) -> Outcome {
         let runtime = runtime().expect("a runtime");
         let result = runtime.block_on(async {
             let trace = Trace::begin(whole_trace);
+            // tokio catches the panic of a task, and a member recovers from one in openraft by reopening its file.
+            let (panics, print) = (trace.clone(), std::panic::take_hook());
+            std::panic::set_hook(Box::new(move |panic| {
+                print(panic);
+                panics.fault(panic.to_string());
+            }));
             match story.whole_nodes {
                 true => nodes::play(&story, trace.clone()).await,
                 false => cluster::play(&story, trace.clone()).await,

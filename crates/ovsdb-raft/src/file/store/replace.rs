@@ -23,7 +23,7 @@ use ovsdb_file::{CompactionStats, LogError, RecordWriter};
 
 use super::state::{HeldWrites, StoreState};
 use super::{Inner, Store, StoreError};
-use crate::entry::{Entry, Index};
+use crate::entry::{Entry, Index, Term};
 use crate::file::create::LogTail;
 use crate::file::entries::{Entries, Position};
 use crate::file::header::SnapshotMeta;
@@ -102,6 +102,19 @@ impl Store {
         state.snapshot = Some(meta);
         state.debug_check();
         Ok(())
+    }
+
+    /// Installs the first snapshot of a joining server, from the leader of `term`. The new file has that term too, which
+    /// saves the sync for it.
+    pub fn install_first(
+        &self,
+        term: Term,
+        meta: SnapshotMeta,
+        data: DataWriter,
+        done: ReplaceCallback,
+    ) -> Result<(), StoreError> {
+        self.state().note_term(term);
+        self.install(meta, data, done)
     }
 
     /// Returns a future that is ready when a replacement has ended after this call.

@@ -150,6 +150,17 @@ impl ElectionTimer {
         self.deadline = now + wait.max(RANK_DELAY * 2);
     }
 
+    /// Returns the time in which a pre-vote normally ends. It is shorter than the time between two pre-votes of a member,
+    /// so that one whose pre-votes never succeed does not keep the others waiting.
+    pub(in crate::node) fn pre_vote_time(&self) -> Duration {
+        self.timer.min(MAX_PRE_VOTE_TIMER) / 5
+    }
+
+    /// Lets a server that has got this one's pre-vote start its election first.
+    pub(in crate::node) fn pre_vote_granted(&mut self, now: Instant) {
+        self.deadline = self.deadline.max(now + self.pre_vote_time());
+    }
+
     /// Checks again soon, because no election can start while this server syncs a vote or a term.
     pub(in crate::node) fn wait_for_disk(&mut self, now: Instant) {
         self.deadline = now + RANK_DELAY;

@@ -94,6 +94,7 @@ impl MemberCore {
             return TimerAction::Wait;
         }
         self.election_started(ElectionReason::Timeout, now);
+        self.pre_vote_since = Some(now);
         TimerAction::Campaign
     }
 
@@ -166,6 +167,7 @@ impl MemberCore {
     pub fn on_vote_request(
         &self,
         raft: &RaftState,
+        from: ServerId,
         request: &VoteRequest,
         is_legacy: bool,
         now: Instant,
@@ -182,8 +184,26 @@ impl MemberCore {
             // `ovsdb-server` sends no reply either. The sender learns the later term from this server's own requests.
             true if is_outdated && is_legacy => VoteDecision::IgnoreOutdated,
             true if is_outdated || has_leader => VoteDecision::RejectPreVote,
+            true if self.wins_tie(raft, from, request, now) => VoteDecision::RejectPreVote,
             true => VoteDecision::ConsiderPreVote,
         }
+    }
+
+    /// Returns whether a pre-vote request has crossed this server's own, and has to yield to it. If both were granted, the
+    /// two servers would split the votes, which costs several syncs and a part of the election timer.
+    fn wins_tie(
+        &self,
+        raft: &RaftState,
+        from: ServerId,
+        request: &VoteRequest,
+        now: Instant,
+    ) -> bool {
+        let is_asking =
+            (self.pre_vote_since).is_some_and(|at| now - at < self.timer.pre_vote_time());
+        let theirs = (request.term, request.last_log_term, request.last_log_index);
+        is_asking
+            && self.own_id < from
+            && theirs == (raft.stored_term, raft.last_term, raft.last_index)
     }
 
     /// Returns whether a non-member may act as a leader or a candidate. It may have been added after the last entry of

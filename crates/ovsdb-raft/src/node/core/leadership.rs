@@ -1,11 +1,14 @@
 //! What this member reports to its clients about the leader and the quorum.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::election_timer::quorum_timeout;
 use super::{MemberCore, RaftState};
 use crate::entry::{Index, ServerId};
 use crate::replica::Leadership;
+
+/// Time within which a member that is leaving has certainly repeated its request.
+const LEAVE_REQUEST_TIME: Duration = Duration::from_secs(2);
 
 /// How far a member's data is from what was committed when it connected to a quorum.
 ///
@@ -38,6 +41,8 @@ pub(in crate::node) struct LeadershipState {
     leader_lost_quorum: bool,
     /// The last known leader. `None` if there was none since the start.
     last_leader: Option<ServerId>,
+    /// Time since which this server accepts proposals as the leader, or `None` if it does not.
+    leading_since: Option<Instant>,
 }
 
 /// The result of [`MemberCore::update_leadership`].
@@ -109,6 +114,9 @@ impl MemberCore {
                 && !self.removal.is_leaving
                 && !state.is_suspended,
         };
+        state.leading_since = leadership
+            .leading
+            .map(|_| state.leading_since.unwrap_or(now));
         debug_assert!(
             has_quorum || !leadership.connected,
             "clients are served only with a quorum"
@@ -152,6 +160,13 @@ impl MemberCore {
         raft.is_leader
             && self.followers(raft, now) > raft.members.len() / 2
             && won.is_none_or(|won| now - won >= ovsdb_file::STALL_TIME)
+    }
+
+    /// Returns whether this leader has been able to remove members for so long that all that are leaving have asked it.
+    /// It is able to only after its first entry is committed, which takes long with slow disks.
+    pub fn has_had_time_to_remove(&self, now: Instant) -> bool {
+        let limit = self.timer.timer().max(LEAVE_REQUEST_TIME);
+        (self.leadership.leading_since).is_some_and(|since| now - since >= limit)
     }
 
     /// Returns the number of other members that have recently replied to this leader.

@@ -52,6 +52,8 @@ pub(super) struct RaftState {
     pub stored_term: Term,
     /// The term of the last entry, applied or not.
     pub last_term: Term,
+    /// The index of that entry.
+    pub last_index: Index,
     /// The term of the last applied entry.
     pub applied_term: Term,
     /// The index of the last applied entry.
@@ -77,6 +79,8 @@ pub(super) struct MemberCore {
     pub next_heartbeat: Instant,
     /// The last election that this server has started, if any.
     pub election: Option<LastElection>,
+    /// Start of this server's last pre-vote, or `None` if there was none or a member has rejected it.
+    pub pre_vote_since: Option<Instant>,
     pub last_seen: LastSeen,
     /// Time at which each member last showed this leader that it follows.
     last_replies: LastSeen,
@@ -105,6 +109,7 @@ impl MemberCore {
             timer: ElectionTimer::new(election_timer, now, chance),
             next_heartbeat: now,
             election: None,
+            pre_vote_since: None,
             last_seen: LastSeen::default(),
             last_replies: LastSeen::default(),
             last_returns: LastSeen::default(),

@@ -115,6 +115,9 @@ fn handle(
         "disk-hangs" => core.leadership.is_disk_hanging = true,
         "disk-works" => core.leadership.is_disk_hanging = false,
         "add-member" => drop(raft.members.insert(server(), String::new())),
+        "has-had-time-to-remove" => return shown(&core.has_had_time_to_remove(now)),
+        "pre-vote-granted" => core.timer.pre_vote_granted(now),
+        "pre-vote-rejected" => core.pre_vote_since = None,
         "tick" => {}
         "timer" => return shown(&core.on_deadline(raft, now, 0.0)),
         "accepts-nonmember" => return shown(&core.accepts_nonmember(raft, server(), now)),
@@ -124,13 +127,20 @@ fn handle(
         kind @ ("vote" | "pre-vote") => {
             let request = VoteRequest {
                 term: line.value("term")?,
-                last_log_index: 0,
+                last_log_index: line.value("last-index").unwrap_or(0),
                 last_log_term: 0,
                 leadership_transfer: line.has("transfer"),
                 is_prevote: kind == "pre-vote",
             };
-            core.on_candidate(raft, id(line.value("from").unwrap_or(3)), &request);
-            return shown(&core.on_vote_request(raft, &request, line.has("ovsdb-server"), now));
+            let from = id(line.value("from").unwrap_or(3));
+            core.on_candidate(raft, from, &request);
+            return shown(&core.on_vote_request(
+                raft,
+                from,
+                &request,
+                line.has("ovsdb-server"),
+                now,
+            ));
         }
         "notice" => {
             let notice = RemovalNotice {

@@ -133,19 +133,14 @@ impl ModelledLog {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .build()
             .unwrap();
-        let mut log = ModelledLog {
+        ModelledLog {
             _folder: dir,
             path,
             runtime,
             log: LogStore::new(store.clone()),
             store,
             model,
-        };
-        // A new cluster starts one term before its snapshot, and has its first leader in the snapshot's term or later.
-        while log.model.term < FIRST.leader_id {
-            log.take(&Step::Term);
         }
-        log
     }
 
     fn take(&mut self, step: &Step) {

@@ -1,7 +1,7 @@
 //! The rules for sequences of records.
 
 use ovsdb_raft::entry::{Entry, Payload};
-use ovsdb_raft::file::{FileMembership, RecordBody, Replay};
+use ovsdb_raft::file::{FileMembership, LogStart, Position, RecordBody, Replay};
 
 use super::fixtures::files::{data, header, servers, uuid};
 use super::fixtures::replay::{CheckResult, replay_result};
@@ -132,19 +132,22 @@ fn last_member_list_determines_membership() {
 
 #[test]
 fn new_cluster_starts_one_term_before_its_snapshot() {
-    let term = |of: &[u64], bodies: &[RecordBody]| {
-        let mut replay = Replay::new(header(7, of));
+    let term = |at: Position, of: &[u64], bodies: &[RecordBody]| {
+        let mut header = header(at.index, of);
+        if let LogStart::Snapshot(snapshot) = &mut header.origin {
+            snapshot.meta.term = at.term;
+        }
+        let mut replay = Replay::new(header);
         for body in bodies {
             replay.apply(body.clone().into()).unwrap();
         }
         replay.finish().term
     };
-    let beginning = term(&[1, 2], &[]);
+    let first = Position::FIRST;
     // So its first leader leads in the term of the snapshot, as in `ovsdb-server`.
-    assert_eq!(term(&[1], &[]), beginning - 1);
-    assert_eq!(
-        term(&[1], &[RecordBody::Term(beginning + 3)]),
-        beginning + 3
-    );
-    assert_eq!(term(&[2], &[]), beginning);
+    assert_eq!(term(first, &[1], &[]), 0);
+    assert_eq!(term(first, &[1], &[RecordBody::Term(4)]), 4);
+    assert_eq!(term(first, &[2], &[]), 1);
+    assert_eq!(term(first, &[1, 2], &[]), 1);
+    assert_eq!(term(Position { term: 2, index: 7 }, &[1], &[]), 2);
 }

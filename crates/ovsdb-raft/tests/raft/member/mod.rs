@@ -179,19 +179,20 @@ async fn replies_wait_for_the_disk() {
     member.legacy.send("append_request", heartbeat(5));
     assert_eq!(member.legacy.reply(), appended(5, 7, 0, 8, "OK"));
     member.block_vote(6);
-    // This candidate lacks an entry.
-    member.legacy.send("vote_request", request(6, 6, true));
+    // This request gets no reply at all, as its election would void the vote.
+    member.legacy.send("vote_request", request(6, 7, true));
     let snapshot = json!({"term": 5, "last_index": 7, "last_term": 4, "last_eid": id(0x700).to_string(),
         "last_servers": {id(1).to_string(): format!("tcp:{}", member.addresses[0])}, "election_timer": 1000,
         "data": serde_json::from_str::<Value>(DATA).expect("JSON")});
+    wait_until("the request", || {
+        member.node.since_campaign(id(2)).is_some()
+    });
     member.legacy.send("install_snapshot_request", snapshot);
     member.legacy.expect_no_reply();
     member.ic_db.expect_no_reply();
     member.disk.set_slow(false);
-    let mut replies = [member.legacy.reply(), member.legacy.reply()];
-    replies.sort_by_key(|reply| reply["vote"].is_null());
     let installed = json!({"term": 6, "last_index": 7, "last_term": 4});
-    assert_eq!(replies, [pre_vote(6, 1), installed]);
+    assert_eq!(member.legacy.reply(), installed);
     assert_eq!(member.ic_db.reply(), vote(6, 3));
 }
 
