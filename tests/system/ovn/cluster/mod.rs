@@ -21,6 +21,7 @@ mod membership;
 mod pod_labels;
 mod rejoin;
 mod schema;
+mod slow_disks;
 mod snapshot;
 mod status;
 mod survivor;

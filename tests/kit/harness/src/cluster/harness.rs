@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
@@ -68,8 +69,15 @@ impl Cluster {
         if options.tls {
             Authority::new(&keys)?.issue("node")?.put(&keys)?;
         }
+        let nodes: Vec<Node> = nodes.collect::<Result<_>>()?;
+        if let Some(delay) = options.sync_delay {
+            for node in &nodes {
+                node.intercept_syncs()?;
+                node.delay_syncs(delay)?;
+            }
+        }
         Ok(Self {
-            nodes: nodes.collect::<Result<_>>()?,
+            nodes,
             site: Site {
                 addresses: (0..count).map(|number| network.address(number)).collect(),
                 ports: network.ports(),
@@ -192,6 +200,14 @@ impl Cluster {
     pub fn start_in(&mut self, number: usize, manner: Manner) -> Result<()> {
         self.site
             .launch(&mut self.nodes[number], Kind::OvnIcDb, manner)
+    }
+
+    /// Delays the syncs of all nodes, as slow shared storage does. Zero makes the disks fast again.
+    ///
+    /// # Errors
+    /// If the cluster has no [`Options::sync_delay`].
+    pub fn delay_syncs(&self, delay: Duration) -> Result<()> {
+        self.nodes.iter().try_for_each(|it| it.delay_syncs(delay))
     }
 
     /// Returns the HTTP address of an ovn-ic-db node.

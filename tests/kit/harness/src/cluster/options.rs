@@ -1,6 +1,7 @@
 //! The options of a new cluster.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use super::{Kind, Variables, Wiring};
 
@@ -25,6 +26,9 @@ pub struct Options {
     pub variables: Variables,
     /// The election timer in milliseconds, or `None` for the default of one second.
     pub election_timer: Option<u32>,
+    /// The delay of each sync at the start, or `None` if the syncs are not intercepted
+    /// ([`Node::intercept_syncs`](super::Node::intercept_syncs)).
+    pub sync_delay: Option<Duration>,
     /// The start of the command line that enters a namespace for all nodes, or nothing.
     pub within: Vec<OsString>,
 }
@@ -40,6 +44,7 @@ impl Options {
             tls: false,
             variables: Variables::default(),
             election_timer: None,
+            sync_delay: None,
             within: Vec::new(),
         }
     }

@@ -83,6 +83,7 @@ impl Node {
             let mut command = process::command(&self.within, "env");
             command.args(["--ignore-signal=XFSZ", "--"]);
             command.arg(&self.program).args(arguments);
+            command.envs(self.slow_disk_variables());
             self.processes
                 .push(Process::spawn_logged(command, &output)?);
         }

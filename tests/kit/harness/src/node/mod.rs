@@ -6,6 +6,7 @@ mod files;
 mod kind;
 mod rows;
 mod setups;
+mod slow_disk;
 
 use std::ffi::OsString;
 use std::fs;
@@ -212,6 +213,7 @@ impl Node {
         ensure!(!self.runs(), "node {} is already running", self.number);
         let mut command = self.exec();
         command.args(&self.arguments).stdout(output).stderr(console);
+        command.envs(self.slow_disk_variables());
         self.processes.push(Process::spawn(command)?);
         Ok(())
     }
