@@ -9,6 +9,8 @@ pub enum Action {
     PowerCut,
     Freeze,
     FullDisk,
+    SlowDisk,
+    SlowDisks,
     LoseDisk,
     CrashAll,
     Isolate,
@@ -49,12 +51,14 @@ pub enum Scope {
 use Action::*;
 
 impl Action {
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 32] = [
         Crash,
         Stop,
         PowerCut,
         Freeze,
         FullDisk,
+        SlowDisk,
+        SlowDisks,
         LoseDisk,
         CrashAll,
         Isolate,
@@ -82,6 +86,9 @@ impl Action {
         StartEmpty,
     ];
 
+    /// The actions that slow down the disk of one node, and those of all nodes.
+    pub const SLOW: [Self; 2] = [SlowDisk, SlowDisks];
+
     pub fn scope(self) -> Scope {
         match self {
             Crash | Stop | PowerCut | Freeze | FullDisk | LoseDisk | Isolate | Partition
@@ -89,17 +96,16 @@ impl Action {
             | RemoveRunningNode => Scope::Node,
             StopZone | CutZone | CutZoneNorthbound => Scope::Zone,
             Recover | Rebuild | Grow | StartEmpty => Scope::Cluster,
-            CrashAll | TransferLeader | Compact | Restore | AddSwitch | ChangeRules
-            | SuspendGuard | RenewCertificates | MoveAddress => Scope::Nothing,
+            SlowDisk | SlowDisks | CrashAll | TransferLeader | Compact | Restore | AddSwitch
+            | ChangeRules | SuspendGuard | RenewCertificates | MoveAddress => Scope::Nothing,
         }
     }
 
     pub fn is_possible_in(self, setup: Setup) -> bool {
         match self {
-            LoseDisk | CrashAll | Partition | DropIncoming | DropOutgoing | DropOneLink
-            | CloseRaftPorts | TransferLeader | ReplaceNode | RemoveRunningNode | Recover => {
-                setup.clustered
-            }
+            SlowDisks | LoseDisk | CrashAll | Partition | DropIncoming | DropOutgoing
+            | DropOneLink | CloseRaftPorts | TransferLeader | ReplaceNode | RemoveRunningNode
+            | Recover => setup.clustered,
             Grow | StartEmpty => !setup.clustered,
             ChangeRules | SuspendGuard => setup.guard != Guard::Off,
             RenewCertificates => setup.tls != Tls::Off,
@@ -136,6 +142,8 @@ impl Action {
             (StartEmpty, _) | (_, StartEmpty) => false,
             // The restore would undo the other step.
             (Restore, AddSwitch) | (AddSwitch, Restore) => false,
+            // The end of the first step would end the second one too.
+            (SlowDisk | SlowDisks, SlowDisk | SlowDisks) => false,
             _ if discards_member(self) && discards_member(second) => false,
             _ => match (self.scope(), second.scope()) {
                 (Scope::Zone, _) | (_, Scope::Zone) => true,

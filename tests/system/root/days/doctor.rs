@@ -13,6 +13,10 @@ fn is_background(finding: &Value) -> bool {
     let names = |host| what.contains(&address(host).to_string());
     match finding["kind"].as_str().unwrap_or_default() {
         "frequent_elections" => true,
+        // The finding outlasts its step, and on a busy machine the real disk can be slow too.
+        "disk_full" => finding["key"]
+            .as_str()
+            .is_some_and(|key| key.starts_with("slow-disk")),
         "host_refused" | "write_refused" | "host_failing" => {
             (names(STRANGER) || names(TENANT)) && !(0..STRANGER).any(names)
         }

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use test_harness::cluster::status::{Status, announced};
@@ -14,10 +15,17 @@ use test_harness::world::Side;
 use super::hosts::{self, Hosts, NODES, TENANT, ZONES, address};
 use super::setup::{Guard, Setup, Tls};
 
+/// Timeout of a command while the disks are fast.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of slow syncs by which the timeout of a command grows.
+const SYNCS_PER_COMMAND: u32 = 10;
+
 pub struct Nodes {
     /// Three nodes. A standalone server uses only the first.
     pub all: Vec<Node>,
     pub setup: Setup,
+    /// The delay of a sync on the slow disks, or zero if there are none.
+    sync_delay: Duration,
     /// The steps and commands with their times, to be read alongside the logs.
     journal: File,
 }
@@ -27,6 +35,7 @@ impl Nodes {
     pub fn start(setup: Setup, hosts: &Hosts, directory: &Path) -> Result<Self> {
         let create = |number| {
             let node = Node::of_cluster(directory, number)?.within(&hosts.enter(number));
+            node.intercept_syncs()?;
             let node = node.set("DAY", &directory.to_string_lossy());
             Ok(match setup.tls {
                 Tls::Settings => with_tls(node, &hosts.keys).set("OVN_IC_DB_PLAINTEXT", "refuse"),
@@ -36,6 +45,7 @@ impl Nodes {
         let mut nodes = Self {
             all: NODES.into_iter().map(create).collect::<Result<_>>()?,
             setup,
+            sync_delay: Duration::ZERO,
             journal: File::create(directory.join("journal"))?,
         };
         (0..setup.node_count()).try_for_each(|node| nodes.launch(node))?;
@@ -109,6 +119,20 @@ impl Nodes {
         node.wait("the socket", |node| Ok(node.client("sb").ok().map(drop)))
     }
 
+    /// Makes the disks of these nodes slow, and all others fast.
+    pub fn set_slow_disks(&mut self, slow: &[usize]) -> Result<()> {
+        self.sync_delay = Duration::ZERO;
+        for node in &self.all {
+            if slow.contains(&node.number()) {
+                self.sync_delay = self.setup.slow_sync();
+                node.delay_syncs(self.sync_delay)?;
+            } else {
+                node.delay_syncs(Duration::ZERO)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the nodes that run and are not frozen.
     pub fn working(&self) -> impl Iterator<Item = &Node> {
         self.all.iter().filter(|node| node.works())
@@ -129,7 +153,8 @@ impl Nodes {
 
     /// Repeats a command until it succeeds, as any command can meet an election.
     pub fn run(&self, node: usize, line: &str) -> Result<()> {
-        eventually(|| self.try_run(node, &format!("{line} --timeout=10")))
+        let seconds = (COMMAND_TIMEOUT + self.sync_delay * SYNCS_PER_COMMAND).as_secs();
+        eventually(|| self.try_run(node, &format!("{line} --timeout={seconds}")))
     }
 
     /// Does the same for `ovn-ic-nbctl` or `ovn-ic-sbctl`.

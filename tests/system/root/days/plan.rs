@@ -38,6 +38,11 @@ pub struct Plan {
 impl Plan {
     /// Draws at least `steps` steps. A longer plan of the same seed begins with the shorter one.
     pub fn draw(seed: u64, steps: usize) -> Self {
+        Self::draw_without(seed, steps, &[])
+    }
+
+    /// Draws a plan as if the actions `omitted` did not exist.
+    pub fn draw_without(seed: u64, steps: usize, omitted: &[Action]) -> Self {
         let mut random = Rng::with_seed(seed);
         let mut setup = Setup::draw(&mut random);
         let rounds = Vec::new();
@@ -47,7 +52,7 @@ impl Plan {
             rounds,
         };
         while plan.step_count() < steps {
-            let round = Round::draw(&mut random, setup);
+            let round = Round::draw(&mut random, setup, omitted);
             let grows = round.has_any(&[Action::Grow]);
             if !grows || plan.step_count() >= MIN_STANDALONE_STEPS {
                 setup.clustered |= grows;
@@ -71,9 +76,9 @@ impl Plan {
 }
 
 impl Round {
-    fn draw(random: &mut Rng, setup: Setup) -> Self {
+    fn draw(random: &mut Rng, setup: Setup, omitted: &[Action]) -> Self {
         let mut actions = Action::ALL.to_vec();
-        actions.retain(|action| action.is_possible_in(setup));
+        actions.retain(|action| action.is_possible_in(setup) && !omitted.contains(action));
         let first = Step {
             action: pick(random, &actions),
             target: pick(random, &[0, 0, 1, 2]),

@@ -1,6 +1,9 @@
 //! The set-up that a day begins with.
 
+use std::time::Duration;
+
 use fastrand::Rng;
+use ovsdb_file::MAX_SLOW_SYNC;
 use test_harness::cluster::DEFAULT_TIMER;
 use test_harness::packets::Ovn;
 
@@ -63,6 +66,11 @@ impl Setup {
 
     pub fn node_count(self) -> usize {
         if self.clustered { 3 } else { 1 }
+    }
+
+    /// Returns the longest sync that may do nothing but make writes slow.
+    pub fn slow_sync(self) -> Duration {
+        MAX_SLOW_SYNC.min(Duration::from_millis(self.timer.into()) * 2)
     }
 
     /// Returns the scheme of the clients' remotes.

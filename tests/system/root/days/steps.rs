@@ -51,6 +51,8 @@ impl Day {
             Stop => self.nodes.all[target].stop()?,
             Freeze => self.nodes.all[target].freeze()?,
             FullDisk => drop(self.nodes.all[target].fill_disk()?),
+            SlowDisk => self.nodes.set_slow_disks(&[target])?,
+            SlowDisks => self.nodes.set_slow_disks(&NODES)?,
             LoseDisk => {
                 self.wipe(target)?;
                 self.launch(target)?;
@@ -112,6 +114,7 @@ impl Day {
             Crash | PowerCut | Stop => self.launch(target),
             Freeze => self.nodes.all[target].thaw(),
             FullDisk => self.nodes.all[target].free_disk(),
+            SlowDisk | SlowDisks => self.nodes.set_slow_disks(&[]),
             StopZone => self
                 .zones
                 .start_ovn_ic(target, self.nodes.setup, &self.hosts),
