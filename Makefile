@@ -223,11 +223,16 @@ bench: packages release ## throughput, latency and memory, compared with ovsdb-s
 	$(CARGO) bench -p ic-observer --bench thousand_zones
 
 FAULT_ROUNDS ?= 10
+# With `slow-disks`, only their table is measured.
+FAULT_ONLY ?=
 
-faults: packages release ## what faults cost a cluster's clients, compared with ovsdb-server; as root (FAULT_ROUNDS, REFERENCE)
+faults: packages release ## what faults cost a cluster's clients, compared with ovsdb-server; as root (FAULT_ROUNDS, FAULT_ONLY, REFERENCE)
 	$(CARGO) build --release -p ovn-ic-db-bench -p ovn-ic-db-tests --bin fault-figures --bin slow-links --bin ovn-ic-db-bench
+ifeq ($(FAULT_ONLY),)
 	$(TARGET)/release/ovn-ic-db-bench --reference $(REFERENCE) --only failover --only short-probes --rounds $(FAULT_ROUNDS)
-	$(TARGET)/release/fault-figures $(FAULT_ROUNDS)
+endif
+	OVSDB_SERVER_BIN="$(if $(findstring /,$(REFERENCE)),$(abspath $(REFERENCE)),$(REFERENCE))" \
+		$(TARGET)/release/fault-figures $(FAULT_ROUNDS) $(FAULT_ONLY)
 
 world: packages test-runner build ## two zones with real daemons, on this server and on ovsdb-server
 	$(call system_tests,\w+::world::) --no-capture

@@ -1,29 +1,61 @@
-//! Measures how long faults of a cluster delay its clients, with Debian's `ovsdb-server` and with ovn-ic-db in turn,
-//! and prints the table.
+//! Measures what faults of a cluster cost its clients, with `ovsdb-server` and with ovn-ic-db, and prints the tables.
 //!
-//! `cargo run -p ovn-ic-db-bench --bin fault-figures -- [ROUNDS] [reference]`
+//! `cargo run -p ovn-ic-db-bench --bin fault-figures -- [ROUNDS] [reference] [slow-disks]`
 //!
-//! With `reference`, `ovsdb-server` is measured twice, which shows the error of the method. Fails if a median of
+//! With `reference`, `ovsdb-server` is measured twice, which shows the error of the method. With `slow-disks`, only
+//! their table is measured. `OVSDB_SERVER_BIN` names another `ovsdb-server` than Debian's. Fails if a median of
 //! ovn-ic-db exceeds its limit.
 
 mod figures;
 mod rounds;
+mod slow_disks;
+mod slow_figures;
 
 use anyhow::{Context, Result, bail};
 use test_harness::cluster::Kind;
 
 use crate::figures::{Figures, beyond_limits, table};
 use crate::rounds::{measure, measure_far, measure_large};
+use crate::slow_disks::measure_slow_disks;
+use crate::slow_figures::{SlowFigures, slow_table};
 
 fn main() -> Result<()> {
-    let mut rounds = 10;
+    let (mut rounds, mut only_slow_disks) = (10, false);
     let mut second = (Kind::OvnIcDb, "ovn-ic-db");
     for argument in std::env::args().skip(1) {
         match &argument[..] {
             "reference" => second = (Kind::OvsdbServer, "ovsdb-server again"),
-            number => rounds = number.parse().context("[ROUNDS] [reference]")?,
+            "slow-disks" => only_slow_disks = true,
+            number => {
+                rounds = number
+                    .parse()
+                    .context("[ROUNDS] [reference] [slow-disks]")?
+            }
         }
     }
+    let mut beyond = compare_slow_disks(rounds, second)?;
+    if !only_slow_disks {
+        beyond.extend(compare_faults(rounds, second)?);
+    }
+    if second.0 == Kind::OvnIcDb && !beyond.is_empty() {
+        bail!("over the limit:\n{}", beyond.join("\n"));
+    }
+    Ok(())
+}
+
+/// Prints the table of slow disks, and returns the figures of the second kind that exceed their limits.
+fn compare_slow_disks(rounds: u32, second: (Kind, &str)) -> Result<Vec<String>> {
+    let mut figures = <[SlowFigures; 2]>::default();
+    for round in 1..=rounds {
+        eprintln!("slow disks: round {round} of {rounds}");
+        measure_slow_disks([Kind::OvsdbServer, second.0], &mut figures)?;
+    }
+    println!("{}", slow_table(&figures, second.1));
+    Ok(figures[1].beyond_limits())
+}
+
+/// Does the same for the other faults.
+fn compare_faults(rounds: u32, second: (Kind, &'static str)) -> Result<Vec<String>> {
     let (mut reference, mut other) = (Figures::default(), Figures::default());
     let mut outcome = Ok(());
     for round in 1..=rounds {
@@ -46,9 +78,5 @@ fn main() -> Result<()> {
     // After a failure, the measurements made until then are printed too.
     println!("{}", table(&reference, &other, second.1));
     outcome?;
-    let beyond = beyond_limits(&other);
-    if second.0 == Kind::OvnIcDb && !beyond.is_empty() {
-        bail!("over the limit:\n{}", beyond.join("\n"));
-    }
-    Ok(())
+    Ok(beyond_limits(&other))
 }
