@@ -104,6 +104,7 @@ impl Cluster {
             command
                 .env("LOCAL_IP", &addresses[member])
                 .env("NODE_IPS", addresses.join(","))
+                .env("OVN_IC_DB_ELECTION_TIMER", "1000")
                 .env("ENABLE_BIND_LOCAL_IP", "true");
         }
         if self.has_http {

@@ -24,7 +24,7 @@ pub struct RunFlags {
     /// Southbound Raft port [default: 6648]
     #[arg(long, value_name = "PORT")]
     pub sb_raft_port: Option<String>,
-    /// Raft election timer; used only when this node creates a cluster [default: 1000]
+    /// Raft election timer; used only when this node creates a cluster [default: 5000]
     #[arg(long, value_name = "MILLISECONDS")]
     pub election_timer: Option<String>,
     /// When this node is a follower, proxy sessions from ovn-ic and the OVN tools to the leader [default: true]

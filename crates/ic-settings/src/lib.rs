@@ -43,7 +43,7 @@ mod tls;
 pub mod tls_rows;
 pub mod variables;
 
-pub use cluster::ClusterSettings;
+pub use cluster::{ClusterSettings, NEW_CLUSTER_TIMER};
 pub use console::ConsoleOutput;
 pub use pod::PodSettings;
 use switches::transit_switches;

@@ -34,7 +34,7 @@ pub const VARIABLES: &[Variable] = &[
     variable("OVN_IC_DB_SB_PORT", Some("--sb-port"), "6646"),
     variable("OVN_IC_DB_NB_RAFT_PORT", Some("--nb-raft-port"), "6647"),
     variable("OVN_IC_DB_SB_RAFT_PORT", Some("--sb-raft-port"), "6648"),
-    variable("OVN_IC_DB_ELECTION_TIMER", Some("--election-timer"), "1000"),
+    variable("OVN_IC_DB_ELECTION_TIMER", Some("--election-timer"), "5000"),
     variable("OVN_IC_DB_HAND_OVER", Some("--hand-over"), "true"),
     variable("OVN_IC_DB_PROTECT_ZONES", Some("--protect-zones"), "true"),
     variable("OVN_IC_DB_LISTEN", Some("--listen"), "all addresses"),

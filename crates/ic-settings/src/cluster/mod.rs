@@ -11,9 +11,12 @@ use ic_schemas::IcDatabase;
 use ovsdb_daemon::settings::{Given, SettingError, Sources, addresses, hosts, own_address};
 use ovsdb_net::address::{Host, Transport};
 use ovsdb_raft::file::create::ELECTION_TIMER_RANGE;
-use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 
 use crate::RunFlags;
+
+/// Default election timer of a new cluster, in milliseconds. It is that of Kube-OVN, and outlasts the usual stalls of
+/// shared storage. A file that names no timer has Open vSwitch's 1000 ms instead.
+pub const NEW_CLUSTER_TIMER: u64 = 5000;
 
 /// The cluster settings of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -192,7 +195,7 @@ fn election_timer(flags: &RunFlags, sources: &Sources<'_>) -> Result<Duration, S
         "OVN_IC_DB_ELECTION_TIMER",
     )?;
     let Some(given) = given else {
-        return Ok(Duration::from_millis(DEFAULT_ELECTION_TIMER));
+        return Ok(Duration::from_millis(NEW_CLUSTER_TIMER));
     };
     match given.value.parse() {
         Ok(timer) if ELECTION_TIMER_RANGE.contains(&timer) => Ok(Duration::from_millis(timer)),

@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::cluster::{Cluster, Kind, Options, Variables, Wiring};
 use test_harness::keys::{create_pki, tls_variables};
+use test_harness::node::Node;
 use test_harness::wait::{eventually, wait_for};
 use test_harness::world::Side;
 
@@ -39,6 +40,24 @@ fn wait_for_switches(cluster: &Cluster, names: &str) -> Result<()> {
     wait_for(names, || {
         Ok((cluster.node(2).switches()? == names).then_some(()))
     })
+}
+
+#[test]
+fn new_cluster_gets_five_seconds_and_existing_one_keeps_its_timer() -> Result<()> {
+    let expect_timer = |node: &mut Node, timer: u32| {
+        node.start()?;
+        node.cli().wait("health", 0, "leader")?;
+        let status = node.control("sb", &["cluster/status", "OVN_IC_Southbound"])?;
+        let line = format!("Election timer: {timer}\n");
+        ensure!(status.contains(&line), "{status}");
+        node.stop()
+    };
+    expect_timer(&mut Node::new()?.single_member()?, 5000)?;
+    // A file with this timer names none, like those of earlier versions.
+    let name = "OVN_IC_DB_ELECTION_TIMER";
+    let mut node = Node::new()?.single_member()?.set(name, "1000");
+    expect_timer(&mut node, 1000)?;
+    expect_timer(&mut node.unset(name), 1000)
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Kind, Variables, Wiring};
 
-/// The default election timer in milliseconds. On a busy machine it can expire at any time.
+/// The tests' default election timer in milliseconds, which is that of `ovsdb-server`. On a busy machine it can expire at any time.
 pub const DEFAULT_TIMER: u32 = 1000;
 /// An election timer in milliseconds that outlasts the stalls of a busy machine. A leader that exits is still replaced
 /// at once.
@@ -24,7 +24,7 @@ pub struct Options {
     pub tls: bool,
     /// Additional environment variables for each ovn-ic-db node.
     pub variables: Variables,
-    /// The election timer in milliseconds, or `None` for the default of one second.
+    /// The election timer in milliseconds, or `None` for [`DEFAULT_TIMER`].
     pub election_timer: Option<u32>,
     /// The delay of each sync at the start, or `None` if the syncs are not intercepted
     /// ([`Node::intercept_syncs`](super::Node::intercept_syncs)).

@@ -65,9 +65,8 @@ impl Site {
         ] {
             node.set_variable(name, &port.to_string());
         }
-        if let Some(timer) = self.election_timer {
-            node.set_variable("OVN_IC_DB_ELECTION_TIMER", &timer.to_string());
-        }
+        let timer = self.election_timer.unwrap_or(super::DEFAULT_TIMER);
+        node.set_variable("OVN_IC_DB_ELECTION_TIMER", &timer.to_string());
         for (name, value) in own {
             node.set_variable(name, value);
         }

@@ -26,7 +26,7 @@ pub struct Site {
     pub ports: Ports,
     /// The directory of the TLS keys, or `None` if the members do not use TLS.
     pub tls: Option<PathBuf>,
-    /// The election timer of a new cluster in milliseconds, or `None` for the default.
+    /// The election timer of a new cluster in milliseconds, or `None` for [`super::DEFAULT_TIMER`].
     pub election_timer: Option<u32>,
     /// Additional environment variables of ovn-ic-db.
     pub variables: Variables,

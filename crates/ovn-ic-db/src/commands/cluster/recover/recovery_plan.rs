@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use ic_files::inspection::{Recovered, TransactionFacts};
 use ic_protocol::added_nodes::AddedNodes;
+use ic_settings::NEW_CLUSTER_TIMER;
 use ovsdb::Uuid;
 use ovsdb_net::address::Host;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
@@ -51,7 +52,7 @@ impl RecoveryPlan {
             ),
             None => (
                 Position::by_clock(date),
-                DEFAULT_ELECTION_TIMER,
+                NEW_CLUSTER_TIMER,
                 None,
                 format!(
                     "standalone database of {} rows, the last transaction of {}",
