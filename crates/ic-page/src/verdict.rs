@@ -109,6 +109,11 @@ pub fn quorum(databases: &[Database]) -> Option<String> {
         connected, voters, ..
     } = worst;
     let members = if *voters == 1 { "member" } else { "members" };
+    if worst.lacks_only_leader() {
+        return Some(format!(
+            "lost: no leader, {connected} of {voters} {members} answering"
+        ));
+    }
     let lost = if worst.served { "" } else { "lost, " };
     Some(format!("{lost}{connected} of {voters} {members}"))
 }

@@ -43,13 +43,16 @@ fn quorum(databases: &[Database]) -> String {
         return "This node was removed from its cluster.".to_owned();
     }
     let clustered = databases.iter().filter(|database| database.clustered);
-    let Some(worst) = clustered.min_by_key(|database| (has_quorum(database), database.connected))
-    else {
+    let rank = |it: &&Database| (has_quorum(it), it.leader.is_some(), it.connected);
+    let Some(worst) = clustered.min_by_key(rank) else {
         return "Standalone: this server is not a member of a cluster.".to_owned();
     };
     let members = connected_members(worst);
     match (worst.voters, has_quorum(worst)) {
         (0, _) => "This server has not joined its cluster yet.".to_owned(),
+        _ if worst.lacks_only_leader() => {
+            format!("No leader: {members} answering, but no changes are possible.")
+        }
         (_, true) if worst.has_no_margin() => {
             format!("Quorum: {members}. No further member may fail.")
         }

@@ -121,7 +121,7 @@ fn state(database: &Database) -> String {
         Database { removed: true, .. } => "not served here: not a member".to_owned(),
         Database { voters: 0, .. } => "joining its cluster".to_owned(),
         database if !has_quorum(database) => format!("quorum lost, {members}, {leader}"),
-        Database { leader: None, .. } => format!("quorum {members}, no leader"),
+        Database { leader: None, .. } => format!("no leader, {members} answering"),
         _ => format!("quorum {members}, {leader}, {changes}"),
     }
 }

@@ -328,10 +328,10 @@ fn databases_without_a_cluster_or_a_leader() {
     let cluster = "This server has not joined its cluster yet.";
     assert_eq!(joining, ["Southbound  joining its cluster", cluster]);
     let election = lines(|database| database.leader = None);
-    let cluster = "Quorum: 3 of 3 members.";
+    let cluster = "No leader: 3 of 3 members answering, but no changes are possible.";
     assert_eq!(
         election,
-        ["Southbound  quorum 3 of 3 members, no leader", cluster]
+        ["Southbound  no leader, 3 of 3 members answering", cluster]
     );
 }
 

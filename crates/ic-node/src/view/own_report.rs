@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ic_observer::reports::member::{
     DatabaseReport, Deployment, Election, MemberReport, RaftReport,
 };
+use ic_observer::reports::syncs::{SyncTotals, SyncWatch};
 use ic_protocol::added_nodes::AddedNodes;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
@@ -35,6 +36,7 @@ pub struct OwnReporter {
     directory: PathBuf,
     tls: Option<Arc<Tls>>,
     syncs: RecentDurations,
+    sync_watch: SyncWatch,
     latencies: RecentDurations,
 }
 
@@ -54,6 +56,7 @@ impl OwnReporter {
             directory: config.directory.clone(),
             tls: config.tls.clone(),
             syncs: RecentDurations::default(),
+            sync_watch: SyncWatch::default(),
             latencies: RecentDurations::default(),
         }
     }
@@ -104,6 +107,15 @@ impl OwnReporter {
         let files = || handles.iter().filter_map(DatabaseHandle::file);
         let syncs = files().map(|(_, file)| file.syncs.values());
         let syncs = self.syncs.percentile_99(now, syncs);
+        let totals = files().fold(SyncTotals::default(), |totals, (_, file)| {
+            let syncs = file.syncs.values();
+            SyncTotals {
+                count: totals.count.saturating_add(syncs.count),
+                time: totals.time.saturating_add(syncs.sum),
+                wait: totals.wait.max(file.disk_wait()),
+            }
+        });
+        let slow_syncs = self.sync_watch.update(now, totals);
         let latencies = self.servers.iter().filter_map(|(database, server)| {
             let database = server.service.database(database.database())?;
             Some(database.counters().latency.values())
@@ -129,6 +141,7 @@ impl OwnReporter {
                 .find_map(|(path, file)| Some(file.displacement(path)?.to_string())),
             restorations: files().map(|(_, file)| file.restorations.get()).sum(),
             sync: syncs,
+            slow_syncs,
             latency,
             transactions: per_second(transactions),
             open_files: open_files::count().zip(open_files::limit()),

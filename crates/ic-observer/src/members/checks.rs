@@ -10,12 +10,11 @@ use ic_view::view::Timestamp;
 use super::differences::MAX_CLOCK_DIFFERENCE;
 use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE};
 use super::links::is_address_of;
+use super::slow_disk::has_slow_disk;
 use super::{Members, wait_of};
 use crate::reports::member::MemberReport;
+use crate::reports::syncs::SLOW_SYNC;
 use crate::time::Time;
-
-/// A disk whose syncs take longer is not called in order, in milliseconds. The alert about slow disks has the same limit.
-const MAX_SYNC: f64 = 500.0;
 
 /// Returns what has been measured and is within its limit. What nobody has measured, or cannot be wrong, has no line.
 pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
@@ -72,9 +71,11 @@ fn clocks(members: &Members, now: Timestamp) -> Option<String> {
 
 fn syncs(reports: &[&MemberReport]) -> Option<String> {
     let sync = reports.iter().filter_map(|it| it.sync).reduce(f64::max)?;
+    // Many fast syncs can outweigh the latest ones in the percentile.
+    let are_fast =
+        sync / 1000.0 <= SLOW_SYNC.as_secs_f64() && !reports.iter().any(|it| has_slow_disk(it));
     // Only syncs that have succeeded were measured.
-    (sync <= MAX_SYNC && all_write(reports))
-        .then(|| format!("Disk syncs take at most {sync:.1} ms (p99)"))
+    (are_fast && all_write(reports)).then(|| format!("Disk syncs take at most {sync:.1} ms (p99)"))
 }
 
 fn all_write(reports: &[&MemberReport]) -> bool {

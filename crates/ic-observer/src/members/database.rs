@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ic_view::view::{Database, Impairment, Timestamp};
 
-use super::{MAX_SILENCE, Members, raft_member};
+use super::{MAX_SILENCE, Members, raft_member, raft_of};
 use crate::reports::member::{DatabaseReport, RaftReport};
 
 impl Members {
@@ -74,7 +74,11 @@ impl Members {
         }
         let leader = own.leader.as_deref().filter(|&host| {
             let seen = raft_member(own, host).and_then(|member| member.last_message);
-            host != self.own && seen.is_none_or(|age| Duration::from_millis(age) <= MAX_SILENCE)
+            let reported = self.fresh(now, host).and_then(|it| raft_of(it, name));
+            let has_stepped_down = reported.is_some_and(|it| it.term > own.term);
+            host != self.own
+                && !has_stepped_down
+                && seen.is_none_or(|age| Duration::from_millis(age) <= MAX_SILENCE)
         });
         (leader, own)
     }

@@ -10,7 +10,7 @@ use ic_view::view::{Impairment, Timestamp};
 
 use crate::time::Time;
 
-/// Duration of a round from which a follower does not count for the quorum.
+/// Duration of a round from which a follower does not count for the quorum. The time for a slow disk is added.
 pub(super) const MAX_DELAY: Duration = Duration::from_secs(5);
 /// Time over which a follower that is catching up must gain on the leader, once it receives entries.
 const TREND_TIME: Duration = Duration::from_secs(60);
@@ -26,6 +26,8 @@ pub(super) struct LogSample {
     pub committed: u64,
     /// Whether the follower is away, or has not caught up since it came back.
     pub is_returning: bool,
+    /// The time that the follower's disk adds to a write.
+    pub disk_delay: Duration,
 }
 
 /// The current round of a follower that lacks committed entries.
@@ -34,6 +36,8 @@ pub(super) struct Delay {
     /// The index that ends the round.
     target: u64,
     since: Timestamp,
+    /// The longest delay of the disk in this round. A recovery must not make the earlier part of the round too long.
+    disk_delay: Duration,
     /// Whether this round or the previous one has reached [`MAX_DELAY`].
     is_late: bool,
     /// How long the round may take for a follower that is catching up: each must be shorter than the previous one.
@@ -53,6 +57,7 @@ impl Delay {
         let new = Delay {
             target: sample.committed,
             since: now,
+            disk_delay: sample.disk_delay,
             is_late: false,
             allowance: None,
             baseline: sample,
@@ -60,7 +65,8 @@ impl Delay {
         };
         let mut delay = before.unwrap_or(new);
         let elapsed = sample.reported.since(delay.since);
-        let is_overdue = elapsed >= MAX_DELAY;
+        delay.disk_delay = delay.disk_delay.max(sample.disk_delay);
+        let is_overdue = elapsed >= MAX_DELAY + delay.disk_delay;
         // A follower that was too slow before is not excused by losing its connection.
         if sample.is_returning && delay.impairment() != Some(Impairment::Behind) {
             delay.allowance = Some(Duration::MAX);
@@ -124,6 +130,7 @@ mod tests {
                 index: index(second),
                 committed: second * 1000,
                 is_returning: second < away,
+                disk_delay: Duration::ZERO,
             };
             delay = Delay::next(delay, sample.reported, sample);
             delay.and_then(Delay::impairment)

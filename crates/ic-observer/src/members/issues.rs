@@ -47,6 +47,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
             unserved.is_none(),
         ));
         issues.extend(disk(members, now, member, &databases));
+        issues.extend(super::slow_disk::issue_of(members, now, member, &databases));
         issues.extend(super::files::replaced(members, now, member));
         if !is_gone {
             issues.extend(super::stalls::stalled(members, now, member, &databases));
@@ -99,12 +100,16 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         let mut reports = members
             .fresh_reports(now)
             .flat_map(|report| &report.databases);
-        let remedy = match reports.any(|report| report.damage.is_some()) {
-            true => "Repair the damaged files.".to_owned(),
-            false => format!(
-                "Check that the members can reach each other on ports {}.",
-                members.ports()
-            ),
+        let remedy = if reports.any(|report| report.damage.is_some()) {
+            "Repair the damaged files.".to_owned()
+        } else {
+            let first = if members.longest_disk_delay(now).is_zero() {
+                "Check"
+            } else {
+                "Slow disks delay the election. If it does not end, check"
+            };
+            let ports = members.ports();
+            format!("{first} that the members can reach each other on ports {ports}.")
         };
         (what, Text::from(remedy))
     } else {

@@ -18,6 +18,7 @@ mod phrases;
 mod quorum;
 pub mod schemas;
 mod settings;
+pub mod slow_disk;
 mod stalls;
 mod standalone;
 pub mod tls;
@@ -283,6 +284,7 @@ impl Members {
             _ if !votes && northbound.is_some() => "no vote yet",
             _ => match (impairment, failure) {
                 (None | Some(Impairment::Absent), Some(failure)) => failure,
+                (None, None) if report.is_some_and(slow_disk::has_slow_disk) => Member::SLOW_DISK,
                 _ => impairment.map_or("", Impairment::words),
             },
         };
@@ -296,6 +298,7 @@ impl Members {
             lag: self.lag(now, host),
             last_message: heard.max(),
             disk_free: report.and_then(|report| report.disk_free),
+            slow_sync: report.and_then(|report| Some(report.slow_syncs?.duration)),
             note: note.to_owned(),
             program: report.map(|r| r.program.clone()).unwrap_or_default(),
         }
@@ -317,6 +320,11 @@ impl Members {
         if let Some(report) = self.full_report(now, host) {
             let database = report.databases.iter().find(|d| d.name == name)?;
             let raft = database.raft.as_ref();
+            // The winner's last report can be from before the end of its election.
+            let own = self.own_report().and_then(|own| raft_of(own, name));
+            if own.is_some_and(|own| self.leader_of(now, name, own).0 == Some(host)) {
+                return Some(Role::Leader);
+            }
             return Some(raft.map_or(Role::Standalone, |raft| raft.role));
         }
         let raft = raft_of(self.own_report()?, name)?;

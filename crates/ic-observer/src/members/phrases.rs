@@ -41,6 +41,9 @@ pub(super) fn what_is_left(databases: &[Database]) -> Text {
     let needed = database.voters / 2 + 1;
     let spare = database.connected.saturating_sub(needed);
     let end = match spare {
+        _ if databases.iter().any(Database::lacks_only_leader) && database.connected >= needed => {
+            "they have no leader".to_owned()
+        }
         0 if database.connected < needed => "there is no quorum".to_owned(),
         0 => "if one more fails, there is no quorum".to_owned(),
         1 => "the cluster can tolerate one more failure".to_owned(),

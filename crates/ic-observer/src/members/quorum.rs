@@ -98,6 +98,7 @@ impl Members {
                         is_returning: !is_connected
                             || index == 0
                             || own.is_some_and(|own| own.leader.is_none()),
+                        disk_delay: self.disk_delay(now, &member.host),
                     };
                     history.delay = Delay::next(history.delay, now, sample);
                 }

@@ -350,6 +350,11 @@ impl Observer {
         issues.extend(failures.issues(now, &self.zones, &self.members.members(now), sightings));
         let mut issues = causes::without_symptoms(issues);
         failures.add_to(now, &self.zones, &mut issues);
+        // An issue that clears by itself does so by a write or an election, and both wait for the disks.
+        let delay = self.members.longest_disk_delay(now);
+        for issue in issues.iter_mut().filter(|it| !it.grace.is_zero()) {
+            issue.grace = issue.grace.saturating_add(delay);
+        }
         issues
     }
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::clients::ClientReport;
 use super::guard::GuardReport;
+use super::syncs::SlowSyncs;
 use super::tls::TlsReport;
 
 /// The client that has made a commit, if it is a client of this server.
@@ -53,6 +54,8 @@ pub struct MemberReport {
     pub restorations: u64,
     /// 99 of 100 disk syncs of the last minutes took no longer, in milliseconds.
     pub sync: Option<f64>,
+    /// Its latest syncs. `None` if they are fast, and from earlier versions.
+    pub slow_syncs: Option<SlowSyncs>,
     /// 99 of 100 transactions of the last minutes took no longer, in milliseconds.
     pub latency: Option<f64>,
     /// Transactions of its clients per second, in the last minute.

@@ -3,4 +3,5 @@
 pub mod clients;
 pub mod guard;
 pub mod member;
+pub mod syncs;
 pub mod tls;

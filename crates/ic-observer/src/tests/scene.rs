@@ -1,6 +1,7 @@
 //! Servers with their observers, and the clients that write the zones' rows.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use ic_rows::row::{Row, RowChange, RowId};
 use ic_view::view::{Role, Timestamp};
@@ -12,6 +13,7 @@ use crate::reports::clients::{Counters, HostFailure, Session, Side};
 use crate::reports::member::{
     Commit, DatabaseReport, Election, JoinWait, MemberReport, Origin, RaftMember, RaftReport,
 };
+use crate::reports::syncs::{SlowSyncs, SyncTotals, SyncWatch};
 use crate::reports::tls::{TlsMismatch, TlsReport};
 
 /// Time between the reports of members, in milliseconds.
@@ -39,6 +41,7 @@ pub struct Server {
     /// Whether a transfer to it makes progress.
     pub is_busy: bool,
     pub is_disk_stalled: bool,
+    pub disk: Disk,
     /// The faults that `server HOST begins FAULT` has set.
     pub faults: BTreeSet<String>,
     pub displacement: Option<String>,
@@ -55,6 +58,34 @@ pub struct Server {
     pub certificate_end: Option<Timestamp>,
     pub silent_since: Timestamp,
     pub failures: Vec<HostFailure>,
+}
+
+/// A disk that does one sync after the other.
+#[derive(Default)]
+pub struct Disk {
+    /// The duration of a sync, or `None` if nothing is written.
+    pub sync: Option<Duration>,
+    totals: SyncTotals,
+    watch: SyncWatch,
+    report: Option<SlowSyncs>,
+}
+
+impl Disk {
+    /// Lets a second pass.
+    fn tick(&mut self, now: Timestamp) {
+        let totals = &mut self.totals;
+        totals.wait += Duration::from_secs(1);
+        match self.sync {
+            Some(sync) if totals.wait < sync => {}
+            Some(sync) => {
+                totals.count += 1;
+                totals.time += sync;
+                totals.wait = Duration::ZERO;
+            }
+            None => totals.wait = Duration::ZERO,
+        }
+        self.report = self.watch.update(now, *totals);
+    }
 }
 
 /// An `ovn-ic` with its session at the southbound database.
@@ -92,6 +123,7 @@ impl Scene {
             is_busy: false,
             faults: BTreeSet::new(),
             is_disk_stalled: false,
+            disk: Disk::default(),
             displacement: None,
             restorations: 0,
             lag: 0,
@@ -305,6 +337,7 @@ impl Scene {
                 .observer
                 .counters(now, self.counters.clone());
             self.servers[i].observer.sessions(now, sessions);
+            self.servers[i].disk.tick(now);
         }
         if now.is_multiple_of(REPORT_INTERVAL) {
             let reports: Vec<MemberReport> =
@@ -428,6 +461,7 @@ impl Scene {
             restorations: server.restorations,
             certificate_end: server.certificate_end,
             sync: Some(1.6),
+            slow_syncs: (server.disk.report).filter(|_| !server.program.ends_with("earlier")),
             nodes: self
                 .servers
                 .iter()

@@ -1,6 +1,7 @@
 //! The language of the scripts.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use ic_rows::row::Row;
 use ic_view::format::{age, utc};
@@ -237,6 +238,11 @@ fn change_server(scene: &mut Scene, host: &str, change: &[&str]) {
             server.is_disk_stalled = *state == "hangs";
             server.disk_failure = (server.is_disk_stalled).then(|| "a.db: no progress".to_owned());
         }
+        ["syncs", "in", time, "ms"] => {
+            let time = time.parse().expect("a number");
+            scene.servers[server].disk.sync = Some(Duration::from_millis(time));
+        }
+        ["syncs", "nothing"] => scene.servers[server].disk.sync = None,
         ["reports", "TLS", json @ ..] => {
             scene.servers[server].tls = serde_json::from_str(&json.join(" ")).expect("a report");
         }

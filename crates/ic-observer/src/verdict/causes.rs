@@ -8,6 +8,8 @@ use ic_view::view::FindingKind;
 use ic_view::view::FindingKind::*;
 use ic_view::view::{Severity, Subject};
 
+use crate::members::slow_disk::SLOW_DISK_KEY;
+
 /// The kinds of a cause, which of their issues count as one, and the kinds of its symptoms.
 type Rule = (
     &'static [FindingKind],
@@ -40,6 +42,7 @@ const HIDES: &[Rule] = &[
     // The member runs, and removing it would not help.
     (&[PortClosed], |_| true, &[MemberGone]),
     (&[MemberStandalone], |_| true, &[MemberGone, MemberMissing]),
+    (&[DiskFull], |it| it.key.starts_with(SLOW_DISK_KEY), &[MemberBehind]),
     (&[RoutesWithheld], |_| true, &[NoSubnet]),
     (&[PortWithheld], |_| true, &[NoPort, NoSubnet, NoPath]),
     // These clients do reach the port.

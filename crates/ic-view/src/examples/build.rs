@@ -172,6 +172,7 @@ pub fn member(number: u8, role: Role, free_gib: u64) -> Member {
         lag: Some(0),
         last_message: (role == Role::Follower).then_some(100),
         disk_free: Some(free_gib << 30),
+        slow_sync: None,
         note: String::new(),
         program: "ovn-ic-db 0.1.0".to_owned(),
     }

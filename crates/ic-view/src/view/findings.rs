@@ -219,7 +219,7 @@ finding_kinds! {
     MemberBehind,
     /// A follower cannot hand sessions over to its leader.
     HandOverFails,
-    /// A member's disk is full, or its file cannot be written.
+    /// A member's disk is full or slow, or its file cannot be written.
     DiskFull,
     /// Another file was put in the place of a database file in use.
     FileReplaced,

@@ -211,6 +211,8 @@ pub struct Member {
     pub last_message: Option<u64>,
     /// Free bytes on the disk of its databases.
     pub disk_free: Option<u64>,
+    /// Milliseconds that its latest syncs have taken. `None` if they are fast, or if it does not report that.
+    pub slow_sync: Option<u64>,
     /// What is wrong with it, in a few words: `disk full`, `connection refused`, `no vote yet`.
     pub note: String,
     /// `ovn-ic-db 0.1.0`.
@@ -218,6 +220,11 @@ pub struct Member {
 }
 
 impl Database {
+    /// Returns whether enough members for a quorum answer, but cannot commit anything because they have no leader.
+    pub fn lacks_only_leader(&self) -> bool {
+        self.clustered && self.leader.is_none() && self.connected > self.voters / 2
+    }
+
     /// Returns whether members are missing, and the quorum ends with the next one.
     pub fn has_no_margin(&self) -> bool {
         self.connected < self.voters && self.connected == self.voters / 2 + 1
@@ -234,6 +241,8 @@ impl Member {
     pub const DISK_STALLED: &str = "disk hangs";
     /// The note of a member that answers and reports no failure, but whose log makes no progress.
     pub const STALLED: &str = "takes no entries";
+    /// The note of a member whose syncs keep being slow. It still counts for the quorum.
+    pub const SLOW_DISK: &str = "slow disk";
 
     /// Returns whether the member takes no entries although it answers, so that it does not count for a quorum.
     pub fn takes_no_entries(&self) -> bool {

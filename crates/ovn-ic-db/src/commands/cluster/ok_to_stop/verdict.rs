@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
+use ic_view::format;
 use ic_view::view::{Impairment, Member};
+use ovsdb_file::MAX_SLOW_SYNC;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberState, MemberStatus, ServerStatus};
 use serde::Serialize;
@@ -14,6 +16,8 @@ use crate::commands::cluster::quorum::{detection_time, has_connected, is_answeri
 
 /// Time for an election to end, and for the view to show that a member is back. Faults that last longer are reported.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
+/// Time after which the view shows that a sync, which was only slow when the command began, takes too long.
+const HANG_DETECTION_TIME: Duration = MAX_SLOW_SYNC.saturating_add(Duration::from_secs(3));
 
 /// Whether this node can stop, from the best case to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -118,7 +122,7 @@ impl Evidence<'_> {
         }
         if own.leader.is_none() || self.reports.is_empty() {
             return Verdict::new(Answer::Unknown, "no leader reports on the members")
-                .final_if(is_settled);
+                .final_if(self.waited >= SETTLE_TIME + self.election_timer());
         }
         if working.iter().filter(|it| self.is_confirmed(it)).count() < needed {
             return Verdict::new(
@@ -127,10 +131,39 @@ impl Evidence<'_> {
             )
             .final_if(false);
         }
-        Verdict::new(
-            Answer::Yes,
-            &format!("{} of {size} members would keep the quorum", working.len()),
-        )
+        let mut why = format!("{} of {size} members would keep the quorum", working.len());
+        let slow = Vec::from_iter(working.iter().filter_map(|server| {
+            let sync = format::duration(self.slow_sync(server)?);
+            Some(format!(
+                "{} ({sync} per sync)",
+                client_host(&server.address)
+            ))
+        }));
+        if working.len() - slow.len() < needed {
+            let slow = format::sentence_list(&slow);
+            if self.waited < HANG_DETECTION_TIME {
+                let why = format!("--timeout is too short to rule out a hanging disk on {slow}");
+                return Verdict::new(Answer::Unknown, &why).final_if(false);
+            }
+            why += &format!(", but writes would wait for a slow disk on {slow}");
+        }
+        Verdict::new(Answer::Yes, &why)
+    }
+
+    fn election_timer(&self) -> Duration {
+        Duration::from_millis(self.own.election_timer)
+    }
+
+    /// Returns the duration of a member's syncs in milliseconds, or `None` if they are not known to be slow.
+    fn slow_sync(&self, server: &ServerStatus) -> Option<u64> {
+        report_of(self.reports, server)?.slow_sync
+    }
+
+    /// Returns whether a member's syncs take longer than those with which a cluster is sure to work.
+    fn is_too_slow(&self, server: &ServerStatus) -> bool {
+        let limit = MAX_SLOW_SYNC.min(self.election_timer() * 2);
+        // A disk at the limit is measured slightly above it.
+        (self.slow_sync(server)).is_some_and(|it| Duration::from_millis(it) > limit + limit / 10)
     }
 
     fn status_of(&self, server: &ServerStatus) -> Option<&MemberStatus> {
@@ -154,6 +187,9 @@ impl Evidence<'_> {
         let impairment = report_of(self.reports, server).and_then(|it| it.impairment);
         if let Some(impairment) = impairment.filter(|it| *it != Impairment::Absent) {
             return Some(impairment.words());
+        }
+        if self.is_too_slow(server) {
+            return Some("its disk is too slow");
         }
         if self
             .status_of(server)
@@ -252,6 +288,22 @@ mod tests {
             others[0].connections.clear();
         });
         assert_eq!(separated, no);
+    }
+
+    #[test]
+    fn slow_disk_counts_once_it_cannot_be_hanging_and_only_within_the_limit() {
+        fn with_sync<const SYNC: u64, const TIMER: u64>(seconds: u64) -> Option<Answer> {
+            answer(seconds, |own, third, others| {
+                own.election_timer = TIMER;
+                third.slow_sync = Some(SYNC);
+                others.push(third_of(own));
+            })
+        }
+        assert_eq!(with_sync::<2010, 1000>(1), None);
+        assert_eq!(with_sync::<2010, 1000>(9), Some(Answer::Yes));
+        assert_eq!(with_sync::<3000, 1000>(9), Some(Answer::No));
+        assert_eq!(with_sync::<5010, 5000>(9), Some(Answer::Yes));
+        assert_eq!(with_sync::<6000, 5000>(9), Some(Answer::No));
     }
 
     #[test]
