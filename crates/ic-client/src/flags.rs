@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use ic_settings::KeyFlags;
@@ -86,10 +87,22 @@ pub struct QueryFlags {
     /// The servers to query.
     #[command(flatten)]
     pub servers: ServerFlags,
-    /// Seconds to wait for each server to reply
-    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
-    pub timeout: u64,
+    /// Seconds to wait for each server to reply [default: 5, or 30 for a change]
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
+    pub timeout: Option<u64>,
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: OutputFormat,
+}
+
+impl QueryFlags {
+    /// Returns the timeout of a reply that a server has in memory.
+    pub fn read_limit(&self) -> Duration {
+        Duration::from_secs(self.timeout.unwrap_or(5))
+    }
+
+    /// Returns the timeout of each step of a change. The default outlasts a write or an election on slow disks.
+    pub fn change_limit(&self) -> Duration {
+        Duration::from_secs(self.timeout.unwrap_or(30))
+    }
 }

@@ -24,6 +24,8 @@ use crate::transaction_outcome::{TransactionOutcome, read_results};
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout of one server's reply. The server is queried again in the next round.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for a follower's catching up. That waits for the writes in progress, which slow disks delay by several syncs.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time to wait for the Unix sockets of this machine's server, which may be restarting.
 const RESTART_GRACE: Duration = Duration::from_secs(1);
 
@@ -154,7 +156,7 @@ impl ServerConnection {
             let mut best = None;
             for (mut candidate, remote) in others {
                 if candidate.is_connected_member {
-                    match timeout(reply_limit, candidate.catch_up()).await {
+                    match timeout(limit.min(CATCH_UP_TIMEOUT), candidate.catch_up()).await {
                         Ok(true) => {
                             return Ok(candidate.into_connection(remote, LeaderAccess::Forwarded));
                         }

@@ -76,7 +76,7 @@ impl ViewQuery {
         };
         Ok(ViewQuery {
             servers,
-            limit: Duration::from_secs(flags.timeout),
+            limit: flags.read_limit(),
         })
     }
 
@@ -85,7 +85,7 @@ impl ViewQuery {
     pub fn for_change(flags: &QueryFlags) -> Result<ViewQuery, ExitCode> {
         Ok(ViewQuery {
             servers: ServerAddresses::of_cluster(&flags.servers)?,
-            limit: Duration::from_secs(flags.timeout),
+            limit: flags.change_limit(),
         })
     }
 

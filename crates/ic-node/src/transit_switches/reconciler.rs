@@ -66,8 +66,12 @@ impl SwitchReconciler {
         }
     }
 
-    /// Runs further rounds indefinitely if `TS_NUM` sets the number of switches. Otherwise returns at once.
+    /// Finishes the first round, and runs further ones indefinitely if `TS_NUM` sets the number of switches.
     pub async fn run(mut self) {
+        // On a slow disk, the first round can time out before it has submitted the switches.
+        if !self.marked {
+            self.reconcile_and_log().await;
+        }
         if !matches!(self.wanted, DesiredSwitches::Number { .. }) {
             return;
         }
@@ -93,10 +97,8 @@ impl SwitchReconciler {
             };
             self.kept =
                 (member.node()).map_or(u32::MAX, |node| kept_by_others(node, since.elapsed()));
-            match tenure.replace((term, since)) {
-                None => self.start().await,
-                Some(_) => self.reconcile_and_log().await,
-            }
+            tenure = Some((term, since));
+            self.reconcile_and_log().await;
             if !matches!(self.wanted, DesiredSwitches::Number { .. }) {
                 return;
             }

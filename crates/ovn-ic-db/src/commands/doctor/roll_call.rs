@@ -38,7 +38,7 @@ pub struct RollCall {
 /// Calls the roll, and waits for the answers until the timeout. If that fails, prints why and returns the exit status.
 pub fn run(flags: &QueryFlags) -> Result<RollCall, ExitCode> {
     let query = ViewQuery::for_change(flags)?;
-    let result = program::block_on(call(&query)).map_err(anyhow::Error::from);
+    let result = program::block_on(call(&query, flags.read_limit())).map_err(anyhow::Error::from);
     let fail = |error| program::fail(&format!("roll call failed: {error:#}"), ExitCode::FAILURE);
     result.flatten().map_err(fail)
 }
@@ -105,7 +105,8 @@ impl Writer {
     }
 }
 
-async fn call(query: &ViewQuery) -> anyhow::Result<RollCall> {
+/// Calls the roll. `patience` is the time that zones get to answer, beside that for their writes.
+async fn call(query: &ViewQuery, patience: Duration) -> anyhow::Result<RollCall> {
     let mut northbound = Writer::connect(query, IcDatabase::Northbound).await?;
     let mut southbound = Writer::connect(query, IcDatabase::Southbound).await?;
     let select = json!({"op": "select", "table": "IC_NB_Global", "where": []});
@@ -128,6 +129,7 @@ async fn call(query: &ViewQuery) -> anyhow::Result<RollCall> {
     });
     // A command that still waits for an earlier value now waits for this one.
     let mark = Some(target).filter(|_| !is_waited_for);
+    let began = Instant::now();
     match read_results(
         &northbound.transact(raise(requested, target, mark)).await?,
         1,
@@ -137,7 +139,8 @@ async fn call(query: &ViewQuery) -> anyhow::Result<RollCall> {
         TransactionOutcome::Rejected(why) => bail!("{}: {why}", northbound.server.remote),
     }
 
-    let deadline = Instant::now() + query.limit;
+    // An answer is a write like the one above, and may have to wait for another zone's.
+    let deadline = Instant::now() + patience + began.elapsed() * 2;
     let roll_call = loop {
         let mut now = southbound.counters("Availability_Zone", "name").await?;
         now.sort();

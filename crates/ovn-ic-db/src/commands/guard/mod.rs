@@ -39,7 +39,10 @@ pub fn main(flags: &GuardFlags) -> Result<ExitCode, ExitCode> {
         Some(GuardCommand::Remove(flags)) => &flags.change.query,
         Some(GuardCommand::Enforce(flags)) => &flags.change.query,
     };
-    let query = ViewQuery::for_change(query_flags)?;
+    let mut query = ViewQuery::for_change(query_flags)?;
+    if let None | Some(GuardCommand::Suggest(_) | GuardCommand::Export(_)) = flags.command {
+        query.limit = query_flags.read_limit();
+    }
     exit::block_on(run(&query, flags.command.as_ref(), query_flags))
 }
 

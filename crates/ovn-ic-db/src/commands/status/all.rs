@@ -2,7 +2,6 @@
 
 use std::io::Write;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::server_status::reply::ServerReply;
@@ -47,7 +46,7 @@ struct InterconnectionJson<'a> {
 pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery {
         servers: ServerAddresses::from_flags(&flags.servers)?,
-        limit: Duration::from_secs(flags.timeout),
+        limit: flags.read_limit(),
     };
     let status = program::block_on(FullStatus::query(&query)).map_err(exit::failure)?;
     match flags.format {
