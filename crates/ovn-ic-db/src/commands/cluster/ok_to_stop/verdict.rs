@@ -132,7 +132,7 @@ impl Evidence<'_> {
             .final_if(false);
         }
         let mut why = format!("{} of {size} members would keep the quorum", working.len());
-        let slow = Vec::from_iter(working.iter().filter_map(|server| {
+        let mut slow = Vec::from_iter(working.iter().filter_map(|server| {
             let sync = format::duration(self.slow_sync(server)?);
             Some(format!(
                 "{} ({sync} per sync)",
@@ -140,6 +140,8 @@ impl Evidence<'_> {
             ))
         }));
         if working.len() - slow.len() < needed {
+            // Both databases then give the same reason, which is printed once.
+            slow.sort();
             let slow = format::sentence_list(&slow);
             if self.waited < HANG_DETECTION_TIME {
                 let why = format!("--timeout is too short to rule out a hanging disk on {slow}");
