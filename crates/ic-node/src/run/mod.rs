@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
+use futures_util::future::join_all;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::startup::StartupSettings;
@@ -111,11 +112,8 @@ impl RunningServers {
         if let Some(interconnection) = self.interconnection {
             interconnection.close().await;
         }
-        let servers = async {
-            for server in self.servers {
-                server.close().await;
-            }
-        };
+        // A leader needs several syncs to stop. In turn, two of them could outlast the grace period of a pod.
+        let servers = join_all(self.servers.into_iter().map(DatabaseServer::close));
         let labels = async {
             if let Some(labels) = self.labels {
                 labels.reset().await;
