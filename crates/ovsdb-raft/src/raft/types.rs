@@ -162,6 +162,9 @@ pub struct NoVoters;
 
 /// Returns a membership in which all servers are voters.
 pub fn membership_of(servers: &Servers) -> Result<Membership, NoVoters> {
+    if servers.is_empty() {
+        return Err(NoVoters);
+    }
     let voters: BTreeSet<ServerId> = servers.keys().copied().collect();
     let node = |(id, address): (&ServerId, &String)| (*id, BasicNode::new(address));
     let nodes: BTreeMap<ServerId, BasicNode> = servers.iter().map(node).collect();
