@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
+use ovsdb_simulation::legacy::PreVotes;
 use ovsdb_simulation::mixtures::{MIXTURES, Mixture};
 use ovsdb_simulation::run::play;
 use ovsdb_simulation::seeds::{describe, play_seeds};
-use ovsdb_simulation::story::Story;
+use ovsdb_simulation::story::{Action, Step, Story};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
 
@@ -112,6 +113,37 @@ fn second_cluster_gives_way_or_waits_for_an_administrator() {
 #[test]
 fn cluster_with_ovsdb_server_recovers() {
     check_seeds("legacy");
+}
+
+/// The remaining two members need each other's votes, and the `ovsdb-server` ignores a vote request after a pre-vote.
+#[test]
+fn member_and_ovsdb_server_elect_a_leader_while_the_third_stays_down() {
+    let story_of = |seed: u64| {
+        let step = |at, action| Step { at, action };
+        let crash = |member| Action::Crash {
+            member,
+            power: false,
+            after: 0,
+            down: 25_000,
+        };
+        Story {
+            members: 2,
+            legacy: vec![PreVotes::Confused],
+            election_timer: 1000,
+            // No disk is slow, but a story with these times is checked for its progress.
+            slow_syncs: vec![0],
+            steps: vec![
+                step(1_000, crash(0)),
+                step(15_000, Action::Read { member: 1 }),
+            ],
+            ..Mixture::find("floods").unwrap().story(seed)
+        }
+    };
+    let program = Path::new(PROGRAM);
+    let results = play_seeds(program, story_of, 0..24, 1, 1).unwrap();
+    if let Some(failure) = results.failures.first() {
+        panic!("{}", describe(program, failure));
+    }
 }
 
 #[test]

@@ -162,7 +162,12 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             // The peer would not reply, so the pre-vote counts as granted.
             return Ok(VoteResponse::new(rpc.vote, None, true));
         }
-        let body = vote_request(&rpc, rpc.vote.leader_id.term.saturating_sub(1), true);
+        let term = rpc.vote.leader_id.term;
+        if self.has_ignored_vote_after_pre_vote() {
+            self.wire.note_granted_pre_vote(self.target, term);
+            return Ok(VoteResponse::new(rpc.vote, None, true));
+        }
+        let body = vote_request(&rpc, term.saturating_sub(1), true);
         let reply = self
             .wire
             .call(self.target, ReplyKey::PreVote, body, VOTE_TIMEOUT)
@@ -171,6 +176,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             return Err(RpcFailure::Failed("unexpected reply".to_owned()).into());
         };
         let granted = reply.vote == self.wire.own_id;
+        if granted {
+            self.wire.note_granted_pre_vote(self.target, term);
+        }
         let vote = if granted { rpc.vote } else { bare(reply.term) };
         Ok(VoteResponse::new(vote, None, granted))
     }
@@ -212,6 +220,17 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
 }
 
 impl PeerNetwork {
+    /// Returns whether the peer is an `ovsdb-server` that has granted the pre-vote for this server's current election,
+    /// which has failed anyway. That pre-vote then holds for the next election too.
+    ///
+    /// An `ovsdb-server` restarts its election timer for a pre-vote in a term that is new to it, and therefore ignores the
+    /// vote request that follows. Asking it again would repeat that in every term.
+    fn has_ignored_vote_after_pre_vote(&self) -> bool {
+        let store = &self.replication.store;
+        let is_candidate = store.vote() == Some(self.wire.own_id) && store.leader().is_none();
+        is_candidate && self.wire.granted_pre_vote(self.target) == Some(store.term())
+    }
+
     /// Fails if a failure test suppresses vote requests.
     fn check_vote_requests_enabled(&self) -> Result<(), RpcFailure> {
         match self.wire.failing.is(FailureTest::DontSendVoteRequest) {

@@ -25,7 +25,7 @@ type Response = AppendResult<TypeConfig>;
 #[derive(Debug)]
 pub(super) struct Replication {
     pub(super) client: AppendClient,
-    store: Arc<Store>,
+    pub(super) store: Arc<Store>,
     follower: Mutex<FollowerLog>,
 }
 

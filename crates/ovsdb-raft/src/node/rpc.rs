@@ -1,6 +1,6 @@
 //! Requests to peers, and their replies.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -41,8 +41,9 @@ pub(super) struct RpcClient {
     pub(super) counters: Arc<Counters>,
     /// Election timer in milliseconds.
     election_timer: AtomicU64,
-    /// Members without announcement that have sent a pre-vote request, and so support pre-votes.
-    pre_voters: Mutex<BTreeSet<ServerId>>,
+    /// Members without announcement that have sent a pre-vote request, and so support pre-votes. The value is the last
+    /// term for whose election the member has granted this server a pre-vote, if any.
+    pre_voters: Mutex<BTreeMap<ServerId, Option<Term>>>,
 }
 
 impl RpcClient {
@@ -90,8 +91,20 @@ impl RpcClient {
     pub(super) fn note_pre_voter(&self, server: ServerId) {
         // Only members are sent pre-vote requests, and an announcement contains whether its sender supports them.
         if self.peers.is_member(server) && self.peers.announcement(server).is_none() {
-            self.pre_voters.lock().insert(server);
+            self.pre_voters.lock().entry(server).or_default();
         }
+    }
+
+    /// Records that a server has granted a pre-vote for the election in `term`. Does nothing for an ovn-ic-db server.
+    pub(super) fn note_granted_pre_vote(&self, server: ServerId, term: Term) {
+        if let Some(granted) = self.pre_voters.lock().get_mut(&server) {
+            *granted = Some(term);
+        }
+    }
+
+    /// Returns the last term for whose election an `ovsdb-server` has granted a pre-vote, if any.
+    pub(super) fn granted_pre_vote(&self, server: ServerId) -> Option<Term> {
+        self.pre_voters.lock().get(&server).copied().flatten()
     }
 
     /// Removes the record of a server that was disconnected. After a downgrade it may not reply to pre-vote requests.
@@ -102,7 +115,7 @@ impl RpcClient {
     pub(super) fn supports_pre_votes(&self, server: ServerId) -> bool {
         let announced = self.peers.announcement(server);
         announced.is_some_and(|announcement| announcement.has_feature(PRE_VOTE))
-            || self.pre_voters.lock().contains(&server)
+            || self.pre_voters.lock().contains_key(&server)
     }
 
     /// Sends a request without waiting for the reply. Without `link`, the transport selects the connection.

@@ -121,7 +121,8 @@ impl Cluster {
     fn is_majority_running(&self) -> bool {
         let statuses = self.members.iter().filter_map(Member::status);
         let running = statuses.filter(|status| status.state != MemberState::Joining);
-        running.count() * 2 > self.members.len()
+        let legacy = self.legacy.iter().filter(|member| member.start.is_none());
+        (running.count() + legacy.count()) * 2 > self.members.len() + self.legacy.len()
     }
 }
 
