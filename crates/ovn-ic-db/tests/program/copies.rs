@@ -132,6 +132,71 @@ fn invalid_backup_changes_nothing() -> Result<()> {
     Ok(())
 }
 
+/// Returns the names of the files that `backup` has kept in the directory `saved`, in order.
+fn kept_backups(node: &Node) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(node.path("saved"))? {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    names.retain(|name| name.contains(".before-empty-"));
+    names.sort();
+    Ok(names)
+}
+
+#[test]
+fn empty_database_does_not_destroy_a_backup() -> Result<()> {
+    for (protects_zones, added) in [("true", None), ("true", Some("red")), ("false", None)] {
+        let mut node = Node::new()?.set("OVN_IC_DB_PROTECT_ZONES", protects_zones);
+        node.start()?;
+        node.add_switch("blue")?;
+        node.insert("sb", "Availability_Zone", &json!({"name": "az1"}))?;
+        node.cli().expect("backup saved", 0, "")?;
+        node.stop()?;
+        for db in ["nb", "sb"] {
+            fs::remove_file(node.file(db))?;
+        }
+        node.start()?;
+        // The zones register again. One of them has a port on the lost switch, so the database does not count as filled.
+        let port = json!({"logical_port": "blue-az2", "transit_switch": "blue", "tunnel_key": 1,
+            "availability_zone": ["named-uuid", "z"]});
+        let rows = [
+            json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "z", "row": {"name": "az2"}}),
+            json!({"op": "insert", "table": "Port_Binding", "row": port}),
+        ];
+        node.transact("sb", &rows)?;
+        if let Some(name) = added {
+            node.add_switch(name)?;
+        }
+        let (cli, line) = (node.cli(), "backup --overwrite saved");
+        cli.expect(line, 0, "the old backup is kept as")?;
+        // The next night's backup has nothing more to keep.
+        let said = cli.expect(line, 0, "")?;
+        ensure!(!said.contains("warning"), "{said}");
+        let kept = kept_backups(&node)?;
+        ensure!(kept.len() == 2, "{kept:?}");
+        for name in kept {
+            cli.expect(&format!("restore saved/{name}"), 0, "")?;
+        }
+        ensure!(node.switches()?.contains("blue"));
+        assert_eq!(node.zones()?, "az1");
+    }
+    Ok(())
+}
+
+#[test]
+fn backup_of_a_database_with_data_keeps_no_old_file() -> Result<()> {
+    let node = Node::started()?;
+    node.cli().expect("zone release", 0, "")?;
+    for name in ["blue", "red"] {
+        node.add_switch(name)?;
+    }
+    node.cli().expect("backup saved", 0, "")?;
+    node.delete_switch("red")?;
+    node.cli().expect("backup --overwrite saved", 0, "")?;
+    ensure!(kept_backups(&node)?.is_empty());
+    Ok(())
+}
+
 #[test]
 fn compact_reduces_the_file_size() -> Result<()> {
     let mut program = Node::started()?;

@@ -188,7 +188,8 @@ fn backup_with_data_in_unknown_tables_is_rejected() -> Result<()> {
     let delete = json!({"op": "delete", "table": "Transit_Router", "where": []});
     client.transact("OVN_IC_Northbound", &[delete])?;
     program.ctl("nb", &["ts-add", "one"])?;
-    says(&["backup", "--run-dir", run, "--overwrite", directory])?;
+    std::fs::remove_dir_all(&copies)?;
+    says(&["backup", "--run-dir", run, directory])?;
     says(&["restore", "--nb", &nb, "--sb", &sb, directory])?;
     let old = temporary.path().join("old");
     says(&["backup", "--nb", &nb, "--sb", &sb, utf8(&old)?])?;

@@ -1,11 +1,12 @@
 //! `ovn-ic-db backup`: saves the databases of running servers to standalone files.
 
+mod old_backup;
 mod owner;
 mod write;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
 use ic_client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, exit, fetch};
@@ -67,6 +68,9 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
         }
         anyhow::Ok(exports)
     })??;
+    if policy == OverwritePolicy::Replace {
+        keep_old_backup(&flags.directory, &exports).context("nothing was written")?;
+    }
     let mut written = WrittenFiles::default();
     for export in exports {
         let path = backup_path(&flags.directory, export.database);
@@ -86,6 +90,20 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
             path.display(),
             export.remote
         ));
+    }
+    Ok(())
+}
+
+/// Keeps the old files if an empty database would replace one of them. Both are kept, because zones refill the
+/// southbound database at once, so that its loss does not show.
+fn keep_old_backup(directory: &Path, exports: &[DatabaseExport]) -> anyhow::Result<()> {
+    let path = |export: &DatabaseExport| backup_path(directory, export.database);
+    let would_be_lost = |it: &DatabaseExport| old_backup::would_be_lost(&path(it), &it.version);
+    if exports.iter().any(would_be_lost) {
+        let now = SystemTime::now();
+        for export in exports {
+            old_backup::keep(&path(export), now)?;
+        }
     }
     Ok(())
 }

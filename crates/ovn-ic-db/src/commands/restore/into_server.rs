@@ -154,11 +154,9 @@ impl RestoreTarget {
         let Ok(reply) = query.view(None).await else {
             return Vec::new();
         };
-        let tables = ["Transit_Switch", "Transit_Router"].into_iter();
-        let rows = tables.flat_map(|table| live_values::rows(&self.wanted, table));
-        let names = Vec::from_iter(rows.map(|row| row.text("name")));
+        let names = live_values::switch_names(&self.wanted);
         awaited_switches(&reply.view)
-            .filter(|name| !names.iter().any(|it| it == name))
+            .filter(|name| !names.contains(*name))
             .map(|name| format!("the backup lacks transit switch {name}: zones will delete it, with their ports on it"))
             .collect()
     }

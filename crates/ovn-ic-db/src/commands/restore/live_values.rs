@@ -3,7 +3,7 @@
 //! They are not configuration: `ovn-ic` has chosen them, and older values do harm. With another tunnel key on a port in
 //! use, `ovn-controller` of OVN 23.03 drops its traffic until it recomputes all flows.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use ovsdb::json::Document;
 use ovsdb::{Atom, Uuid};
@@ -52,6 +52,12 @@ pub fn has_tunnel_keys(backup: &Version) -> bool {
     [DATAPATHS, PORTS]
         .iter()
         .any(|table| rows(backup, table).next().is_some())
+}
+
+/// Returns the names of the transit switches and routers of a northbound database.
+pub fn switch_names(version: &Version) -> BTreeSet<String> {
+    let all = rows(version, "Transit_Switch").chain(rows(version, "Transit_Router"));
+    all.map(|row| row.text("name")).collect()
 }
 
 /// Keeps the counters. An `ovn-ic` increments the counter of its zone until it equals the northbound one, so it never

@@ -24,6 +24,7 @@ use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write
 pub use backup_file::BackupFile;
 pub use into_server::{RestoreTarget, restore_one};
 pub use live_rules::RulesSource;
+pub use live_values::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows, switch_names};
 use ovsdb_daemon::program;
 
 use live_rules::rules_of;

@@ -1,0 +1,66 @@
+//! Keeps a backup that an empty database is about to replace.
+//!
+//! A server that has lost its files answers `backup` like any other, and the nightly job would then destroy the backup
+//! that is needed to repair it.
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::SystemTime;
+
+use anyhow::Context;
+use ic_files::inspection::inspect;
+use ic_files::{backup_name, empty_mark};
+use ic_node::transit_switches::plan::generated_uuid;
+use ic_protocol::external_ids::ROLL_CALL_KEY;
+use ovsdb_daemon::program;
+use ovsdb_engine::Version;
+use ovsdb_file::{Disk, Lock};
+
+use crate::commands::restore::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows, switch_names};
+
+/// Returns whether the backup at `path` has something that `new` lacks because its database is empty. Blocks.
+pub fn would_be_lost(path: &Path, new: &Version) -> bool {
+    let is_empty = !has_data(new);
+    // A database that was created empty keeps its mark while it is being filled.
+    if !is_empty && empty_mark::value(new).is_none() || !path.exists() {
+        return false;
+    }
+    let Some(old) = inspect(path, &|_| {}).ok().and_then(|it| it.version) else {
+        // A damaged backup may still be repaired, and is then worth more than an empty one.
+        return is_empty;
+    };
+    is_empty && has_data(&old) || !switch_names(&old).is_subset(&switch_names(new))
+}
+
+/// Gives the backup at `path` a second name, if there is one, and warns. Blocks.
+///
+/// # Errors
+/// If a server uses the file, or if the name cannot be created.
+pub fn keep(path: &Path, now: SystemTime) -> anyhow::Result<()> {
+    if !path.exists() {
+        return Ok(());
+    }
+    let lock = Lock::acquire(path)?;
+    let kept = backup_name::keep(&Disk, lock.file(), "before-empty", now)
+        .with_context(|| format!("{}: cannot be kept under another name", path.display()))?;
+    let warning = format!(
+        "warning: the server's data is empty or incomplete, so the old backup is kept as {}",
+        kept.display()
+    );
+    program::fail(&warning, ExitCode::SUCCESS);
+    Ok(())
+}
+
+/// Returns whether a database has more than a new server and its first clients create by themselves.
+fn has_data(version: &Version) -> bool {
+    let is_data = |row: NamedRow<'_>| match row.table_name() {
+        "Transit_Switch" => row.uuid() != generated_uuid(&row.text("name")),
+        NB_GLOBAL | SB_GLOBAL => {
+            let is_setting = |key: &String| key != empty_mark::KEY && key != ROLL_CALL_KEY;
+            row.pairs("external_ids").keys().any(is_setting) || !row.pairs("options").is_empty()
+        }
+        _ => true,
+    };
+    let mut tables = version.schema().tables.iter();
+    tables.any(|table| rows(version, &table.name).any(is_data))
+}
