@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use test_harness::node::Node;
+use test_harness::wait::eventually;
 
 const NB: &str = "OVN_IC_Northbound";
 const SB: &str = "OVN_IC_Southbound";
@@ -121,6 +122,85 @@ fn live_counters_are_kept() -> Result<()> {
             "{}",
             south[1]
         );
+    }
+    Ok(())
+}
+
+#[test]
+fn live_key_is_not_kept_if_only_that_of_the_backup_fits_vxlan() -> Result<()> {
+    for (tunnel, saved, live, expected) in [
+        ("vxlan", (1024, 1), (16_711_681, 2048), ("1024", "1")),
+        ("vxlan", (1024, 1), (4095, 2047), ("4095", "2047")),
+        ("vxlan", (16_711_681, 1), (16_711_682, 2), ("16711682", "2")),
+        (
+            "geneve",
+            (1024, 1),
+            (16_711_681, 2048),
+            ("16711681", "2048"),
+        ),
+    ] {
+        let program = Node::started()?;
+        register(&program, saved.0, &[("a", saved.1)])?;
+        let zone = &program.rows("sb", "Availability_Zone")?[0]["_uuid"];
+        let encap = json!({"op": "insert", "table": "Encap", "uuid-name": "e", "row": {"type": tunnel, "ip": "10.0.0.1"}});
+        let gateway =
+            json!({"name": "gw", "availability_zone": zone, "encaps": ["named-uuid", "e"]});
+        program.transact("sb", &[encap, insert("Gateway", gateway)])?;
+        program.cli().expect("backup copy", 0, "")?;
+        program.transact("sb", &[clear("Gateway")])?;
+        register(&program, live.0, &[("a", live.1)])?;
+        let said = program.cli().expect("restore copy", 0, "")?;
+        let datapath = program.list("sb", "Datapath_Binding", "tunnel_key")?;
+        let port = program.list("sb", "Port_Binding", "tunnel_key")?;
+        assert_eq!((&*datapath, &*port), expected, "{said}");
+        let has_changed = datapath != live.0.to_string();
+        assert_eq!(said.contains("too long for VXLAN"), has_changed, "{said}");
+    }
+    Ok(())
+}
+
+#[test]
+fn no_southbound_counter_stays_above_the_northbound_one() -> Result<()> {
+    let program = Node::started()?;
+    let count = |[north, south, zone]: [i64; 3]| {
+        let global = json!({"nb_ic_cfg": north, "sb_ic_cfg": north});
+        program.transact(
+            "nb",
+            &[clear("IC_NB_Global"), insert("IC_NB_Global", global)],
+        )?;
+        let operations = [
+            clear("IC_SB_Global"),
+            clear("Availability_Zone"),
+            insert("IC_SB_Global", json!({"nb_ic_cfg": south})),
+            insert(
+                "Availability_Zone",
+                json!({"name": "az1", "nb_ic_cfg": zone}),
+            ),
+        ];
+        program.transact("sb", &operations).map(drop)
+    };
+    count([20, 20, 20])?;
+    program.cli().expect("backup copy", 0, "")?;
+    for (live, flags, expected) in [
+        ([0, 25, 9000], "", ["25,25", "25", "25"]),
+        ([0, 0, 0], "", ["20,20", "20", "0"]),
+        ([0, 25, 25], "--only=nb", ["25,25", "25", "25"]),
+        ([3, 25, 25], "--only=sb", ["3,3", "3", "3"]),
+    ] {
+        count(live)?;
+        // A restore of one database does not wait long for the other, so a stall leaves the counters as they are.
+        eventually(|| {
+            program
+                .cli()
+                .expect(&format!("restore copy {flags}"), 0, "")?;
+            let found = [
+                program.list("nb", "IC_NB_Global", "nb_ic_cfg,sb_ic_cfg")?,
+                program.list("sb", "IC_SB_Global", "nb_ic_cfg")?,
+                program.list("sb", "Availability_Zone", "nb_ic_cfg")?,
+            ];
+            ensure!(found == expected, "{live:?} {flags}: {found:?}");
+            Ok(())
+        })?;
     }
     Ok(())
 }

@@ -36,6 +36,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub struct RestoreTarget {
     backup: BackupFile,
     rules: RulesSource,
+    /// The value that replaces the live counters, or `None` if they are kept.
+    counter: Option<i64>,
     leader: ServerConnection,
     present: Fetched,
     /// The data after the restore.
@@ -60,6 +62,28 @@ impl RestoreTarget {
         remotes: &ServerAddresses,
         limit: Duration,
     ) -> anyhow::Result<RestoreTarget> {
+        RestoreTarget::prepare_with(backup, rules, None, remotes, limit).await
+    }
+
+    /// Fetches the data and prepares the transaction again, with `counter` in place of the live counters.
+    pub async fn refresh(
+        &mut self,
+        counter: Option<i64>,
+        remotes: &ServerAddresses,
+        limit: Duration,
+    ) -> anyhow::Result<()> {
+        let backup = self.backup.clone();
+        *self = RestoreTarget::prepare_with(backup, self.rules, counter, remotes, limit).await?;
+        Ok(())
+    }
+
+    async fn prepare_with(
+        backup: BackupFile,
+        rules: RulesSource,
+        counter: Option<i64>,
+        remotes: &ServerAddresses,
+        limit: Duration,
+    ) -> anyhow::Result<RestoreTarget> {
         let name = backup.database.database();
         let remotes = remotes.of(backup.database);
         let mut leader =
@@ -74,7 +98,7 @@ impl RestoreTarget {
         })??;
         // The transaction fails if a live value changes meanwhile, and all of this is done again.
         let (wanted, key_changes) = convert_losslessly(&backup.version, present.version.schema())
-            .and_then(|wanted| live_values::keep(&present.version, wanted))
+            .and_then(|wanted| live_values::keep(&present.version, wanted, counter))
             .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
         let wanted = live_rules::keep(&present.version, wanted, rules)?;
         let wanted = empty_mark::removed_from(&wanted)?;
@@ -94,6 +118,7 @@ impl RestoreTarget {
         Ok(RestoreTarget {
             backup,
             rules,
+            counter,
             leader,
             present,
             wanted,
@@ -107,6 +132,15 @@ impl RestoreTarget {
     /// Returns the database's name.
     pub fn database_name(&self) -> &'static str {
         self.backup.database.database()
+    }
+
+    pub fn backup(&self) -> &BackupFile {
+        &self.backup
+    }
+
+    /// Returns the server's data before the restore.
+    pub fn present(&self) -> &Version {
+        &self.present.version
     }
 
     /// Returns a text with the changes. `done` says whether they have been made.
@@ -219,9 +253,8 @@ pub async fn restore_one(
             Err(error) => bail!("{OUTCOME_UNKNOWN}: {}: {error}", target.leader.remote),
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
-        let refreshed =
-            RestoreTarget::prepare(target.backup.clone(), target.rules, remotes, limit).await;
-        *target = refreshed.context(match unconfirmed {
+        let refreshed = target.refresh(target.counter, remotes, limit).await;
+        refreshed.context(match unconfirmed {
             Some(_) => format!("connection lost before the reply: {OUTCOME_UNKNOWN}"),
             None => "not restored".to_owned(),
         })?;

@@ -1,7 +1,8 @@
 //! Keeps those values of a running southbound or northbound database that zones depend on: tunnel keys and counters.
 //!
 //! They are not configuration: `ovn-ic` has chosen them, and older values do harm. With another tunnel key on a port in
-//! use, `ovn-controller` of OVN 23.03 drops its traffic until it recomputes all flows.
+//! use, `ovn-controller` of OVN 23.03 drops its traffic until it recomputes all flows. A live value is kept only if it is
+//! valid together with the restored rows.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -11,27 +12,34 @@ use ovsdb_engine::record::{self, Strictness};
 use ovsdb_engine::{Row, Version};
 use serde_json::{Map, Value, json};
 
+use super::counters::{self, COUNTER};
 use super::tunnel_keys::{self, Binding, KeyChange, Kind};
 
 pub const NB_GLOBAL: &str = "IC_NB_Global";
 pub const SB_GLOBAL: &str = "IC_SB_Global";
-const ZONES: &str = "Availability_Zone";
+pub const ZONES: &str = "Availability_Zone";
 const DATAPATHS: &str = "Datapath_Binding";
 const PORTS: &str = "Port_Binding";
-/// The counter of `ovn-ic-nbctl --wait=sb`.
-const COUNTER: &str = "nb_ic_cfg";
 
 /// Returns the data of a backup with the live values, and the keys that change nevertheless. Both versions must have the
-/// same schema. Tables and columns that it lacks are skipped.
+/// same schema. Tables and columns that it lacks are skipped. `counter` replaces the live counters; see
+/// [`counters::Counters::correction`].
 ///
 /// # Errors
 /// If no tunnel key is left for a row.
-pub fn keep(live: &Version, backup: Version) -> anyhow::Result<(Version, Vec<KeyChange>)> {
+pub fn keep(
+    live: &Version,
+    backup: Version,
+    counter: Option<i64>,
+) -> anyhow::Result<(Version, Vec<KeyChange>)> {
+    // Running zones write their own tunnels again after the restore, so those count too.
+    let has_vxlan = uses_vxlan(&backup) || uses_vxlan(live);
     let mut edits = Edits::default();
     let mut changes = Vec::new();
     for (kind, table) in [(Kind::Datapath, DATAPATHS), (Kind::Port, PORTS)] {
         let wanted = bindings(&backup, kind, table);
-        let (keys, changed) = tunnel_keys::assign(kind, &bindings(live, kind, table), &wanted)?;
+        let (keys, changed) =
+            tunnel_keys::assign(kind, &bindings(live, kind, table), &wanted, has_vxlan)?;
         for (binding, key) in wanted
             .iter()
             .zip(keys)
@@ -41,10 +49,17 @@ pub fn keep(live: &Version, backup: Version) -> anyhow::Result<(Version, Vec<Key
         }
         changes.extend(changed);
     }
-    keep_counters(live, &backup, &mut edits);
+    match counter {
+        Some(value) => correct_counters(live, &backup, value, &mut edits),
+        None => keep_counters(live, &backup, &mut edits),
+    }
     let record = Document::parse(Value::Object(edits.0).to_string())?;
     let (version, _) = record::replay(backup, record.root(), Strictness::Exact, &mut Uuid::new_v4)?;
     Ok((version, changes))
+}
+
+fn uses_vxlan(version: &Version) -> bool {
+    rows(version, "Encap").any(|row| row.text("type") == "vxlan")
 }
 
 /// Returns whether a backup has tunnel keys.
@@ -60,9 +75,7 @@ pub fn switch_names(version: &Version) -> BTreeSet<String> {
     all.map(|row| row.text("name")).collect()
 }
 
-/// Keeps the counters. An `ovn-ic` increments the counter of its zone until it equals the northbound one, so it never
-/// stops if it is above. So the northbound counter must not fall, and no southbound one may rise above it. That must
-/// also hold if only one database is restored.
+/// Keeps the live counters. The northbound one must not fall, and no southbound one may rise above it.
 fn keep_counters(live: &Version, backup: &Version, edits: &mut Edits) {
     let global = |version, table| rows(version, table).next();
     for (table, column) in [
@@ -89,12 +102,42 @@ fn keep_counters(live: &Version, backup: &Version, edits: &mut Edits) {
     }
     // All zones have reached this value, so a zone that returns does not hold up the others.
     let reached = global(live, SB_GLOBAL).and_then(|row| row.integer(COUNTER));
+    set_zone_counters(live, backup, edits, |own| own.or(reached).unwrap_or(0));
+}
+
+/// Sets the global counters to `value`, and lowers those of the zones that are above it.
+fn correct_counters(live: &Version, backup: &Version, value: i64, edits: &mut Edits) {
+    // A client may have raised the northbound counter since the value was chosen.
+    let value = value.max(counters::requested(live));
+    for (table, columns) in [
+        (NB_GLOBAL, &[COUNTER, "sb_ic_cfg"][..]),
+        (SB_GLOBAL, &[COUNTER]),
+    ] {
+        if backup.schema().find(table).is_none() {
+            continue;
+        }
+        let row = rows(backup, table).chain(rows(live, table)).next();
+        let row = row.map_or_else(Uuid::new_v4, |row| row.uuid());
+        for column in columns {
+            edits.set(table, row, column, value);
+        }
+    }
+    set_zone_counters(live, backup, edits, |own| own.unwrap_or(value).min(value));
+}
+
+/// Sets the counter of each restored zone to what `choose` returns for its live one.
+fn set_zone_counters(
+    live: &Version,
+    backup: &Version,
+    edits: &mut Edits,
+    choose: impl Fn(Option<i64>) -> i64,
+) {
     let zones =
         rows(live, ZONES).filter_map(|zone| Some((zone.text("name"), zone.integer(COUNTER)?)));
     let zones: HashMap<String, i64> = zones.collect();
     for zone in rows(backup, ZONES).filter(|zone| zone.integer(COUNTER).is_some()) {
-        let value = zones.get(&zone.text("name")).copied().or(reached);
-        edits.set(ZONES, zone.uuid(), COUNTER, value.unwrap_or(0));
+        let value = choose(zones.get(&zone.text("name")).copied());
+        edits.set(ZONES, zone.uuid(), COUNTER, value);
     }
 }
 
@@ -186,7 +229,7 @@ impl NamedRow<'_> {
         self.row.get(self.table.find(column)?).atoms().first()
     }
 
-    fn integer(&self, column: &str) -> Option<i64> {
+    pub fn integer(&self, column: &str) -> Option<i64> {
         match self.atom(column)? {
             Atom::Integer(value) => Some(*value),
             _ => None,

@@ -2,6 +2,7 @@
 
 mod backup_file;
 mod convert;
+mod counters;
 mod difference;
 mod into_server;
 mod live_rules;
@@ -16,18 +17,25 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ic_client::view_query::{ViewQuery, record};
-use ic_client::{ServerAddresses, exit};
+use ic_client::{LeaderRequirement, ServerAddresses, exit};
 use ic_files::backup::write::OverwritePolicy;
+use ic_schemas::IcDatabase;
+use ovsdb_engine::Version;
 
 use crate::command_line::{DatabaseFilter, RestoreFlags};
 use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
+use crate::commands::preview::present_rows;
 pub use backup_file::BackupFile;
 pub use into_server::{RestoreTarget, restore_one};
 pub use live_rules::RulesSource;
 pub use live_values::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows, switch_names};
 use ovsdb_daemon::program;
 
+use counters::Counters;
 use live_rules::rules_of;
+
+/// Maximum time to find the server of a database that is not restored. A restore must also work while that one is down.
+const OTHER_DATABASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
 pub fn main(flags: &RestoreFlags) -> Result<ExitCode, ExitCode> {
@@ -60,6 +68,11 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
             servers: remotes.clone(),
             limit,
         };
+        if let Some(counter) = corrected_counter(&targets, &query).await {
+            for target in &mut targets {
+                target.refresh(Some(counter), &remotes, limit).await?;
+            }
+        }
         let mut preview = None;
         for target in &mut targets {
             preview = target.preview(&query).await?.or(preview);
@@ -97,6 +110,36 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
         }
         anyhow::Ok(())
     })?
+}
+
+/// Returns the value that replaces the live counters, or `None` if they are valid or cannot be compared.
+async fn corrected_counter(targets: &[RestoreTarget], query: &ViewQuery) -> Option<i64> {
+    if !targets.iter().all(|it| counters::are_in(it.present())) {
+        return None;
+    }
+    let northbound = live_rows(targets, query, IcDatabase::Northbound).await?;
+    let southbound = live_rows(targets, query, IcDatabase::Southbound).await?;
+    let saved = target_of(targets, IcDatabase::Northbound);
+    let saved = saved.map(|it| counters::requested(&it.backup().version));
+    Counters::read(&northbound, &southbound)?.correction(saved)
+}
+
+fn target_of(targets: &[RestoreTarget], database: IcDatabase) -> Option<&RestoreTarget> {
+    targets.iter().find(|it| it.backup().database == database)
+}
+
+/// Returns the rows of a running database, or `None` if it is not being restored and does not answer.
+async fn live_rows(
+    targets: &[RestoreTarget],
+    query: &ViewQuery,
+    database: IcDatabase,
+) -> Option<Version> {
+    if let Some(target) = target_of(targets, database) {
+        return Some(target.present().clone());
+    }
+    let server = query.connect(database, LeaderRequirement::Leader);
+    let server = tokio::time::timeout(OTHER_DATABASE_TIMEOUT, server).await;
+    present_rows(query, &mut server.ok()?.ok()?).await.ok()
 }
 
 /// Writes new database files in the directory `to`.

@@ -26,6 +26,16 @@ pub enum Kind {
     Port,
 }
 
+impl Kind {
+    /// Returns the highest key that VXLAN carries. It has 12 bits for each key, and half of the ports' are for multicast.
+    fn max_vxlan_key(self) -> i64 {
+        match self {
+            Kind::Datapath => 4095,
+            Kind::Port => 2047,
+        }
+    }
+}
+
 /// A row with a key.
 #[derive(Debug, Clone)]
 pub struct Binding {
@@ -48,10 +58,13 @@ pub struct KeyChange {
     old: i64,
     /// The new key, or `None` if the row is deleted.
     new: Option<i64>,
+    /// Whether the key changes because VXLAN cannot carry it.
+    is_too_long: bool,
 }
 
 /// Returns the key for each row of `wanted`, and the keys that change. A row gets the key of the live row with its name,
-/// or else its own, or else a free one.
+/// or else its own, or else a free one. With `has_vxlan`, a live key that is too long for VXLAN does not replace one that
+/// fits: the zones would not draw another one, as they only do so at the moment when `vxlan_mode` changes.
 ///
 /// # Errors
 /// If no key is free.
@@ -59,13 +72,17 @@ pub fn assign(
     kind: Kind,
     live: &[Binding],
     wanted: &[Binding],
+    has_vxlan: bool,
 ) -> anyhow::Result<(Vec<i64>, Vec<KeyChange>)> {
+    let max = kind.max_vxlan_key();
+    let is_too_long = |key: i64, row: &Binding| has_vxlan && key > max && row.key <= max;
     let (partners, deleted) = pair(live, wanted);
     let mut taken: HashSet<(&str, i64)> = HashSet::new();
     let mut keys: Vec<Option<i64>> = vec![None; wanted.len()];
     // A port that returns to another switch comes after those that are on that switch now.
     for choice in [Choice::LiveInScope, Choice::Live, Choice::Own] {
         for ((row, partner), key) in wanted.iter().zip(&partners).zip(&mut keys) {
+            let partner = partner.filter(|live| !is_too_long(live.key, row));
             let candidate = match choice {
                 Choice::LiveInScope => partner
                     .filter(|live| live.scope == row.scope)
@@ -86,8 +103,12 @@ pub fn assign(
             .with_context(|| format!("no tunnel key is free for {}", row.name))?;
         let old = partner.map_or(row.key, |live| live.key);
         if key != old {
-            let (name, new) = (row.name.clone(), Some(key));
-            changes.push(KeyChange { name, old, new });
+            changes.push(KeyChange {
+                name: row.name.clone(),
+                old,
+                new: Some(key),
+                is_too_long: is_too_long(old, row),
+            });
         }
         assigned.push(key);
     }
@@ -95,6 +116,7 @@ pub fn assign(
         name: row.name.clone(),
         old: row.key,
         new: None,
+        is_too_long: false,
     }));
     Ok((assigned, changes))
 }
@@ -145,12 +167,23 @@ fn range(kind: Kind, key: i64) -> RangeInclusive<i64> {
 pub fn describe(changes: &[KeyChange], done: bool) -> String {
     let mut text = String::new();
     let verb = if done { "has changed" } else { "would change" };
-    for KeyChange { name, old, new } in changes {
+    for KeyChange {
+        name,
+        old,
+        new,
+        is_too_long,
+    } in changes
+    {
+        let reason = if *is_too_long {
+            "too long for VXLAN"
+        } else {
+            "in use"
+        };
         let name = ovsdb_util::text::line(name);
         let _ = match new {
             Some(new) => writeln!(
                 text,
-                "  ! {name}: tunnel key {verb} from {old} to {new}, as {old} is in use"
+                "  ! {name}: tunnel key {verb} from {old} to {new}, as {old} is {reason}"
             ),
             None => writeln!(
                 text,
@@ -215,7 +248,8 @@ mod tests {
                 "b",
             ),
         ] {
-            let (assigned, changes) = assign(kind, &rows(live), &rows(backup)).expect("keys");
+            let (assigned, changes) =
+                assign(kind, &rows(live), &rows(backup), false).expect("keys");
             let names: Vec<&str> = changes.iter().map(|change| &*change.name).collect();
             assert_eq!((&*assigned, &*names.join(" ")), (keys, changed), "{live}");
         }
@@ -224,7 +258,7 @@ mod tests {
     #[test]
     fn datapaths_of_one_name_keep_their_keys() {
         let live = rows("/a=1024 /a=1025");
-        let (keys, changes) = assign(Kind::Datapath, &live, &live).expect("keys");
+        let (keys, changes) = assign(Kind::Datapath, &live, &live, false).expect("keys");
         assert_eq!((keys, changes), (vec![1024, 1025], Vec::new()));
     }
 }

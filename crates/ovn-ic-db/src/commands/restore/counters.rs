@@ -1,0 +1,96 @@
+//! Decides whether a restore can keep the counters of `ovn-ic-nbctl --wait=sb`.
+//!
+//! While the global counters of the two databases differ, each `ovn-ic` increments its zone's counter until that equals
+//! the northbound one. A zone that is above it never stops. So the live counters are valid only if no southbound one is
+//! above the northbound one, which is no longer true once the northbound database has been lost.
+
+use ovsdb_engine::Version;
+
+use super::live_values::{NB_GLOBAL, SB_GLOBAL, ZONES, rows};
+
+/// The column of the counters.
+pub const COUNTER: &str = "nb_ic_cfg";
+
+/// The counters of both running databases. A missing row counts as 0.
+#[derive(Debug, Clone, Copy)]
+pub struct Counters {
+    /// The northbound counter.
+    requested: i64,
+    /// The global southbound counter.
+    reached: i64,
+    /// The highest counter of a zone.
+    highest_zone: i64,
+}
+
+/// Returns whether the schema of either database has the counters.
+pub fn are_in(version: &Version) -> bool {
+    let schema = version.schema();
+    let mut tables = [NB_GLOBAL, SB_GLOBAL].into_iter();
+    tables
+        .any(|name| (schema.find(name)).is_some_and(|it| schema.table(it).find(COUNTER).is_some()))
+}
+
+/// Returns the northbound counter.
+pub fn requested(northbound: &Version) -> i64 {
+    highest(northbound, NB_GLOBAL)
+}
+
+fn highest(version: &Version, table: &str) -> i64 {
+    let values = rows(version, table).filter_map(|row| row.integer(COUNTER));
+    values.max().unwrap_or(0)
+}
+
+impl Counters {
+    /// Returns `None` if a schema has no counters.
+    pub fn read(northbound: &Version, southbound: &Version) -> Option<Counters> {
+        (are_in(northbound) && are_in(southbound)).then(|| Counters {
+            requested: requested(northbound),
+            reached: highest(southbound, SB_GLOBAL),
+            highest_zone: highest(southbound, ZONES),
+        })
+    }
+
+    /// Returns the value that the restore gives to the global counters, or `None` if it keeps the live ones. `saved` is
+    /// the counter of the northbound backup, or `None` if that database is not restored.
+    pub fn correction(self, saved: Option<i64>) -> Option<i64> {
+        let highest = self.reached.max(self.highest_zone);
+        let value = match saved {
+            // The zones may be counting without end. They stop when the global counters are equal.
+            Some(_) if self.requested < self.reached => self.reached,
+            // Both databases are new. Each `ovn-ic` remembers its last value, and writes it back when it is served.
+            Some(saved) if self.requested == 0 => highest.max(saved),
+            Some(_) if self.requested == self.reached => highest,
+            _ => self.requested,
+        };
+        (value != self.requested || highest > value).then_some(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counters_are_corrected_only_if_a_zone_could_be_ahead() {
+        for (case, (requested, reached, highest_zone), saved, expected) in [
+            ("never used", (0, 0, 0), Some(0), None),
+            ("all have confirmed", (7, 7, 7), Some(20), None),
+            ("a zone is late", (7, 6, 7), Some(3), None),
+            ("northbound lost", (0, 25, 25), Some(20), Some(25)),
+            ("zones run away", (0, 25, 9000), Some(20), Some(25)),
+            ("both lost", (0, 0, 0), Some(20), Some(20)),
+            ("both lost, zones back", (0, 0, 25), Some(20), Some(25)),
+            ("a zone is ahead", (7, 7, 9), Some(3), Some(9)),
+            ("a zone runs away", (7, 6, 9000), Some(3), Some(7)),
+            ("only southbound, valid", (7, 6, 7), None, None),
+            ("only southbound, ahead", (3, 25, 25), None, Some(3)),
+        ] {
+            let counters = Counters {
+                requested,
+                reached,
+                highest_zone,
+            };
+            assert_eq!(counters.correction(saved), expected, "{case}");
+        }
+    }
+}
