@@ -13,6 +13,10 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
 
     let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(output.contains("copied to /etc/ovn"), "{output}");
+    // The old servers had only Unix sockets.
+    ensure!(output.contains("had no TCP port"), "{output}");
+    host.run("! systemctl is-active ovn-ic-db && systemctl enable --now ovn-ic-db")?;
+    host.run("! ovn-ic-nbctl ts-list | grep -F '(ts)'")?;
     check_served(host)?;
     ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
     // Both packages rotate logs in the same directory.
@@ -47,8 +51,9 @@ fn takeover_with_tls_only(host: &DebianHost) -> Result<()> {
     host.run(&format!(
         "dpkg-deb --extract /mnt/0.0.1.deb /opt/files && umask 077 && /opt/files/usr/bin/ovn-ic-db pki {keys}"
     ))?;
-    let rows = format!("set-ssl {keys}/key {keys}/cert {keys}/cacert -- set-connection pssl:6645");
-    host.wait_for(&format!("ovn-ic-nbctl {rows} -- ts-add {SWITCH}"))?;
+    let rows = format!("set-ssl {keys}/key {keys}/cert {keys}/cacert -- set-connection");
+    host.wait_for(&format!("ovn-ic-nbctl {rows} pssl:6645 -- ts-add {SWITCH}"))?;
+    host.wait_for(&format!("ovn-ic-sbctl {rows} pssl:6646"))?;
 
     host.apt("install /mnt/0.0.1.deb")?;
     let with_tls = "ovn-ic-nbctl --db=ssl:127.0.0.1:6645 -p key -c cert -C cacert ts-list";

@@ -9,6 +9,7 @@ mod databases;
 mod edit;
 mod keys;
 mod localize;
+mod migration;
 mod options;
 mod start;
 mod transfer;
@@ -50,6 +51,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
             return start::check(path, *state == "running", variables);
         }
         ["wait", flags @ ..] => return start::wait(&read(path)?, flags),
+        ["migrate"] => return migration::migrate(path, &directory(path)?, &input()?),
         ["set"] => edit::show(read(path)?, container()?.as_ref()),
         ["set", assignments @ ..] => edit::set(path, container()?.as_ref(), assignments),
         ["unset", names @ ..] => edit::unset(path, container()?.as_ref(), names),
