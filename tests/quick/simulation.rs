@@ -103,6 +103,9 @@ fn second_cluster_gives_way_or_waits_for_an_administrator() {
         "files renamed to .gave-way",
         "files renamed to .gave-way by an administrator",
         "crashes during or after a rename",
+        "recovered clusters",
+        "removed nodes that stay out",
+        "old copies that are put back",
         "stories that end as one cluster",
         "stories that end as one cluster after cluster/join-other",
     ] {

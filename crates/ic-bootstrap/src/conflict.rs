@@ -4,6 +4,9 @@
 //! connected members are a majority of the nodes stays. A member of another cluster learns of it in two ways: ovn-ic-db
 //! members report the nodes that are connected ([`ConflictDetector::reported`]), and all other nodes are asked
 //! ([`ConflictDetector::replied`]).
+//!
+//! An administrator's `cluster recover` overrules the majority: the new cluster stays, and the one that it has
+//! [replaced](crate::lineage) stops serving for good.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,6 +15,7 @@ use std::time::{Duration, Instant};
 use ovsdb_net::address::Host;
 use ovsdb_raft::wire::ClusterId;
 
+use crate::lineage::replaces;
 use crate::node_report::ClusterData;
 use crate::wait_reason::NodeNames;
 
@@ -55,6 +59,11 @@ pub enum ConflictAction {
     Discard(ClusterId),
     /// Rejects clients, and waits for an administrator: its file has data.
     AskAdministrator(ClusterId),
+    /// Rejects clients, and waits for an administrator: `cluster recover` has replaced its cluster. The new one is `None`
+    /// while none of its nodes is known.
+    Replaced(Option<ClusterId>),
+    /// Serves clients, and reports that members of a cluster that its own has replaced still run.
+    Outlive(ClusterId),
 }
 
 /// Collects the statements of other nodes about their clusters.
@@ -65,6 +74,8 @@ pub struct ConflictDetector {
     nodes: Option<BTreeSet<Host>>,
     statements: BTreeMap<Host, Statement>,
     majority: Option<Majority>,
+    /// Whether a cluster that has replaced the own one was ever seen.
+    is_replaced: bool,
 }
 
 /// The last statement of a node.
@@ -107,7 +118,13 @@ impl ConflictDetector {
             nodes,
             statements: BTreeMap::new(),
             majority: None,
+            is_replaced: false,
         }
+    }
+
+    /// Records that an earlier process has seen a cluster that has replaced the own one.
+    pub fn set_replaced(&mut self) {
+        self.is_replaced = true;
     }
 
     /// Records a message of another cluster's member. `connected` contains the nodes that it reports as connected, or
@@ -147,17 +164,16 @@ impl ConflictDetector {
         self.statements.insert(node, statement);
     }
 
-    /// Returns the nodes to ask for their clusters. There are none while the own cluster has the majority.
+    /// Returns the nodes to ask for their clusters. A cluster with the majority asks too, as a node that it misses may
+    /// have been recovered.
     pub fn nodes_to_ask(&self, own: &ClusterSummary, now: Instant) -> Vec<Host> {
         let nodes = self.nodes(own);
-        if are_majority(&own.connected, nodes) {
-            return Vec::new();
-        }
         let reports = |node: &Host| {
             let statement = self.statements.get(node);
             statement.is_some_and(|it| it.is_report && it.is_valid(now))
         };
-        let others = nodes.iter().filter(|node| **node != self.own);
+        let is_missed = |node: &&Host| **node != self.own && !own.connected.contains(node);
+        let others = nodes.iter().filter(is_missed);
         others.filter(|node| !reports(node)).cloned().collect()
     }
 
@@ -170,13 +186,35 @@ impl ConflictDetector {
             let age = now.saturating_duration_since(statement.at);
             is_listed && statement.cluster != own.id && age < STATEMENT_MEMORY
         });
-        if are_majority(&own.connected, &nodes) {
+        let mut clusters = self.statements.values().map(|it| it.cluster);
+        let successor: Option<ClusterId> = clusters.find(|other| replaces(*other, own.id));
+        self.is_replaced |= successor.is_some();
+        let mut valid = self.statements.values().filter(|it| it.is_valid(now));
+        let predecessor: Option<ClusterId> =
+            (valid.find(|it| replaces(own.id, it.cluster))).map(|it| it.cluster);
+        match (self.decide_by_majority(own, &nodes, now), predecessor) {
+            (ConflictAction::Discard(other), _) => ConflictAction::Discard(other),
+            _ if self.is_replaced => ConflictAction::Replaced(successor),
+            (ConflictAction::Keep, Some(old)) => ConflictAction::Outlive(old),
+            (action, _) => action,
+        }
+    }
+
+    /// Decides as if the clusters that the own one has replaced did not exist, and as if it had not been replaced.
+    fn decide_by_majority(
+        &mut self,
+        own: &ClusterSummary,
+        nodes: &BTreeSet<Host>,
+        now: Instant,
+    ) -> ConflictAction {
+        if are_majority(&own.connected, nodes) {
             self.majority = None;
             return ConflictAction::Keep;
         }
-        self.update_majority(self.find_majority(&nodes, now), now);
+        self.update_majority(self.find_majority(own.id, nodes, now), now);
         let Some(majority) = &self.majority else {
-            let other = self.statements.values().find(|it| it.is_valid(now));
+            let mut rivals = (self.statements.values()).filter(|it| !replaces(own.id, it.cluster));
+            let other: Option<&Statement> = rivals.find(|it| it.is_valid(now));
             return other.map_or(ConflictAction::Keep, |other| {
                 ConflictAction::NoMajority(other.cluster)
             });
@@ -212,9 +250,14 @@ impl ConflictDetector {
     }
 
     /// Returns the cluster that has the majority of the nodes, and until when the statements prove it.
-    fn find_majority(&self, nodes: &BTreeSet<Host>, now: Instant) -> Option<(ClusterId, Instant)> {
+    fn find_majority(
+        &self,
+        own: ClusterId,
+        nodes: &BTreeSet<Host>,
+        now: Instant,
+    ) -> Option<(ClusterId, Instant)> {
         let clusters = self.statements.values().map(|it| it.cluster);
-        let clusters: BTreeSet<ClusterId> = clusters.collect();
+        let clusters: BTreeSet<ClusterId> = clusters.filter(|it| !replaces(own, *it)).collect();
         clusters.into_iter().find_map(|cluster| {
             let others = nodes.iter().filter(|node| **node != self.own);
             let last = others.filter_map(|node| self.last_connected(node, cluster, now));
@@ -263,7 +306,10 @@ impl ConflictDetector {
 impl ConflictAction {
     /// Returns whether clients are shown that the member is disconnected.
     pub fn rejects_clients(self) -> bool {
-        !matches!(self, ConflictAction::Keep | ConflictAction::NoMajority(_))
+        !matches!(
+            self,
+            ConflictAction::Keep | ConflictAction::NoMajority(_) | ConflictAction::Outlive(_)
+        )
     }
 }
 
@@ -300,6 +346,25 @@ impl fmt::Display for ClusterConflict {
                     out,
                     "cluster {other} of {nodes} has the majority of the nodes: clients of cluster {own} here are sent there"
                 );
+            }
+            ConflictAction::Outlive(old) => {
+                return write!(
+                    out,
+                    "cluster {old}, which `cluster recover` has replaced, still runs on {nodes}. Earlier versions serve its outdated data: stop them, and move their database files away"
+                );
+            }
+            ConflictAction::Replaced(new) => {
+                write!(
+                    out,
+                    "DECISION NEEDED: `cluster recover` has replaced cluster {own} here"
+                )?;
+                if let Some(new) = new {
+                    write!(out, " by cluster {new} of {nodes}")?;
+                }
+                write!(
+                    out,
+                    ". Clients are sent to the other nodes, and the file, which contains {contents}, stays as it is"
+                )?;
             }
             ConflictAction::AskAdministrator(other) => write!(
                 out,

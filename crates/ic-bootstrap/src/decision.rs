@@ -1,5 +1,6 @@
 //! The events and decisions of a node that has no cluster.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use ovsdb_net::address::Host;
@@ -42,6 +43,8 @@ pub enum BootstrapEvent {
     },
     /// The last connection with a node was closed.
     Disconnected(Host),
+    /// These nodes, and no others, serve a standalone database with data at their client ports.
+    Serving(BTreeSet<Host>),
     /// Time has passed.
     Tick,
 }
@@ -70,6 +73,11 @@ impl Decision {
     /// Returns whether only an administrator can decide, because there are several clusters with data.
     pub fn needs_person(&self) -> bool {
         matches!(self, Decision::Wait(WaitReason::Several(_)))
+    }
+
+    /// Returns whether the node was removed from its cluster, and stays out.
+    pub fn stays_out(&self) -> bool {
+        matches!(self, Decision::Wait(WaitReason::Removed(_)))
     }
 }
 

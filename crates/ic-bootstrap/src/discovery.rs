@@ -3,7 +3,7 @@
 //! A server without a cluster can send one message that every member accepts, also one that runs `ovsdb-server`: a
 //! request to be added. It is sent to all nodes repeatedly, and its comment contains the report.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::io;
 use std::time::{Duration, Instant};
@@ -19,6 +19,7 @@ use ovsdb_raft::wire::{Announcement, Body, ClusterId};
 use tokio::sync::{mpsc, watch};
 
 use crate::LocalFileState;
+use crate::claim::StandaloneData;
 use crate::decision::{BootstrapEvent, Decision};
 use crate::nodes::{ClusterNodes, MemberAddresses};
 use crate::obstacles::Obstacles;
@@ -45,6 +46,8 @@ pub struct DiscoveryConfig {
     pub server: ServerId,
     /// The state of the local file.
     pub file: LocalFileState,
+    /// What the node's standalone files contain.
+    pub data: StandaloneData,
     /// Further nodes to ask, from the local file.
     pub remotes: Vec<Host>,
     /// The protocol extensions of this server. Reports are added to it.
@@ -87,6 +90,7 @@ pub struct Discovery {
     /// The nodes that are dialled.
     others: Vec<Host>,
     transports: watch::Sender<BTreeMap<Host, Transport>>,
+    serving: watch::Receiver<BTreeSet<Host>>,
     obstacles: watch::Sender<Obstacles>,
     peers: PeerConnections,
     events: mpsc::Receiver<transport::ConnectionEvent>,
@@ -106,7 +110,7 @@ impl Discovery {
         } = &config;
         let now = Instant::now();
         let remotes: Vec<Host> = config.remotes.iter().map(|it| nodes.listed(it)).collect();
-        let bootstrap = Bootstrap::new(nodes, config.file, &remotes, now);
+        let bootstrap = Bootstrap::new(nodes, config.file, config.data, &remotes, now);
         let address = addresses.of(&config.host);
         let (sender, events) = mpsc::channel(MAX_EVENTS);
         let local = LocalMember {
@@ -131,6 +135,7 @@ impl Discovery {
             links,
             others,
             transports: watch::Sender::default(),
+            serving: watch::Sender::default().subscribe(),
             obstacles: watch::Sender::default(),
             peers,
             events,
@@ -145,6 +150,13 @@ impl Discovery {
     /// dialled with the transport of this one.
     pub fn transports(&self) -> watch::Sender<BTreeMap<Host, Transport>> {
         self.transports.clone()
+    }
+
+    /// Returns the set in which the caller enters the nodes that serve a standalone database with data.
+    pub fn serving_nodes(&mut self) -> watch::Sender<BTreeSet<Host>> {
+        let sender: watch::Sender<BTreeSet<Host>> = watch::Sender::default();
+        self.serving = sender.subscribe();
+        sender
     }
 
     fn dial(&self) {
@@ -230,6 +242,10 @@ impl Discovery {
             let tick = self.bootstrap.next_tick(Instant::now());
             let wake = tick.map_or(self.next_request, |tick| tick.min(self.next_request));
             tokio::select! {
+                Ok(()) = self.serving.changed() => {
+                    let nodes: BTreeSet<Host> = self.serving.borrow_and_update().clone();
+                    self.update(BootstrapEvent::Serving(nodes));
+                }
                 event = self.events.recv() => {
                     if let Some(event) = event {
                         self.handle(event);

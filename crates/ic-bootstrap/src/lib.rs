@@ -11,9 +11,11 @@
 //! belong to two clusters.
 
 mod claim;
+mod cluster_choice;
 pub mod conflict;
 mod decision;
 mod discovery;
+pub mod lineage;
 mod node_report;
 mod nodes;
 mod obstacles;
@@ -24,10 +26,10 @@ mod state_machine;
 mod tests;
 mod wait_reason;
 
-pub use claim::Claim;
+pub use claim::{Claim, StandaloneData};
 pub use decision::{BootstrapEvent, BootstrapUpdate, Decision};
 pub use discovery::{Discovery, DiscoveryConfig, DiscoveryResult, DiscoveryStep};
-pub use node_report::{ClusterData, NodeReport, PeerState, connected_nodes};
+pub use node_report::{ClusterData, LISTED_FACT, NodeReport, PeerState, connected_nodes};
 pub use nodes::{ClusterNodes, MemberAddresses};
 pub use obstacles::Obstacles;
 pub use state_machine::Bootstrap;
@@ -38,13 +40,13 @@ pub use wait_reason::{NodeNames, Reachability, WaitReason};
 pub enum LocalFileState {
     /// There is no file.
     Missing,
-    /// A standalone database. Its node is meant to create the cluster, with these rows.
+    /// A standalone database. A cluster that this node creates has its rows.
     Standalone,
     /// A server that has yet to join: a cluster existed when the file was created.
     Joining,
     /// A member. Nothing is to be decided.
     Member,
-    /// A server that left its cluster.
+    /// A server that left its cluster, or was removed from it.
     Left,
     /// The file cannot be read.
     Damaged,

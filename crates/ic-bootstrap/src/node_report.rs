@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `standing` | `nothing`; `joining`: knows of a cluster; `member`; `damaged`, `left`: has the file of a cluster and cannot use it |
 //! | `founder` | the address of the node that it supports; its own address: it is about to create the cluster |
-//! | `claim` | why it may do that: `leader-ip`, `called` or `first` |
+//! | `claim` | why it may do that: `leader-ip`, `called`, `first` or `data` |
+//! | `standalone` | `northbound`, `southbound`: the more valuable of its standalone files that have data |
 //! | `leader-ip` | the address in its `LEADER_IP` |
 //! | `contents` | the data of a member's cluster: `own-switches`: only generated transit switches; `data` |
 //! | `led` | `no`: the member knows no leader, so that the cluster adds no server |
 //! | `connected` | the nodes of the connected members, its own included, while they are a quorum |
+//! | `listed` | the nodes in a member's `NODE_IPS`, those of `cluster add`, and the members |
 //!
 //! A node is an IP address or a host name. Versions without host names ignore those.
 //!
@@ -20,7 +22,7 @@ use std::collections::BTreeSet;
 use ovsdb_net::address::Host;
 use ovsdb_raft::wire::{Announcement, Body, ClusterId, Message};
 
-use crate::claim::Claim;
+use crate::claim::{Claim, StandaloneData};
 use crate::nodes::ClusterNodes;
 
 /// Whether a node has a cluster.
@@ -67,6 +69,10 @@ pub struct NodeReport {
     pub claim: Option<Claim>,
     /// The address in its `LEADER_IP`.
     pub leader: Option<Host>,
+    /// What its standalone files contain, if it has no cluster.
+    pub standalone: StandaloneData,
+    /// The nodes that a member lets join again after a removal. `None` if it does not report them.
+    pub listed: Option<BTreeSet<Host>>,
     /// Whether it runs this program, which waits for the consent of other nodes and gives its own.
     pub is_ovn_ic_db: bool,
 }
@@ -98,6 +104,8 @@ impl NodeReport {
             supports: None,
             claim: None,
             leader: None,
+            standalone: StandaloneData::None,
+            listed: None,
             is_ovn_ic_db: false,
         }
     }
@@ -132,6 +140,8 @@ impl NodeReport {
             ("founder", self.supports.as_ref().map(Host::to_string)),
             ("claim", self.claim.map(|claim| claim.word().to_owned())),
             ("leader-ip", self.leader.as_ref().map(Host::to_string)),
+            ("standalone", self.standalone.word().map(str::to_owned)),
+            (LISTED_FACT, self.listed.as_ref().map(listed_text)),
         ];
         for (name, value) in facts {
             if let Some(value) = value {
@@ -159,6 +169,8 @@ impl NodeReport {
             supports: node("founder"),
             claim: fact("claim").and_then(Claim::parse),
             leader: node("leader-ip"),
+            standalone: StandaloneData::parse(fact("standalone")),
+            listed: fact(LISTED_FACT).map(parse_nodes),
             is_ovn_ic_db: true,
         }
     }
@@ -193,8 +205,12 @@ impl NodeReport {
         for node in self.supports.iter_mut().chain(&mut self.leader) {
             *node = nodes.listed(node);
         }
-        if let PeerState::Member { connected, .. } = &mut self.state {
-            *connected = connected.iter().map(|node| nodes.listed(node)).collect();
+        let connected: Option<&mut BTreeSet<Host>> = match &mut self.state {
+            PeerState::Member { connected, .. } => Some(connected),
+            _ => None,
+        };
+        for set in connected.into_iter().chain(&mut self.listed) {
+            *set = set.iter().map(|node| nodes.listed(node)).collect();
         }
         self
     }
@@ -221,8 +237,25 @@ const CONNECTED: &str = "connected";
 /// Returns the nodes of the connected members in a member's announcement, or `None` if a quorum is missing or the
 /// member's version does not report them.
 pub fn connected_nodes(announcement: &Announcement) -> Option<BTreeSet<Host>> {
-    let nodes = announcement.fact(CONNECTED)?.split(',');
-    Some(nodes.filter_map(Host::parse).collect())
+    announcement.fact(CONNECTED).map(parse_nodes)
+}
+
+fn parse_nodes(text: &str) -> BTreeSet<Host> {
+    text.split(',').filter_map(Host::parse).collect()
+}
+
+/// The fact with [`NodeReport::listed`].
+pub const LISTED_FACT: &str = "listed";
+/// Maximum length of that fact in bytes, as a long announcement is not read at all. Further nodes are left out.
+const MAX_LISTED_BYTES: usize = 2_000;
+
+fn listed_text(nodes: &BTreeSet<Host>) -> String {
+    let mut length: usize = 0;
+    let fitting = nodes.iter().map(Host::to_string).take_while(|node| {
+        length += node.len() + 1;
+        length <= MAX_LISTED_BYTES
+    });
+    Vec::from_iter(fitting).join(",")
 }
 
 impl PeerState {
@@ -294,6 +327,8 @@ mod tests {
             supports: Host::parse("fd00::1"),
             claim: Some(Claim::Called),
             leader: Host::parse("db1.test"),
+            standalone: StandaloneData::Southbound,
+            listed: Some(BTreeSet::from_iter(Host::parse("db2.test"))),
             is_ovn_ic_db: true,
         };
         let states = [

@@ -63,6 +63,10 @@ impl Obstacles {
 
     /// Returns for whom the node waits and why. `port` is the Raft port.
     pub fn explain(&self, decision: &Decision, port: u16) -> String {
+        // Its `NODE_IPS` is out of date, so some of those nodes may be gone.
+        if decision.stays_out() {
+            return decision.to_string();
+        }
         let with = |wanted| {
             let nodes = self.0.iter().filter(|(_, obstacle)| **obstacle == wanted);
             let nodes = Vec::from_iter(nodes.map(|(node, _)| node.clone()));

@@ -26,7 +26,7 @@ impl UnreachableTimeouts {
         no_response: Duration::from_secs(30),
         no_message: Duration::from_secs(30),
     };
-    /// For a node that an administrator chose, by `LEADER_IP` or by a standalone database.
+    /// For a node that an administrator chose, by `LEADER_IP` or by listing its standalone database first.
     pub(super) const SHORT: UnreachableTimeouts = UnreachableTimeouts {
         refused: Duration::from_secs(1),
         no_response: Duration::from_secs(3),

@@ -2,21 +2,21 @@
 //!
 //! A node that may create the cluster first needs the consent of every ovn-ic-db node that it is connected to. A node
 //! consents by reporting that it supports the other one, and creates no cluster itself meanwhile. If several nodes want
-//! to create it, the ones with a weaker [`Claim`] give up. Consent lasts until the supported node gives up or has been
-//! disconnected for a while. So two connected nodes never both create a cluster.
+//! to create it, the ones with less [`StandaloneData`] or a weaker [`Claim`] give up. Consent lasts until the
+//! supported node gives up or has been disconnected for a while. So two connected nodes never both create a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use ovsdb_net::address::Host;
-use ovsdb_raft::wire::ClusterId;
 
-use crate::claim::{Claim, rank};
+use crate::claim::{Claim, StandaloneData, rank};
+use crate::cluster_choice::{ClusterChoice, KnownMember};
 use crate::conflict::are_majority;
 use crate::decision::{BootstrapEvent, BootstrapUpdate, Decision};
-use crate::node_report::{ClusterData, NodeReport, PeerState};
+use crate::node_report::{NodeReport, PeerState};
 use crate::peer::{Peer, UnreachableTimeouts};
-use crate::wait_reason::WaitReason;
+use crate::wait_reason::{Reachability, WaitReason};
 use crate::{ClusterNodes, LocalFileState};
 
 /// Maximum number of tracked nodes. Others are ignored, as a program can connect from any number of addresses.
@@ -34,6 +34,9 @@ pub struct Bootstrap {
     /// The node that has to create the cluster by the settings.
     expected: Host,
     file: LocalFileState,
+    data: StandaloneData,
+    /// The nodes whose client ports serve a standalone database with data.
+    serving: BTreeSet<Host>,
     peers: BTreeMap<Host, Peer>,
     /// Whether a peer expects this node to create the cluster.
     called: bool,
@@ -42,52 +45,38 @@ pub struct Bootstrap {
     decision: Decision,
 }
 
-/// A node that is or was a member of a cluster.
-struct KnownMember {
-    node: Host,
-    is_connected: bool,
-    cluster: Option<ClusterId>,
-    data: ClusterData,
-    has_leader: bool,
-    connected: BTreeSet<Host>,
-}
-
-/// The combined reports of one cluster's members.
-#[derive(Default)]
-struct Candidate {
-    has_data: bool,
-    has_leader: bool,
-    connected: BTreeSet<Host>,
-}
-
 impl Bootstrap {
     /// Creates the state machine without reports of other nodes. `remotes` are further nodes to ask, from the local
     /// file.
     pub fn new(
         nodes: &ClusterNodes,
         file: LocalFileState,
+        data: StandaloneData,
         remotes: &[Host],
         now: Instant,
     ) -> Bootstrap {
         let own = &nodes.own;
         let asked = nodes.others().into_iter().chain(remotes.iter().cloned());
+        let first: &Host = nodes.all.first().unwrap_or(own);
+        let expected: &Host = nodes.leader.as_ref().unwrap_or(first);
         let timeouts = match file {
-            LocalFileState::Standalone => UnreachableTimeouts::SHORT,
+            LocalFileState::Standalone if expected == own => UnreachableTimeouts::SHORT,
             _ if nodes.leader.as_ref() == Some(own) => UnreachableTimeouts::SHORT,
             _ => UnreachableTimeouts::LONG,
         };
         let peers = asked
             .filter(|node| node != own)
             .map(|node| (node, Peer::new(true, timeouts, now)));
-        let first = nodes.all.first().unwrap_or(own);
         let mut bootstrap = Bootstrap {
             own: own.clone(),
             nodes: nodes.all.iter().cloned().collect(),
             timeouts,
             is_first: first == own,
             leader: nodes.leader.clone(),
-            expected: nodes.leader.as_ref().unwrap_or(first).clone(),
+            expected: expected.clone(),
             file,
+            data,
+            serving: BTreeSet::new(),
             peers: peers.collect(),
             called: false,
             supported: None,
@@ -121,6 +110,8 @@ impl Bootstrap {
                 .claim()
                 .filter(|_| self.supported.as_ref() == Some(&self.own)),
             leader: self.leader.clone(),
+            standalone: self.data,
+            listed: None,
             is_ovn_ic_db: true,
         }
     }
@@ -190,6 +181,7 @@ impl Bootstrap {
                 self.update_peer(&node, |peer| peer.disconnected(now));
                 self.peers.retain(|_, peer| peer.listed || peer.connected);
             }
+            BootstrapEvent::Serving(nodes) => self.serving = nodes,
             BootstrapEvent::Tick => {}
         }
     }
@@ -227,6 +219,8 @@ impl Bootstrap {
                     data: *data,
                     has_leader: *has_leader,
                     connected: connected.clone(),
+                    lists_own: (peer.report.as_ref()?.listed.as_ref())
+                        .map(|listed| listed.contains(&self.own)),
                 }),
                 _ => None,
             })
@@ -238,11 +232,12 @@ impl Bootstrap {
             LocalFileState::Missing | LocalFileState::Standalone | LocalFileState::Joining => {}
             _ => return None,
         }
-        match &self.leader {
+        let by_settings: Option<Claim> = match &self.leader {
             Some(leader) => (*leader == self.own).then_some(Claim::LeaderIp),
             None if self.called => Some(Claim::Called),
             None => self.is_first.then_some(Claim::First),
-        }
+        };
+        by_settings.or((self.data != StandaloneData::None).then_some(Claim::Data))
     }
 
     /// Returns the node that is to create the cluster: this one, or another one that is about to.
@@ -262,13 +257,15 @@ impl Bootstrap {
             let claim = report
                 .claim
                 .filter(|_| report.supports.as_ref() == Some(node))?;
-            Some((claim, node.clone()))
+            Some((report.standalone, claim, node.clone()))
         });
-        let own = self.claim().map(|claim| (claim, self.own.clone()));
+        let own = self
+            .claim()
+            .map(|claim| (self.data, claim, self.own.clone()));
         let best = others
             .chain(own)
-            .max_by_key(|(claim, node)| rank(*claim, node));
-        best.map(|(_, node)| node)
+            .max_by_key(|(data, claim, node)| rank(*data, *claim, node));
+        best.map(|(_, _, node)| node)
     }
 
     /// Returns whether this node still supports another one. It supports itself only until a peer reports a stronger
@@ -285,89 +282,33 @@ impl Bootstrap {
 
     fn decide(&self, now: Instant) -> Decision {
         if self.members().next().is_some() {
-            return self.join();
+            let choice: ClusterChoice<'_> = ClusterChoice {
+                own: &self.own,
+                nodes: &self.nodes,
+                leader: self.leader.as_ref(),
+                was_removed: matches!(self.file, LocalFileState::Left | LocalFileState::Damaged),
+                members: self.members().collect(),
+            };
+            return choice.decide();
         }
         if let LocalFileState::Damaged | LocalFileState::Left = self.file {
             return Decision::Wait(WaitReason::UnusableLocalFile(self.file));
         }
+        let reachability: Option<Reachability> =
+            self.peers.get(&self.expected).and_then(Peer::reachability);
+        // A node with data only takes the place of the one that the settings select. Without that one, its file may be a
+        // leftover, and the others may have a cluster.
+        let lacks_expected: bool = self.claim() == Some(Claim::Data) && reachability.is_some();
         match &self.supported {
-            Some(node) if *node == self.own => self.create(now),
-            Some(node) => Decision::Wait(WaitReason::BootstrapNode(node.clone())),
-            None => {
-                let peer = self.peers.get(&self.expected);
-                Decision::Wait(WaitReason::Expected {
-                    node: self.expected.clone(),
-                    by_leader_ip: self.leader.is_some(),
-                    reachability: peer.and_then(Peer::reachability),
-                })
+            Some(node) if *node != self.own => {
+                Decision::Wait(WaitReason::BootstrapNode(node.clone()))
             }
-        }
-    }
-
-    /// Chooses the cluster to join: the one with the majority of the nodes; else the one of the node that `LEADER_IP`
-    /// names; else the only one with data; else one that has a leader.
-    fn join(&self) -> Decision {
-        let mut clusters: BTreeMap<ClusterId, Candidate> = BTreeMap::new();
-        for member in self.members() {
-            let Some(cluster) = member.cluster else {
-                continue;
-            };
-            let candidate = clusters.entry(cluster).or_default();
-            candidate.has_data |= member.data == ClusterData::Other;
-            if member.is_connected {
-                candidate.has_leader |= member.has_leader;
-                candidate.connected.extend(member.connected);
-                // An ovsdb-server does not report its connections.
-                let connected = member.has_leader.then_some(member.node);
-                candidate.connected.extend(connected);
-            }
-        }
-        let mut with_majority = clusters.iter().filter(|(_, candidate)| {
-            let mut connected = candidate.connected.clone();
-            connected.remove(&self.own);
-            are_majority(&connected, &self.nodes)
-        });
-        let of_leader = self
-            .members()
-            .find(|member| Some(&member.node) == self.leader.as_ref())
-            .and_then(|member| member.cluster);
-        let mut with_data = clusters
-            .iter()
-            .filter(|(_, candidate)| candidate.has_data)
-            .map(|(cluster, _)| *cluster);
-        let cluster = if let Some((cluster, _)) = with_majority.next() {
-            Some(*cluster)
-        } else {
-            match (with_data.next(), with_data.next()) {
-                _ if of_leader.is_some() => of_leader,
-                (Some(_), Some(_)) => {
-                    let members = |cluster: &ClusterId| {
-                        let members = self.members();
-                        let members = members.filter(|member| member.cluster == Some(*cluster));
-                        (*cluster, members.map(|member| member.node).collect())
-                    };
-                    let several = clusters.keys().map(members).collect();
-                    return Decision::Wait(WaitReason::Several(several));
-                }
-                (Some(only), None) => Some(only),
-                _ => {
-                    let by_leader =
-                        |(id, candidate): &(&ClusterId, &Candidate)| (!candidate.has_leader, **id);
-                    let best = clusters.iter().min_by_key(by_leader);
-                    best.map(|(cluster, _)| *cluster)
-                }
-            }
-        };
-        let members = self
-            .members()
-            .filter(|member| cluster.is_none() || member.cluster == cluster);
-        let (connected, disconnected): (Vec<_>, Vec<_>) =
-            members.partition(|member| member.is_connected);
-        Decision::Join {
-            cluster,
-            has_leader: connected.iter().any(|member| member.has_leader),
-            connected: connected.into_iter().map(|member| member.node).collect(),
-            disconnected: disconnected.into_iter().map(|member| member.node).collect(),
+            Some(_) if !lacks_expected => self.create(now),
+            _ => Decision::Wait(WaitReason::Expected {
+                node: self.expected.clone(),
+                by_leader_ip: self.leader.is_some(),
+                reachability,
+            }),
         }
     }
 
@@ -385,6 +326,12 @@ impl Bootstrap {
             nodes(&|peer| matches!(state(peer), Some(PeerState::Damaged | PeerState::Left)));
         if !unusable.is_empty() {
             return Decision::Wait(WaitReason::UnusableFiles(unusable));
+        }
+        // A node whose Raft port answers has been restarted, or is judged below.
+        let mut serving: Vec<Host> = nodes(&|peer| !peer.connected && !peer.closes_connections);
+        serving.retain(|node| self.serving.contains(node));
+        if !serving.is_empty() {
+            return Decision::Wait(WaitReason::StandaloneServers(serving));
         }
         // These are guarded members, or proxies without a backend. If the connected nodes are a majority, the others
         // cannot have a quorum, and the timeout decides.

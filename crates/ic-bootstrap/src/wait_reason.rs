@@ -38,6 +38,10 @@ pub enum WaitReason {
         /// Why it does not report, or `None` if it does.
         reachability: Option<Reachability>,
     },
+    /// These nodes still serve standalone databases with data, which an empty cluster would replace.
+    StandaloneServers(Vec<Host>),
+    /// This node was removed from its cluster, and no member lists it.
+    Removed(Host),
     /// There are several clusters with data.
     Several(Vec<(ClusterId, Vec<Host>)>),
 }
@@ -128,6 +132,15 @@ impl fmt::Display for WaitReason {
                     "waiting for {node} ({why}) to create the cluster: {state}"
                 )
             }
+            WaitReason::StandaloneServers(nodes) => write!(
+                out,
+                "not creating an empty cluster: a standalone server with data runs on {}, or one that does not admit this node; restart it with NODE_IPS and LOCAL_IP, and the cluster gets its data",
+                NodeNames(nodes)
+            ),
+            WaitReason::Removed(own) => write!(
+                out,
+                "this node is no longer a member, and no member lists it in NODE_IPS; to let it join again, run `ovn-ic-db cluster add {own}` on a member"
+            ),
             WaitReason::Several(clusters) => {
                 out.write_str("not joining: several clusters with data: ")?;
                 for (position, (cluster, nodes)) in clusters.iter().enumerate() {

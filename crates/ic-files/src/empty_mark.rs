@@ -1,4 +1,4 @@
-//! The mark of a northbound database that was created empty and has not been filled.
+//! The mark of a northbound database that was created empty or from a backup, and may lack what the zones have.
 //!
 //! It is a key in the global row, so that all members agree on it and it outlasts restarts. Its value is random, and
 //! tells this database from an earlier one in the same directory.
@@ -14,6 +14,8 @@ use serde_json::json;
 pub const TABLE: &str = "IC_NB_Global";
 const COLUMN: &str = "external_ids";
 pub const KEY: &str = "ovn-ic-db-created-empty";
+/// How the value begins if the database was created from a backup.
+const BACKUP_PREFIX: &str = "backup-";
 /// The row of [`new_database`].
 pub const PLACEHOLDER: Placeholder = Placeholder {
     table: TABLE,
@@ -24,11 +26,26 @@ pub const PLACEHOLDER: Placeholder = Placeholder {
 /// Returns the contents of a new database. A northbound one has the mark if `protects_zones` is set.
 pub fn new_database(schema: Arc<Schema>, protects_zones: bool) -> anyhow::Result<Version> {
     let empty = Version::empty(schema);
-    if !protects_zones || empty.schema().find(TABLE).is_none() {
-        return Ok(empty);
+    if protects_zones {
+        added_to(&empty, None)
+    } else {
+        Ok(empty)
     }
-    let row = Uuid::new_v4();
-    with_pairs(empty, row, &[(KEY, &row.to_string())])
+}
+
+/// Returns the same contents with a mark that has `value`, or else a new one. A southbound database gets none.
+pub fn added_to(version: &Version, value: Option<&str>) -> anyhow::Result<Version> {
+    if version.schema().find(TABLE).is_none() {
+        return Ok(version.clone());
+    }
+    let id: Uuid = Uuid::new_v4();
+    // A new row is a placeholder, whose value must be its UUID.
+    let (new, (row, mut pairs)) = match other_pairs(version) {
+        Some(existing) => (format!("{BACKUP_PREFIX}{id}"), existing),
+        None => (id.to_string(), (id, Vec::new())),
+    };
+    pairs.push((KEY, value.unwrap_or(&new)));
+    with_pairs(version.clone(), row, &pairs)
 }
 
 /// Returns the value of the mark, or `None` if the database has none.
@@ -36,15 +53,25 @@ pub fn value(version: &Version) -> Option<&str> {
     global_row(version)?.1.map_value(KEY)
 }
 
+/// Returns whether a marked database was created from a backup.
+pub fn is_of_backup(version: &Version) -> bool {
+    value(version).is_some_and(|value| value.starts_with(BACKUP_PREFIX))
+}
+
 /// Returns the same contents without the mark.
 pub fn removed_from(version: &Version) -> anyhow::Result<Version> {
-    let Some((row, ids)) = global_row(version).filter(|_| value(version).is_some()) else {
-        return Ok(version.clone());
-    };
+    match other_pairs(version).filter(|_| value(version).is_some()) {
+        Some((row, others)) => with_pairs(version.clone(), row, &others),
+        None => Ok(version.clone()),
+    }
+}
+
+/// Returns the global row, and its keys without the mark.
+fn other_pairs(version: &Version) -> Option<(Uuid, Vec<(&str, &str)>)> {
+    let (row, ids) = global_row(version)?;
     let pairs = ids.pairs().iter();
     let pairs = pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()));
-    let others = Vec::from_iter(pairs.filter(|(key, _)| *key != KEY));
-    with_pairs(version.clone(), row, &others)
+    Some((row, pairs.filter(|(key, _)| *key != KEY).collect()))
 }
 
 fn global_row(version: &Version) -> Option<(Uuid, &Datum)> {

@@ -9,3 +9,4 @@ pub mod empty_mark;
 pub mod inspection;
 pub mod local_file;
 pub mod repair;
+pub mod replaced_mark;

@@ -26,6 +26,8 @@ pub enum LocalFile {
     Standalone(Box<DatabaseFile>),
     /// The file of a clustered database, whose server is a member, has yet to join, or has left.
     Clustered(Box<ClusterFile>),
+    /// The file of a member whose cluster has gone on without it. It stays as it is until the node can join again.
+    Removed(Lock),
     /// A file that cannot be read.
     Damaged(DamagedFile),
 }
@@ -112,6 +114,7 @@ impl LocalFile {
             LocalFile::Missing(_) => LocalFileState::Missing,
             LocalFile::Standalone(_) => LocalFileState::Standalone,
             LocalFile::Damaged(_) => LocalFileState::Damaged,
+            LocalFile::Removed(_) => LocalFileState::Left,
             LocalFile::Clustered(file) => match file.replayed().membership() {
                 FileMembership::Joining => LocalFileState::Joining,
                 FileMembership::Member | FileMembership::NotAMember => LocalFileState::Member,
@@ -164,7 +167,7 @@ impl LocalFile {
         cluster: Option<&ClusterSettings>,
     ) -> anyhow::Result<()> {
         let (path, name) = match self {
-            LocalFile::Missing(_) | LocalFile::Damaged(_) => return Ok(()),
+            LocalFile::Missing(_) | LocalFile::Removed(_) | LocalFile::Damaged(_) => return Ok(()),
             LocalFile::Standalone(file) => (file.path(), &*file.version().schema().name),
             LocalFile::Clustered(file) => (file.path(), &*file.replayed().header.identity.name),
         };

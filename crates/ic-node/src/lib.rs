@@ -4,6 +4,7 @@
 //! of each database's Raft member. [`view`] follows the databases and the other members, and [`http`] serves the page,
 //! the API, metrics and probes.
 
+mod blank_host;
 pub mod guard;
 pub mod hints;
 pub mod hold;

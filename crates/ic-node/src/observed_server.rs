@@ -1,7 +1,7 @@
 //! The parts of a database's server that are observed.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use ic_schemas::IcDatabase;
 use ovsdb_net::tls::Tls;
@@ -27,6 +27,9 @@ pub struct ObservedServer {
     pub port: Option<Arc<ServedPort>>,
     pub tls_check: Arc<TlsCheck>,
     pub guard: Arc<Guard>,
+    /// The member whose cluster expects a member at this address. It is set once this empty standalone server turns
+    /// clients away.
+    pub expected_by: OnceLock<String>,
 }
 
 impl ObservedServer {

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
-use ic_files::backup::before_conversion;
+use ic_files::backup::{before_conversion, copied};
 use ic_files::conversion::{Conversion, selected_schema};
 use ic_files::empty_mark;
 use ic_files::local_file::check_name;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
-use ovsdb_file::Disk;
+use ovsdb_file::{Disk, FileSystem};
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 
 use crate::schemas::Schemas;
@@ -59,6 +59,12 @@ pub fn prepare(
     if let Some(dropped) = file.save_torn() {
         tracing::warn!(db, "{dropped}");
     }
+    if protects_zones && let Some(marked) = marked_if_backup(database, &Disk, &file)? {
+        // A server whose disk is full still serves reads.
+        if let Err(error) = file.rewrite(marked) {
+            tracing::error!(db, "zones are not protected from this backup: {error}");
+        }
+    }
     let Some(conversion) = Conversion::of(policy, file.version(), &schema) else {
         return Ok(file);
     };
@@ -84,6 +90,24 @@ pub fn prepare(
         }
     }
     Ok(file)
+}
+
+/// Returns the data of a northbound file with the [`empty_mark`], if the file is a backup that was put in its place.
+/// Blocks.
+pub(crate) fn marked_if_backup(
+    database: IcDatabase,
+    fs: &dyn FileSystem,
+    file: &DatabaseFile,
+) -> anyhow::Result<Option<Version>> {
+    if database != IcDatabase::Northbound || !copied::is_unserved(fs, file.path())? {
+        return Ok(None);
+    }
+    tracing::info!(
+        db = database.short(),
+        "{}: is a backup; zones are held back until it has their transit switches",
+        file.path().display()
+    );
+    empty_mark::added_to(file.version(), None).map(Some)
 }
 
 /// Replaces the data of a file, and returns the path of its backup.

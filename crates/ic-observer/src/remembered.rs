@@ -33,6 +33,9 @@ pub struct Remembered {
     /// `None` unless the northbound database was created empty and has not been filled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<KnownTransactions>,
+    /// The transit switches that such a database lacks, and that the zones have had.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_switches: Vec<String>,
 }
 
 /// The transactions of a northbound database, by which it recognizes its own zones.
@@ -54,6 +57,7 @@ impl Default for Remembered {
             deleted_switches: Vec::new(),
             withdrawals: Vec::new(),
             transactions: None,
+            missing_switches: Vec::new(),
         }
     }
 }

@@ -11,6 +11,8 @@ pub const INTERCONNECTION: &str = "ovn_ic_db.interconnection";
 pub const EVENTS: &str = "ovn_ic_db.events";
 /// Returns this server's report, for the other members.
 pub const REPORT: &str = "ovn_ic_db.report";
+/// Tells a standalone server that the caller's cluster expects a member at its address.
+pub const EXPECTED: &str = "ovn_ic_db.expected";
 /// Adds an event with a text, for commands of operators.
 pub const RECORD: &str = "ovn_ic_db.record";
 /// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].

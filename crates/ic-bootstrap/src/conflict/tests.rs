@@ -36,7 +36,7 @@ fn cluster_with_the_majority_stays() {
         detector.reported(node(3), OTHER, Some(nodes(&[2, 3])), at(second));
         assert_eq!(detector.decide(&own, at(second)), ConflictAction::Keep);
     }
-    assert!(detector.nodes_to_ask(&own, at(100)).is_empty());
+    assert_eq!(detector.nodes_to_ask(&own, at(200)), [node(3)]);
 }
 
 #[test]
@@ -123,4 +123,47 @@ fn file_is_never_discarded_without_node_ips() {
         action = detector.decide(&own, now);
     }
     assert_eq!(action, ConflictAction::AskAdministrator(OTHER));
+}
+
+/// Returns the IDs of a cluster and of the one that `cluster recover` has made of it.
+fn old_and_new() -> (Uuid, Uuid) {
+    let old = Uuid::new_v4();
+    (old, crate::lineage::successor(old, Uuid::new_v4()))
+}
+
+#[test]
+fn recovered_cluster_never_gives_way_to_the_old_one() {
+    let (old, id) = old_and_new();
+    for data in [ClusterData::GeneratedSwitches, ClusterData::Other] {
+        let (mut detector, at) = new_detector();
+        let own = ClusterSummary {
+            id,
+            members: nodes(&[1]),
+            ..own(&[1], data)
+        };
+        for second in 0..100 {
+            detector.reported(node(2), old, Some(nodes(&[2, 3])), at(second));
+            let action = detector.decide(&own, at(second));
+            assert_eq!(action, ConflictAction::Outlive(old));
+            assert!(!action.rejects_clients());
+        }
+        assert_eq!(detector.decide(&own, at(120)), ConflictAction::Keep);
+    }
+}
+
+#[test]
+fn replaced_cluster_stops_for_good_even_with_the_majority() {
+    let (id, new) = old_and_new();
+    let (mut detector, at) = new_detector();
+    let own = ClusterSummary {
+        id,
+        ..own(&[1, 2], ClusterData::GeneratedSwitches)
+    };
+    assert_eq!(detector.decide(&own, at(0)), ConflictAction::Keep);
+    detector.replied(node(3), new, true, at(1));
+    let action = detector.decide(&own, at(1));
+    assert_eq!(action, ConflictAction::Replaced(Some(new)));
+    assert!(action.rejects_clients());
+    let later = detector.decide(&own, at(1_000));
+    assert_eq!(later, ConflictAction::Replaced(None));
 }

@@ -14,6 +14,7 @@ use ovsdb_net::address::Host;
 
 use crate::{
     Bootstrap, BootstrapEvent, ClusterData, ClusterNodes, Decision, LocalFileState, NodeReport,
+    StandaloneData,
 };
 
 /// Milliseconds since the start.
@@ -194,7 +195,13 @@ impl Model {
         let now = self.instant();
         let it = &mut self.nodes[node];
         it.start_number += 1;
-        it.process = Process::Bootstrap(Box::new(Bootstrap::new(&it.settings, file, &[], now)));
+        it.process = Process::Bootstrap(Box::new(Bootstrap::new(
+            &it.settings,
+            file,
+            StandaloneData::None,
+            &[],
+            now,
+        )));
         self.connect_all(node);
         self.handle(node, BootstrapEvent::Tick);
     }

@@ -1,7 +1,7 @@
 //! Runs the scripts in `testdata`.
 //!
 //! `node VARIABLES...` starts a node: `NODE_IPS=A,B LOCAL_IP=A LEADER_IP=B`, and the state of its file:
-//! `file=standalone`, `joining`, `left` or `damaged`. Each line `SECONDS EVENT` is an event:
+//! `file=standalone`, `joining`, `left` or `damaged`, and `data=northbound` or `southbound`. Each line `SECONDS EVENT` is an event:
 //!
 //! | Event | |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! | `reports A FACT...` | the report of an ovn-ic-db node; `cluster=ID` stands for the message's head |
 //! | `member A ID`, `calls A` | the hello of an `ovsdb-server` member, and the request of one that joins |
 //! | `sends A ID`, `evidence A` | another message of a member, and a failed TLS handshake |
+//! | `serving A...` | these nodes serve a standalone database with data |
 //! | `tick` | time has passed |
 //!
 //! The indented lines after an event are the new decision and, after `reports`, the new report. `UPDATE_EXPECT=1` replaces
@@ -23,6 +24,7 @@ use uuid::Uuid;
 
 use crate::{
     Bootstrap, BootstrapEvent, ClusterNodes, Decision, LocalFileState, NodeReport, PeerState,
+    StandaloneData, lineage,
 };
 
 #[test]
@@ -77,7 +79,8 @@ fn start_node<'a>(words: impl Iterator<Item = &'a str>, now: Instant) -> Bootstr
         all: all.map(address).collect(),
         leader: value("LEADER_IP").map(address),
     };
-    Bootstrap::new(&nodes, file, &[], now)
+    let data = StandaloneData::parse(value("data"));
+    Bootstrap::new(&nodes, file, data, &[], now)
 }
 
 fn address(text: &str) -> Host {
@@ -88,6 +91,9 @@ fn event<'a>(mut words: impl Iterator<Item = &'a str>) -> BootstrapEvent {
     let what = words.next().expect("an event");
     if what == "tick" {
         return BootstrapEvent::Tick;
+    }
+    if what == "serving" {
+        return BootstrapEvent::Serving(words.map(address).collect());
     }
     let node = address(words.next().expect("a node"));
     let unreachable = |refused| BootstrapEvent::Unreachable {
@@ -127,7 +133,13 @@ fn event<'a>(mut words: impl Iterator<Item = &'a str>) -> BootstrapEvent {
     }
 }
 
-/// Returns the id of a cluster, which scripts name by a number.
+/// Returns the id of a cluster, which scripts name by a number, or `old` and `recovered`.
 fn cluster(number: &str) -> Uuid {
+    let old = uuid::uuid!("11111111-1111-4111-8111-111111111111");
+    match number {
+        "old" => return old,
+        "recovered" => return lineage::successor(old, Uuid::max()),
+        _ => {}
+    }
     Uuid::from_u128(number.parse().expect("a number"))
 }

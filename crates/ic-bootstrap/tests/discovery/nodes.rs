@@ -54,6 +54,7 @@ impl Nodes {
             addresses: self.addresses(),
             server: Uuid::new_v4(),
             file: LocalFileState::Missing,
+            data: ic_bootstrap::StandaloneData::None,
             remotes: Vec::new(),
             announcement: Announcement::new([]),
             transport: TransportConfig {

@@ -79,6 +79,7 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
         votes: true,
         disconnected: false,
         is_busy: None,
+        former_ids: Vec::new(),
         last_campaign: None,
         matched: member.log().map(|(_, last)| last),
         // A server that has just replied is there.

@@ -18,7 +18,7 @@ pub(crate) fn expect_rules(guards: &[Arc<Guard>], files: &[LocalFile; 2]) {
     let may_have_rules = |file: &LocalFile| match file {
         LocalFile::Standalone(file) => !has_never_had_rules(file.version()),
         LocalFile::Clustered(file) => inspection::mentions(file.replayed(), MODE_KEY),
-        LocalFile::Missing(_) | LocalFile::Damaged(_) => false,
+        LocalFile::Missing(_) | LocalFile::Removed(_) | LocalFile::Damaged(_) => false,
     };
     run_blocking(|| {
         let with_rules = guards
@@ -31,7 +31,7 @@ pub(crate) fn expect_rules(guards: &[Arc<Guard>], files: &[LocalFile; 2]) {
         let version = match file {
             LocalFile::Standalone(file) => Some(file.version().clone()),
             LocalFile::Clustered(file) => inspection::latest_version(file.replayed()),
-            LocalFile::Missing(_) | LocalFile::Damaged(_) => None,
+            LocalFile::Missing(_) | LocalFile::Removed(_) | LocalFile::Damaged(_) => None,
         };
         *guard.rules_in_file.lock() = version.map(|it| RulesCache::default().rules_of(&it));
     });

@@ -1,4 +1,5 @@
-//! The hold: keeps the rows of a northbound database that was created empty from the zones of an earlier one.
+//! The hold: keeps the rows of a northbound database that was created empty or from a backup from the zones of an
+//! earlier one.
 //!
 //! An `ovn-ic` deletes each transit switch that the database lacks, together with the zone's own ports on it, and no
 //! backup has those. While it gets no rows, it works with the copy that it has. It shows that it has one by asking for
@@ -112,7 +113,7 @@ impl Hold {
             tracing::warn!(
                 db = NORTHBOUND.short(),
                 "{}: ovn-ic held back: it has the transit switches of an earlier database, and this one was created \
-                 empty; do not restart it, and see `ovn-ic-db doctor`",
+                 empty or from a backup; do not restart it, and see `ovn-ic-db doctor`",
                 request.host
             );
         }
@@ -129,6 +130,13 @@ impl Hold {
     pub(crate) fn known_transactions(&self) -> Option<KnownTransactions> {
         let database = self.database()?;
         self.with_unfilled(&database, |unfilled, _| unfilled.known.clone())
+    }
+
+    /// Takes the transactions that another member knows. They may be from before this one has joined.
+    pub(crate) fn learn_from_member(&self, known: &KnownTransactions) {
+        if let Some(database) = self.database() {
+            self.with_unfilled(&database, |unfilled, _| unfilled.learn_from(known));
+        }
     }
 
     /// Starts to remove the mark if this server leads, and the observer or the settings call for it.

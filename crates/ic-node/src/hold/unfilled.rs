@@ -1,8 +1,9 @@
 //! What a node knows of a marked database: its transactions, the switches of clients, and the hosts that are held.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use ic_files::empty_mark;
 use ic_observer::hold::{MAX_HELD_HOSTS, UnfilledDatabase};
 use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
@@ -56,6 +57,18 @@ impl Unfilled {
         ids.drain(..ids.len().saturating_sub(MAX_TRANSACTIONS));
     }
 
+    /// Adds another member's IDs of the same database. They count as older, so they never displace this member's own.
+    pub(super) fn learn_from(&mut self, other: &KnownTransactions) {
+        if other.mark != self.known.mark {
+            return;
+        }
+        let own: HashSet<u64> = self.known.ids.iter().copied().collect();
+        let room: usize = MAX_TRANSACTIONS.saturating_sub(self.known.ids.len());
+        let unknown = other.ids.iter().rev().filter(|id| !own.contains(id));
+        let unknown: Vec<u64> = unknown.take(room).copied().collect();
+        self.known.ids.splice(..0, unknown.into_iter().rev());
+    }
+
     pub(super) fn has_had(&self, transaction: u64) -> bool {
         self.known.ids.contains(&transaction)
     }
@@ -85,12 +98,13 @@ impl Unfilled {
         }
     }
 
-    /// Notes when a client has last added a switch or router. Those that are there at startup count as added then.
+    /// Notes when a client has last added a switch or router. Those that are there at startup count as added then, and
+    /// so does a backup, even one with only generated switches.
     fn follow_switches(&mut self, now: Timestamp, version: &Version) {
         let schema = version.schema();
         let before = self.reported.replace(version.clone());
         let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
-        let (mut has_any, mut has_new) = (false, before.is_none());
+        let (mut has_any, mut has_new) = (empty_mark::is_of_backup(version), before.is_none());
         for name in ["Transit_Switch", "Transit_Router"] {
             let Some(id) = schema.find(name) else {
                 continue;
@@ -143,6 +157,21 @@ mod tests {
             version = replayed.expect("a record").0;
             assert_eq!(unfilled.report(now, &version).last_addition, expected);
         }
+    }
+
+    #[test]
+    fn member_learns_the_transactions_of_its_own_database_only() {
+        let known = |mark: &str, ids: &[u64]| KnownTransactions {
+            mark: mark.to_owned(),
+            ids: ids.to_vec(),
+        };
+        let mut unfilled = Unfilled::new(known("a", &[3, 4]));
+        unfilled.learn_from(&known("b", &[9]));
+        unfilled.learn_from(&known("a", &[1, 2, 3]));
+        assert_eq!(unfilled.known.ids, [1, 2, 3, 4]);
+        unfilled.learn_from(&known("a", &Vec::from_iter(10..10_000)));
+        assert_eq!(unfilled.known.ids.len(), MAX_TRANSACTIONS);
+        assert!(unfilled.has_had(1) && unfilled.has_had(9_999));
     }
 
     #[test]

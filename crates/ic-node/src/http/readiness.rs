@@ -55,6 +55,10 @@ pub fn check_database(database: IcDatabase, server: &ObservedServer) -> Readines
     let (ready, state) = match is_stalled {
         true => (false, "the disk hangs".to_owned()),
         false if let Some(why) = server.port.as_ref().and_then(|it| it.failure()) => (false, why),
+        false if server.expected_by.get().is_some() => (
+            false,
+            "standalone, where a cluster expects a member".to_owned(),
+        ),
         false => describe(served, accepts, member.as_ref()),
     };
     Readiness {

@@ -1,7 +1,7 @@
 //! The addresses, keys and limits with which a member, or the discovery before it, connects to other nodes.
 
 use anyhow::bail;
-use ic_bootstrap::{Discovery, DiscoveryConfig, LocalFileState};
+use ic_bootstrap::{Discovery, DiscoveryConfig, LocalFileState, StandaloneData};
 use ic_files::local_file::LocalFile;
 use ic_settings::ClusterSettings;
 use ovsdb_net::address::{Address, Host, Transport};
@@ -84,6 +84,10 @@ impl ClusterMember {
             addresses,
             server: local_file.candidate_id(),
             file: local_file.state(),
+            data: match local_file {
+                LocalFile::Missing(_) | LocalFile::Standalone(_) => self.standalone_data,
+                _ => StandaloneData::None,
+            },
             remotes: local_file.remotes(),
             announcement: self.schemas.announce(self.features.clone()),
             transport: self.transport_config(own),

@@ -18,6 +18,7 @@ use ovsdb_file::{FileSystem, Lock};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::file::{ClusterFile, FileMembership};
 use ovsdb_server::clustered::ClusteredDatabase;
+use ovsdb_util::blocking::spawn_blocking_work;
 
 use super::file::FileBuilder;
 use super::own_contents::cluster_data;
@@ -77,7 +78,7 @@ impl fmt::Display for BackupReason {
 
 impl ClusterMember {
     /// Stops the member, renames its file to a backup, and starts the discovery of a cluster as a new server does.
-    /// Starts the member again instead if its file has got data that only an administrator may discard.
+    /// The file of a removed member is only renamed when the node can join. Starts the member again instead if its file has got data that only an administrator may discard.
     pub(super) async fn give_way(
         &self,
         member: &Arc<ClusteredDatabase>,
@@ -90,7 +91,10 @@ impl ClusterMember {
         self.context.remove_member(name, member).await;
         let (path, switches) = (self.path.clone(), self.switches.clone());
         let builder = self.file_builder()?;
-        let cluster = builder.cluster.clone();
+        if reason == BackupReason::Left {
+            let lock: Lock = spawn_blocking_work(move || builder.fs.lock(&path)).await??;
+            return self.discovery_phase(LocalFile::Removed(lock));
+        }
         let replace = move || -> anyhow::Result<ClusterFile> {
             let local_file = local_file::open(
                 builder.fs.clone(),
@@ -119,9 +123,7 @@ impl ClusterMember {
         if file.replayed().membership() != FileMembership::Joining {
             return Ok(MemberPhase::Member(self.start_member(file, None).await?));
         }
-        let local_file = LocalFile::Clustered(Box::new(file));
-        let discovery = self.discover(&cluster, &local_file)?;
-        Ok(MemberPhase::Discovery(Box::new(discovery), local_file))
+        self.discovery_phase(LocalFile::Clustered(Box::new(file)))
     }
 }
 

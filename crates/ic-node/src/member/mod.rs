@@ -10,12 +10,14 @@ mod give_way;
 mod host;
 pub mod leadership_transfer;
 mod member_list;
+mod old_copy;
 pub mod other_clusters;
 pub mod own_contents;
 pub(crate) mod own_name;
 pub mod pending_decisions;
 mod repair_turn;
 mod schema_upgrader;
+mod standalone_servers;
 mod transports;
 mod unjoined;
 
@@ -25,7 +27,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use ic_bootstrap::{Discovery, DiscoveryResult, LocalFileState};
+use ic_bootstrap::{Discovery, DiscoveryResult, LISTED_FACT, LocalFileState, StandaloneData};
 use ic_files::local_file::LocalFile;
 use ic_files::repair;
 use ic_schemas::IcDatabase;
@@ -36,8 +38,8 @@ use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::tls::Tls;
 use ovsdb_raft::file::{ClusterFile, FileMembership};
 use ovsdb_raft::node::JoinConnections;
-use ovsdb_raft::wire::Announcement;
 use ovsdb_raft::wire::extension::HAND_OVER;
+use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
@@ -47,7 +49,7 @@ use self::damaged_member::DamagedMember;
 use crate::hints;
 use crate::member::file::FileBuilder;
 use crate::member::give_way::BackupReason;
-use crate::member::other_clusters::{ConflictContext, MembershipReply};
+use crate::member::other_clusters::{ConflictContext, MembershipReply, Survey};
 use crate::member::pending_decisions::{Decisions, RenamedFile};
 use crate::member::schema_upgrader::SchemaUpgrader;
 use crate::member::unjoined::UnjoinedMember;
@@ -72,6 +74,8 @@ pub struct ClusterMember {
     switches: DesiredSwitches,
     switch_interval: Duration,
     protects_zones: bool,
+    /// What this node's standalone files contained at startup.
+    standalone_data: StandaloneData,
     tls: Option<Arc<Tls>>,
     /// The client port, which is the same on all nodes.
     client_port: u16,
@@ -101,6 +105,10 @@ impl ClusterMember {
     ) -> Self {
         let mut features = crate::guard::announcement();
         (features.features).extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
+        if settings.cluster.is_some() {
+            // The real list needs the database. Without any list, a removed node would take this for an earlier version.
+            features = features.with_fact(LISTED_FACT, "");
+        }
         ClusterMember {
             features: agreement::announce(features, &settings.transit_switches),
             rejoins_with_tls: settings
@@ -114,6 +122,7 @@ impl ClusterMember {
             switches: settings.transit_switches.clone(),
             switch_interval: settings.leader_probe_interval,
             protects_zones: settings.protects_zones,
+            standalone_data: StandaloneData::None,
             client_port: settings.port(database),
             client_tls: tls.is_some(),
             run_directory: directories.run.clone(),
@@ -130,6 +139,13 @@ impl ClusterMember {
     #[must_use]
     pub fn with_schemas(mut self, schemas: Arc<Schemas>) -> Self {
         self.schemas = schemas;
+        self
+    }
+
+    /// Lets this node create the cluster if its standalone files have more data than those of the other nodes.
+    #[must_use]
+    pub(crate) fn with_standalone_data(mut self, data: StandaloneData) -> Self {
+        self.standalone_data = data;
         self
     }
 
@@ -179,14 +195,22 @@ impl ClusterMember {
             LocalFile::Clustered(file)
                 if self.cluster.is_none() || state == LocalFileState::Member =>
             {
-                MemberPhase::Member(self.start_member(*file, None).await?)
+                if self.ask_other_nodes(&file).await.has_fellow
+                    && old_copy::is_alone(file.replayed())
+                {
+                    MemberPhase::OldCopy(file)
+                } else {
+                    MemberPhase::Member(self.launch_member(*file, None).await?)
+                }
             }
-            local_file => {
-                let cluster = self.cluster.as_ref().context("no cluster is set")?;
-                let discovery = self.discover(cluster, &local_file)?;
-                MemberPhase::Discovery(Box::new(discovery), local_file)
-            }
+            local_file => self.discovery_phase(local_file)?,
         })
+    }
+
+    fn discovery_phase(&self, local_file: LocalFile) -> anyhow::Result<MemberPhase> {
+        let cluster: &ClusterSettings = self.cluster.as_ref().context("no cluster is set")?;
+        let discovery: Discovery = self.discover(cluster, &local_file)?;
+        Ok(MemberPhase::Discovery(Box::new(discovery), local_file))
     }
 
     /// Runs the member until an error occurs. If its file is renamed to a backup, a new member follows.
@@ -195,6 +219,10 @@ impl ClusterMember {
         loop {
             let member = match phase {
                 MemberPhase::Member(member) => member,
+                MemberPhase::OldCopy(file) => {
+                    phase = self.examine_old_copy(*file).await?;
+                    continue;
+                }
                 MemberPhase::Discovery(discovery, local_file) => {
                     self.find_cluster(*discovery, local_file).await?
                 }
@@ -255,7 +283,7 @@ impl ClusterMember {
     /// Waits until a leader adds this server, or this node creates the cluster.
     async fn find_cluster(
         &self,
-        discovery: Discovery,
+        mut discovery: Discovery,
         local_file: LocalFile,
     ) -> anyhow::Result<Arc<ClusteredDatabase>> {
         let cluster = self.cluster.clone().context("no cluster is set")?;
@@ -277,11 +305,25 @@ impl ClusterMember {
             }
         };
         let learning = self.learn_transports(cluster.nodes.others(), discovery.transports());
+        let own_data: StandaloneData = match database {
+            IcDatabase::Northbound => StandaloneData::Northbound,
+            IcDatabase::Southbound => StandaloneData::Southbound,
+        };
+        // A node with data, or with a cluster's file, creates no empty cluster.
+        let may_create_empty: bool = self.standalone_data < own_data
+            && !matches!(
+                local_file.state(),
+                LocalFileState::Left | LocalFileState::Damaged
+            );
+        let others = Some(cluster.nodes.others()).filter(|_| may_create_empty);
+        let watching =
+            self.find_standalone_servers(others.unwrap_or_default(), discovery.serving_nodes());
         let search = discovery.run_until(|decision| unjoined.set_decision(decision), may_continue);
         let found = tokio::select! {
             biased;
             found = search => found.ok(),
             never = learning => match never {},
+            never = watching => match never {},
         };
         let offset = damaged.as_ref().and_then(DamagedMember::withdraw_request);
         let builder = self.file_builder()?;
@@ -308,18 +350,33 @@ impl ClusterMember {
         file: ClusterFile,
         connections: Option<JoinConnections>,
     ) -> anyhow::Result<Arc<ClusteredDatabase>> {
+        self.ask_other_nodes(&file).await;
+        self.launch_member(file, connections).await
+    }
+
+    /// Asks the other nodes about the cluster of a member's file, and notes those that belong to other clusters.
+    async fn ask_other_nodes(&self, file: &ClusterFile) -> Survey {
+        let cluster: Option<ClusterId> = (file.replayed().header.identity.cluster_id)
+            .filter(|_| file.replayed().membership() == FileMembership::Member);
+        let survey: Survey = match cluster {
+            Some(cluster) => self.conflict_context().survey(cluster).await,
+            None => Survey::default(),
+        };
+        self.replies.lock().clone_from(&survey.foreign);
+        survey
+    }
+
+    /// Starts a member after [`ClusterMember::ask_other_nodes`].
+    async fn launch_member(
+        &self,
+        file: ClusterFile,
+        connections: Option<JoinConnections>,
+    ) -> anyhow::Result<Arc<ClusteredDatabase>> {
         let identity = file.replayed().header.identity.clone();
         let mut settings = self.node_settings(&identity.local_address)?;
-        self.replies.lock().clear();
-        if let Some(cluster) = identity.cluster_id
-            && file.replayed().membership() == FileMembership::Member
-        {
-            let conflicts = self.conflict_context();
-            let replies = conflicts.find_foreign_members(cluster).await;
-            let foreign = replies.iter().map(|(node, _)| node.clone()).collect();
-            settings.wire.avoided = conflicts.members_at(&foreign);
-            *self.replies.lock() = replies;
-        }
+        let conflicts: ConflictContext = self.conflict_context();
+        let foreign = conflicts.replies.iter().map(|(node, _)| node.clone());
+        settings.wire.avoided = conflicts.members_at(&foreign.collect());
         let path = file.path().to_owned();
         if let Some(tls_rows) = &self.tls_rows {
             tls_rows.before_member_starts(file.replayed()).await?;
@@ -398,6 +455,8 @@ async fn withdraw_when_left(member: &ClusteredDatabase) {
 enum MemberPhase {
     /// The member runs.
     Member(Arc<ClusteredDatabase>),
+    /// The file lists only this node, but other nodes belong to its cluster too.
+    OldCopy(Box<ClusterFile>),
     /// This node has no cluster yet. The file is the one that it has now.
     Discovery(Box<Discovery>, LocalFile),
 }

@@ -1,6 +1,6 @@
 //! Determines whether a database contains data that this program would not generate again.
 
-use ic_bootstrap::ClusterData;
+use ic_bootstrap::{ClusterData, StandaloneData};
 use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ic_settings::switches::DesiredSwitches;
@@ -46,6 +46,21 @@ pub fn cluster_data(version: &Version, wanted: &DesiredSwitches) -> ClusterData 
         ClusterData::GeneratedSwitches
     } else {
         ClusterData::Other
+    }
+}
+
+/// Classifies a node's standalone databases. Each is `None` if its file is missing or of another kind.
+pub fn standalone_data(
+    [northbound, southbound]: [Option<&Version>; 2],
+    wanted: &DesiredSwitches,
+) -> StandaloneData {
+    let has_data = |version: &Version| cluster_data(version, wanted) == ClusterData::Other;
+    if northbound.is_some_and(has_data) {
+        StandaloneData::Northbound
+    } else if southbound.is_some_and(has_data) {
+        StandaloneData::Southbound
+    } else {
+        StandaloneData::None
     }
 }
 

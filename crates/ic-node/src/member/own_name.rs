@@ -146,7 +146,7 @@ impl NameWait {
             return;
         }
         tracing::warn!(db = self.database.short(), "cluster: waiting, as {reason}");
-        let member = UnjoinedMember::without_address(self.database, address, &reason);
+        let member = UnjoinedMember::waiting(self.database, ovsdb::Uuid::nil(), address, &reason);
         Arc::new(member).register(&self.context);
         // Clients must not be held for so long, and `status` is one of them.
         self.context.service.set_starting(false);

@@ -9,7 +9,7 @@ use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_raft::admin::{AdminError, MemberAdmin};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::failure_test::FailureTest;
-use ovsdb_raft::status::{FileDamage, MemberStatus};
+use ovsdb_raft::status::{FileDamage, MemberState, MemberStatus};
 use ovsdb_server::server_database::{Model, Status};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -56,9 +56,14 @@ impl UnjoinedMember {
         }
     }
 
-    /// Creates the status of a server that cannot use its address yet, because of a host name. It has the nil ID.
-    pub fn without_address(database: IcDatabase, address: &str, reason: &str) -> UnjoinedMember {
-        let server = ServerId::nil();
+    /// Creates the status of a server that does not search yet. It has the nil ID if it cannot use its address, because of
+    /// a host name.
+    pub fn waiting(
+        database: IcDatabase,
+        server: ServerId,
+        address: &str,
+        reason: &str,
+    ) -> UnjoinedMember {
         let status = MemberStatus {
             troubles: vec![reason.to_owned()],
             ..MemberStatus::joining(database.database(), server, address.to_owned())
@@ -110,6 +115,9 @@ impl MemberAdmin for UnjoinedMember {
             return status;
         };
         let (decision, obstacles) = (search.decision.lock(), search.obstacles.borrow());
+        if decision.stays_out() {
+            status.state = MemberState::Left;
+        }
         status.decision = decision.needs_person().then(|| decision.to_string());
         let damage = status.damage.iter().map(|damage| match &damage.command {
             Some(command) => format!("{}; without a quorum, run `{command}`", damage.error),

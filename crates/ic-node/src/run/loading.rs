@@ -4,18 +4,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ic_bootstrap::LocalFileState;
+use ic_bootstrap::{LocalFileState, StandaloneData};
 use ic_files::local_file::{self, LocalFile};
 use ic_files::repair;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::{ClusterSettings, Settings};
 use ovsdb_daemon::database_server::DatabaseServer;
+use ovsdb_engine::Version;
 use ovsdb_net::tls::Tls;
 use ovsdb_server::standalone::DatabaseFile;
 use tokio::sync::mpsc;
 use tracing::Instrument as _;
 
+use crate::member::own_contents::standalone_data;
 use crate::member::pending_decisions::Decisions;
 use crate::member::{ClusterMember, Host, ThisHost};
 use crate::schemas::Schemas;
@@ -85,6 +87,11 @@ pub(super) async fn load(
             schemas.add_file(database, file.version());
         }
     }
+    let standalone: [Option<&Version>; 2] = found.each_ref().map(|file| match file {
+        LocalFile::Standalone(file) => Some(file.version()),
+        _ => None,
+    });
+    let data: StandaloneData = standalone_data(standalone, &settings.transit_switches);
     let databases = IcDatabase::BOTH.into_iter().zip(decisions).zip(tls_rows);
     for ((((database, decisions), tls_rows), local_file), server) in
         databases.zip(found).zip(servers)
@@ -125,6 +132,7 @@ pub(super) async fn load(
                     Arc::new(ThisHost),
                 )
                 .with_schemas(Arc::clone(schemas))
+                .with_standalone_data(data)
                 .with_tls_rows(tls_rows);
                 let task = member.start(local_file).await?;
                 let failed = failed.clone();

@@ -5,7 +5,7 @@ mod loading;
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
 use futures_util::future::join_all;
@@ -198,6 +198,7 @@ async fn serve(
         schemas: Arc::clone(&schemas),
         program: VERSION,
         protects_zones: settings.protects_zones,
+        switches: settings.transit_switches.clone(),
         startup: startup.clone(),
         shared_settings: settings.shared(&startup.settings),
         databases: databases.clone(),
@@ -338,5 +339,6 @@ fn observe(
         port: context.remote_reconciler.remotes().served_port().cloned(),
         tls_check: TlsCheck::start(database, settings, context),
         guard,
+        expected_by: OnceLock::new(),
     })
 }

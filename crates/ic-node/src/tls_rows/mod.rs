@@ -94,7 +94,7 @@ impl TlsRows {
             LocalFile::Clustered(file) => {
                 run_blocking(|| log::version_with_tls_rows(file.replayed()))
             }
-            LocalFile::Missing(_) | LocalFile::Damaged(_) => None,
+            LocalFile::Missing(_) | LocalFile::Removed(_) | LocalFile::Damaged(_) => None,
         };
         let port = context.remote_reconciler.remotes().served_port().cloned();
         let rows = Arc::new(TlsRows {

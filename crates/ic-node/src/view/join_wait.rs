@@ -30,6 +30,8 @@ pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {
     Some(JoinWait {
         reason,
         lacks_address: member.server_id.is_nil(),
+        // A server that waits for its address or examines its file knows no remotes yet.
+        has_no_file: member.cluster_id.is_none() && !member.remotes.is_empty(),
         unreachable,
         unresolved: with(JoinObstacle::Unresolved),
         closing: with(JoinObstacle::Closing),

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ic_protocol::methods::{
-    ACCESS, EVENTS, GUARD, INTERCONNECTION, MAX_TEXT, RECORD, REPORT, SETTINGS, TRACE, TraceReply,
+    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, RECORD, REPORT, SETTINGS, TRACE,
+    TraceReply,
 };
 use ic_settings::startup::StartupSettings;
 use ic_view::text::Text;
@@ -25,6 +26,7 @@ pub const NAMES: &[&str] = &[
     ACCESS,
     GUARD,
     SETTINGS,
+    EXPECTED,
 ];
 
 /// Number of texts that clients can record at once. Further ones are rejected.

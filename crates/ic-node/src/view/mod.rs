@@ -34,6 +34,7 @@ use ic_observer::observer::Observer;
 use ic_observer::reports::member::{Commit, MemberReport};
 use ic_schemas::IcDatabase;
 use ic_settings::startup::StartupSettings;
+use ic_settings::switches::DesiredSwitches;
 use ic_view::view::{Event, Timestamp};
 use ovsdb_net::address::Host;
 use ovsdb_net::peer::client_host;
@@ -74,6 +75,8 @@ pub struct InterconnectionConfig {
     pub program: &'static str,
     /// See [`ic_settings::Settings::protects_zones`].
     pub protects_zones: bool,
+    /// The transit switches that this server generates.
+    pub switches: DesiredSwitches,
     /// The settings, for clients that ask for them.
     pub startup: StartupSettings,
     /// See [`MemberReport::settings`].
@@ -102,11 +105,12 @@ pub struct Interconnection {
 impl Interconnection {
     /// Starts to follow the databases, and serves the methods for clients.
     pub fn start(config: InterconnectionConfig) -> Interconnection {
-        let startup = config.startup.clone();
+        let (startup, switches) = (config.startup.clone(), config.switches.clone());
         let driver = Driver::new(config);
         let handle = driver.handle.clone();
         let handler = methods::with_settings(startup, methods::handler(handle.clone()));
         let handler = driver.guards.answer_before(handler, handle.clone());
+        let handler = crate::blank_host::answer_before(&driver.servers, switches, handler);
         for (_, server) in &driver.servers {
             let service = &server.service;
             service.set_program_methods(methods::NAMES, server.guard.protect(Arc::clone(&handler)));
@@ -152,6 +156,8 @@ struct Driver {
     /// Whether clients that are not known yet may write soon: the last look found a new one, or no commit.
     expects_writers: bool,
     nodes: BTreeSet<String>,
+    /// The hosts of the members at the last report.
+    members: BTreeSet<String>,
     /// The spellings of the nodes at the last report.
     spellings: Spellings,
     peers: Peers,
@@ -195,6 +201,7 @@ impl Driver {
             writers: BTreeSet::new(),
             expects_writers: false,
             nodes: config.nodes.map(|(_, all)| all).unwrap_or_default(),
+            members: BTreeSet::new(),
             spellings: Spellings::default(),
             peers: Peers::new(config.client_ports),
             event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
@@ -263,6 +270,12 @@ impl Driver {
             match answer {
                 PeerAnswer::Report(mut report) => {
                     self.spellings.apply(&mut report);
+                    // A cluster that `cluster recover` has replaced has the same mark, but other transactions.
+                    if let Some(known) = report.transactions_of_hold.take()
+                        && self.members.contains(&host)
+                    {
+                        self.hold.learn_from_member(&known);
+                    }
                     observer.report(now, *report);
                 }
                 PeerAnswer::Lost(why) => observer.member_lost(now, &host, &why),
@@ -330,17 +343,24 @@ impl Driver {
             let servers = member.servers.iter().chain(&member.changes);
             hosts.extend(servers.map(|server| client_host(&server.address)));
         }
+        let member_count: usize = hosts.len();
         hosts.extend(self.nodes.iter().cloned());
         self.spellings = Spellings(hosts.iter().filter_map(|it| Host::parse(it)).collect());
+        let members = hosts.iter().take(member_count).skip(1);
+        self.members = members.map(|it| self.spellings.of(it)).collect();
         let mut hosts: BTreeSet<String> = hosts.iter().map(|it| self.spellings.of(it)).collect();
         hosts.remove(&self.host);
         // Until the files are read, it is not known whether the other members take only TLS.
         let mut accepts = self.servers.iter().map(|(_, server)| &server.accepts);
         if accepts.any(|it| it.load(std::sync::atomic::Ordering::Acquire)) {
-            self.peers.set_hosts(&hosts);
+            // Zones also know the nodes that have yet to join. A cluster without zones may be the one that is astray.
+            let has_zones: bool = !self.members.is_empty() && !view.zones.is_empty();
+            let expected: &BTreeSet<String> = if has_zones { &hosts } else { &self.members };
+            self.peers.set_hosts(&hosts, expected);
         }
         let mut report = self.reporter.report(now);
         report.ports = ports;
+        report.transactions_of_hold = self.hold.known_transactions();
         // The name of a standalone server must not be looked up.
         let own = Host::parse(&self.host).filter(|_| !hosts.is_empty());
         let loopback = own.and_then(|own| own_name::loopback_address(&own, &self.spellings.0));

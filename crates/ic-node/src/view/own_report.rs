@@ -154,6 +154,7 @@ impl OwnReporter {
                 .flat_map(|member| unreachable(&member))
                 .collect(),
             violations: self.violations(),
+            expected_by: (self.servers.iter()).find_map(|(_, it)| it.expected_by.get().cloned()),
             directory: absolute(&self.directory),
             certificate_file: (self.keys())
                 .map_or_else(String::new, |tls| absolute(tls.certificate_file())),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::membership_query::{is_unreachable, server_row};
-use ic_protocol::methods::REPORT;
+use ic_protocol::methods::{EXPECTED, REPORT};
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_net::address::{Address, Transport};
@@ -47,6 +47,8 @@ struct PeerState {
     answer: Option<(Timestamp, PeerAnswer)>,
     /// Ports that do not answer, with reasons.
     unreachable: Vec<String>,
+    /// Whether zones would take a standalone server there for a member of this cluster.
+    is_expected: bool,
 }
 
 type PeerStates = Arc<Mutex<BTreeMap<String, PeerState>>>;
@@ -72,8 +74,9 @@ impl Peers {
         }
     }
 
-    /// Sets the hosts to ask. Must be called in a runtime.
-    pub fn set_hosts(&mut self, hosts: &BTreeSet<String>) {
+    /// Sets the hosts to ask, and those among them that must not run an empty standalone server. Must be called in a
+    /// runtime.
+    pub fn set_hosts(&mut self, hosts: &BTreeSet<String>, expected: &BTreeSet<String>) {
         // The ports of others are unknown if this server has free ones.
         let is_known = !self.ports.contains(&0);
         let wanted: BTreeSet<&String> = match is_known {
@@ -97,6 +100,9 @@ impl Peers {
                 let task = self.tasks.spawn(asking);
                 self.running.insert(host.clone(), task);
             }
+        }
+        for (host, state) in states.lock().iter_mut() {
+            state.is_expected = expected.contains(host);
         }
     }
 
@@ -127,6 +133,11 @@ async fn ask_always(host: String, ports: [u16; 2], states: PeerStates) {
     let [mut northbound, mut southbound] = ports.map(|port| PeerPort::new(&host, port));
     loop {
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
+        let is_expected: bool = states.lock().get(&host).is_some_and(|it| it.is_expected);
+        if is_expected && matches!(&answer, PeerAnswer::Report(it) if it.is_standalone()) {
+            // Earlier versions lack the method. After any other failure, the next round calls it again.
+            let _ = southbound.call(EXPECTED, "[]").await;
+        }
         let failures = [
             echo.err().map(|error| (northbound.port, reason(&error))),
             match &answer {

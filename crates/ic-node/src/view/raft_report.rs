@@ -1,6 +1,6 @@
 //! What this server's member of one cluster reports about itself and the other members.
 
-use ic_observer::reports::member::{RaftMember, RaftReport};
+use ic_observer::reports::member::{NOT_CONNECTED, RaftMember, RaftReport};
 use ic_protocol::added_nodes::AddedNodes;
 use ic_view::view::Role;
 use ovsdb_net::address::Host;
@@ -20,12 +20,24 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
     let leader = known().find(|server| Some(server.id) == member.leader);
     let last_index = member.log.end.saturating_sub(1);
     let mut members: Vec<RaftMember> = Vec::new();
-    for server in known() {
+    // The first server at a host stands for it, so the one that runs comes first.
+    let mut servers: Vec<&ServerStatus> = known().collect();
+    servers.sort_by_key(|it| {
+        let is_absent: bool = it.id != member.server_id && !is_connected(member, it);
+        (
+            !has_vote(it),
+            is_absent,
+            it.last_message.unwrap_or(u64::MAX),
+        )
+    });
+    for server in servers {
         let host = client_host(&server.address);
         let is_busy = node.and_then(|node| node.is_busy(server.id));
-        // A node that has lost its disk has two servers while the new one receives the data.
-        if let Some(former) = members.iter_mut().find(|member| member.host == host) {
-            former.is_busy = former.is_busy.max(is_busy);
+        // A node that has lost its disk has two servers while the new one receives the data. Under an `ovsdb-server`
+        // leader, both keep their votes afterwards.
+        if let Some(first) = members.iter_mut().find(|member| member.host == host) {
+            first.is_busy = first.is_busy.max(is_busy);
+            (first.former_ids).extend(has_vote(server).then(|| server.id.to_string()));
             continue;
         }
         let since_campaign = node.and_then(|node| node.since_campaign(server.id));
@@ -40,9 +52,11 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
             last_message: server.last_message,
             disconnected: !is_own && !is_connected(member, server),
             is_busy,
+            former_ids: Vec::new(),
             last_campaign: since_campaign.and_then(|it| it.as_millis().try_into().ok()),
         });
     }
+    members.sort_by(|a, b| a.host.cmp(&b.host));
     RaftReport {
         role,
         has_left: member.state == MemberState::Left,
@@ -70,18 +84,20 @@ fn is_connected(member: &MemberStatus, server: &ServerStatus) -> bool {
 /// Returns the Raft ports of other members that this one cannot connect to. Raft also works over a connection that the
 /// other member has opened, but the hand-over does not.
 pub fn unreachable(member: &MemberStatus) -> Vec<String> {
-    let others = member
-        .servers
-        .iter()
-        .filter(|server| server.id != member.server_id);
-    let lost = others.filter(|server| {
+    let is_reached = |server: &ServerStatus| {
         let mut links = member.connections.iter();
-        !links.any(|link| link.dialled && link.connected && link.server == Some(server.id))
+        server.id == member.server_id
+            || links.any(|link| link.dialled && link.connected && link.server == Some(server.id))
+    };
+    // The address of a former ID is reached if that of the node's present server is.
+    let lost = member.servers.iter().filter(|server| {
+        let host: String = client_host(&server.address);
+        !(member.servers.iter()).any(|it| client_host(&it.address) == host && is_reached(it))
     });
     lost.map(|server| {
         let host = client_host(&server.address);
         let port = server.address.rsplit(':').next().unwrap_or_default();
-        format!("{} (not connected)", super::peers::with_port(&host, port))
+        format!("{} {NOT_CONNECTED}", super::peers::with_port(&host, port))
     })
     .collect()
 }
@@ -157,5 +173,14 @@ mod tests {
             ]
         );
         assert_eq!(unreachable(&member), ["10.0.0.2:6647 (not connected)"]);
+
+        let former = ServerStatus {
+            id: ServerId::from_u128(9),
+            ..server(2, Phase::Stable, None)
+        };
+        member.servers.insert(0, former);
+        let rebuilt = &raft_report(&member, None).members[1];
+        assert_eq!(rebuilt.matched, Some(7));
+        assert_eq!(rebuilt.former_ids, [ServerId::from_u128(9).to_string()]);
     }
 }

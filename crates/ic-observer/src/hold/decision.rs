@@ -1,4 +1,4 @@
-//! Decides whether the zones that are held back would lose a port.
+//! Decides whether the zones that are held back have shown all the switches that they have.
 //!
 //! Before OVN 26.03, an active `ovn-ic` keeps writing to the southbound database: its ports, and a datapath for every
 //! switch in its copy of the northbound one. So one zone can show what all zones with the same copy need. A standby and a
@@ -30,10 +30,8 @@ pub struct HoldEvidence {
     pub hosts: Vec<HostEvidence>,
     /// Time for which this server has watched the zones being held.
     pub duration: Duration,
-    /// Whether the northbound database lacks a transit router, or a switch that has ports.
-    pub lacks_used_switch: bool,
-    /// Whether there have been datapaths, and the northbound database has the switches of all of them.
-    pub has_all_switches: bool,
+    /// Whether any switch has a datapath.
+    pub has_datapaths: bool,
     /// Whether zones are registered, and no host is known for any: their rows are older than this server's memory.
     pub has_only_older_rows: bool,
 }
@@ -50,8 +48,8 @@ impl HostEvidence {
 }
 
 impl HoldEvidence {
-    /// Returns whether the zones can be served without losing a port.
-    pub fn is_nothing_missing(&self) -> bool {
+    /// Returns whether the southbound database shows every switch that these zones would miss.
+    pub fn is_complete(&self) -> bool {
         let has_seen_all = self.duration >= RECONNECT_TIME;
         // The rows of a silent release are from before the loss, or from a new zone that has yet to reconnect.
         let has_rows = |host: &HostEvidence| {
@@ -63,7 +61,7 @@ impl HoldEvidence {
         };
         let witnesses = Vec::from_iter(self.hosts.iter().filter(|it| has_rows(it)));
         let has_complete_copy = |host: &HostEvidence| {
-            self.has_all_switches
+            self.has_datapaths
                 && host.transaction.is_some()
                 && witnesses.iter().any(|it| it.has_copy_of(host))
         };
@@ -71,8 +69,7 @@ impl HoldEvidence {
         let has_shown_ports = |host: &HostEvidence| {
             has_seen_all && (has_rows(host) || host.is_connected() && !host.is_silent)
         };
-        !self.lacks_used_switch
-            && !witnesses.is_empty()
+        !witnesses.is_empty()
             && (self.hosts.iter()).all(|it| has_complete_copy(it) || has_shown_ports(it))
     }
 }
@@ -110,10 +107,8 @@ mod tests {
             ("active active", "complete", at_once),
             ("active standby unconnected", "complete", at_once),
             ("active silent", "complete", never),
-            ("active active", "used switch missing", never),
-            ("active standby", "unused switch missing", later),
-            ("active silent", "unused switch missing", never),
-            ("active unconnected", "unused switch missing", never),
+            ("active standby", "no datapath", later),
+            ("active unconnected", "no datapath", never),
             ("silent-with-rows silent-with-other-copy", "complete", never),
             ("standby", "complete", never),
             ("restarted silent", "complete", never),
@@ -125,11 +120,10 @@ mod tests {
                 let evidence = HoldEvidence {
                     hosts: hosts.split_whitespace().map(host).collect(),
                     duration,
-                    lacks_used_switch: rows == "used switch missing",
-                    has_all_switches: !rows.ends_with("missing"),
+                    has_datapaths: rows != "no datapath",
                     has_only_older_rows: rows == "older",
                 };
-                evidence.is_nothing_missing()
+                evidence.is_complete()
             });
             assert_eq!(verdicts, expected, "{hosts}: {rows}");
         }

@@ -18,7 +18,7 @@ const MAX_COMMANDS: usize = 20;
 /// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
 pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue {
     let what = text!(
-        "The northbound database was created empty, so ovn-ic at {} is held back",
+        "The northbound database was created empty or from a backup, so ovn-ic at {} is held back",
         listed(hosts, |it| text!("{:address}", it), "and")
     );
     let names = listed(switches, |it| text!("{:name}", it), "and");
@@ -30,9 +30,8 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
     let remedy = text!(
         "Do not restart `ovn-ic`: a restart bypasses this protection, and the zone could lose \
          its ports. If the server was started without its data volume, or without settings such \
-         as `NODE_IPS` or `TS_NUM`, fix its configuration. Otherwise restore a backup from \
-         before the loss, or create {}. The zones are released at most 60 s after you last add a \
-         switch. If nothing is missing, or you meant to start empty, run `ovn-ic-db zone \
+         as `NODE_IPS` or `TS_NUM`, fix its configuration; otherwise restore a backup from \
+         before the loss, or create {}. If no missing switch is needed, run `ovn-ic-db zone \
          release`.",
         missing
     );

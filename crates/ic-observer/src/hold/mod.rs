@@ -1,5 +1,8 @@
-//! Follows the zones that the members hold back from a northbound database that was created empty, and says when that
-//! ends.
+//! Follows the zones that the members hold back from a northbound database that was created empty or from a backup, and
+//! says when that ends.
+//!
+//! It never ends by itself while a switch is known to be missing, even one without ports: a zone that has yet to return
+//! may use it.
 
 pub mod decision;
 pub mod issue;
@@ -40,13 +43,14 @@ pub(crate) struct HoldWatch {
     pub(crate) own: Option<UnfilledDatabase>,
     /// The held hosts, each with [`HostEvidence::served`].
     pub(crate) hosts: BTreeMap<String, (HeldHost, usize)>,
-    /// The missing switches that have had a datapath. A new zone deletes these as often as the held ones write them.
+    /// The missing switches that the zones are known to have had. Their rows do not last: a new zone deletes the
+    /// datapaths, and so does a restore.
     pub(crate) missing: BTreeSet<String>,
     /// Since when hosts have been held, and all sessions visible.
     pub(crate) watched_since: Option<Timestamp>,
     /// Since when nothing has been missing.
     pub(crate) complete_since: Option<Timestamp>,
-    /// The last tick during the hold.
+    /// The last tick during the hold, or 0 before the first one.
     pub(crate) last_tick: Timestamp,
 }
 
@@ -54,7 +58,7 @@ impl HoldWatch {
     /// Notes the datapaths of missing switches in a commit.
     pub(crate) fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
         if self.own.is_none() || self.hosts.is_empty() {
-            return self.missing.clear();
+            return;
         }
         for (_, row) in rows {
             if let Some(Row::Datapath {
@@ -63,9 +67,16 @@ impl HoldWatch {
                 ..
             }) = row
                 && !contents.has_switch(switch)
-                && self.missing.len() < MAX_SWITCHES
             {
-                self.missing.insert(switch.clone());
+                self.add_missing([switch.clone()]);
+            }
+        }
+    }
+
+    pub(crate) fn add_missing(&mut self, names: impl IntoIterator<Item = String>) {
+        for name in names {
+            if self.missing.len() < MAX_SWITCHES {
+                self.missing.insert(name);
             }
         }
     }

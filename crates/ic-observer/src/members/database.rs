@@ -40,7 +40,7 @@ impl Members {
         let voters = seen.members.iter().filter(|member| member.votes);
         let (mut all, mut connected, mut unsteady) = (0, 0, 0);
         for voter in voters {
-            all += 1;
+            all += 1 + u32::try_from(voter.former_ids.len()).unwrap_or(u32::from(u16::MAX));
             match self.impairment(now, own, &voter.host) {
                 None => connected += 1,
                 Some(Impairment::LosesLeader) => unsteady += 1,

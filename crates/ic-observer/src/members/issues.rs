@@ -20,6 +20,10 @@ pub const MIN_DISK_FREE: u64 = 100 << 20;
 /// How long before its end a certificate is a finding.
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 86_400);
 
+/// The effect of a lost quorum.
+pub(super) const WITHOUT_QUORUM: &str = "Zones keep their existing routes, and traffic continues. New subnets, gateways \
+    and zones are not propagated until there is a quorum.";
+
 /// Returns what is wrong with the members now.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let databases = members.databases(now);
@@ -31,8 +35,10 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let mut issues = Vec::new();
     if let Some(database) = unserved {
         let joining = super::joining::own(members, now, database);
-        issues.push(joining.unwrap_or_else(|| no_quorum(members, now, database, &list)));
+        let cause = joining.or_else(|| super::former_ids::lost_quorum(members, now, database));
+        issues.push(cause.unwrap_or_else(|| no_quorum(members, now, database, &list)));
     } else {
+        issues.extend(super::former_ids::issues(members, now, &databases));
         issues.extend(membership::differences(members, now, &databases));
     }
     for member in &list {
@@ -139,10 +145,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     };
     let kind = FindingKind::NoQuorum;
     let mut issue = Issue::critical(kind, "quorum".to_owned(), what, remedy);
-    issue.effect = Text::from(
-        "Zones keep their existing routes, and traffic continues. New subnets, gateways and zones \
-         are not propagated until there is a quorum.",
-    );
+    issue.effect = Text::from(WITHOUT_QUORUM);
     let first = Text::from(
         "If the other members are lost permanently, you can start a new cluster from this member's data: ",
     );

@@ -9,6 +9,7 @@ use ic_view::view::{Command, FindingKind, Impairment, Member, Severity, Timestam
 
 use super::phrases::{ELECTION_TIME, issue};
 use super::{Members, RESTART_TIME};
+use crate::reports::member::NOT_CONNECTED;
 use crate::wording;
 
 pub(super) fn issues(members: &Members, now: Timestamp, list: &[Member]) -> Vec<Issue> {
@@ -55,6 +56,8 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
             is_address_of(address, &member.host)
                 && members.fresh(now, &member.host).is_some()
                 && member.loopback_address.is_none()
+                // Members dial the former ID of a rebuilt node in vain.
+                && !members.wait_of_node(now, &member.host).is_some_and(|it| it.has_no_file && address.ends_with(NOT_CONNECTED))
                 && !is_congested(&member.host)
         })
     };

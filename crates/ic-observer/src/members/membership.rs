@@ -18,6 +18,17 @@ impl Members {
         BTreeSet::from_iter(hosts).into_iter().cloned().collect()
     }
 
+    /// Returns whether a node takes itself for a member, although this server's cluster does not have it.
+    pub(super) fn is_outside(&self, report: &MemberReport) -> bool {
+        let lacks_node =
+            |own: &RaftReport| has_vote(own, &self.own) && !has_vote(own, &report.host);
+        report.databases.iter().any(|database| {
+            let own = (self.own_report()).and_then(|it| super::raft_of(it, &database.name));
+            (database.raft.as_ref()).is_some_and(|it| !it.has_left && has_vote(it, &report.host))
+                && own.is_some_and(lacks_node)
+        })
+    }
+
     pub(super) fn has_both_votes(&self, host: &str) -> bool {
         self.own_clusters().all(|raft| has_vote(raft, host))
     }
@@ -41,7 +52,10 @@ pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
     };
     let host = &members.own;
     let what = text!("Node {:address} was removed from {}", host, cluster);
-    let remedy = Text::from("Stop ovn-ic-db on that node, or restart it to rejoin the cluster.");
+    let remedy = text!(
+        "It is no longer a member, so stop ovn-ic-db on that node. To let it join again, run `ovn-ic-db cluster add` on \
+         a member, unless one has the node in `NODE_IPS`, and restart the node."
+    );
     let (kind, severity) = (FindingKind::MemberRemoved, Severity::Critical);
     let mut issue = issue(kind, severity, "removed", host, what, remedy);
     issue.effect =
@@ -156,6 +170,11 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
         if let Some(wait) = members.wait_of_node(now, host) {
             members.advise_joining(now, host, wait, &mut issue);
             issue.evidence = super::joining::evidence(wait);
+        }
+        if members.outside.contains_key(host) {
+            issue.remedy = text!("The node has the database files of another cluster, such as one that `ovn-ic-db cluster recover` has replaced. Stop it, move those files away, and start it again.");
+            let steps = ["set-aside", "start"].into_iter();
+            issue.commands = steps.filter_map(|it| members.script_command(host, it)).collect();
         }
         issue.grace = RESTART_TIME;
         Some(issue)

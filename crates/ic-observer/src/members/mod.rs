@@ -8,6 +8,7 @@ mod database;
 mod delay;
 mod differences;
 mod files;
+mod former_ids;
 mod impaired;
 pub mod issues;
 mod joining;
@@ -65,6 +66,8 @@ pub struct Members {
     joining: BTreeMap<String, (Timestamp, JoinWait)>,
     /// The nodes at which a standalone server answers, and when it last did.
     standalone: BTreeMap<String, Timestamp>,
+    /// The nodes that are not members and have the files of one, and when they last reported that.
+    outside: BTreeMap<String, Timestamp>,
 }
 
 /// What is known of a server.
@@ -100,6 +103,11 @@ impl Members {
             return;
         }
         self.standalone.remove(&report.host);
+        if self.is_outside(&report) {
+            self.outside.insert(report.host.clone(), now);
+        } else {
+            self.outside.remove(&report.host);
+        }
         match wait_of(&report) {
             Some(wait) => self
                 .joining
@@ -124,6 +132,7 @@ impl Members {
         }
         self.joining.remove(host);
         self.standalone.remove(host);
+        self.outside.remove(host);
         let server = self.servers.entry(host.to_owned()).or_default();
         let mut why = why.to_owned();
         wording::shorten(&mut why, 100);
@@ -137,6 +146,7 @@ impl Members {
         let is_clustered = !members.is_empty();
         (self.joining).retain(|_, (reported, _)| now.since(*reported) <= MAX_REPORT_AGE);
         (self.standalone).retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
+        (self.outside).retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
         let own = &self.own;
         self.servers.retain(|host, server| {
             host == own || members.contains(host) || (!is_clustered && server.report.is_some())

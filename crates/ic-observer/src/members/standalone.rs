@@ -6,17 +6,12 @@ use ic_view::view::{Database, FindingKind, Severity, Timestamp};
 
 use super::Members;
 use super::phrases::{ELECTION_TIME, issue, what_is_left};
-use crate::reports::member::{DatabaseReport, MemberReport};
+use crate::reports::member::MemberReport;
 
 impl Members {
     /// Returns whether a report is from a standalone server, while this one belongs to a cluster.
     pub fn is_stray(&self, report: &MemberReport) -> bool {
-        // A member that is still loading its files reports no cluster either, but also no schema.
-        let is_standalone =
-            |it: &DatabaseReport| it.raft.is_none() && !it.schema_version.is_empty();
-        let has_no_cluster =
-            !report.databases.is_empty() && report.databases.iter().all(is_standalone);
-        (has_no_cluster || report.is_standalone_ovsdb)
+        (report.is_standalone() || report.is_standalone_ovsdb)
             && report.host != self.own
             && self.own_clusters().next().is_some()
     }
@@ -69,5 +64,23 @@ pub(super) fn issues(members: &Members, databases: &[Database]) -> Vec<Issue> {
         }
         issue
     };
-    members.standalone.keys().map(of_host).collect()
+    let others = members.standalone.keys().map(of_host);
+    others.chain(own_issue(members)).collect()
+}
+
+/// Returns an issue if this server turns zones away, as a cluster expects a member at its address.
+fn own_issue(members: &Members) -> Option<Issue> {
+    let member: &String = members.own_report()?.expected_by.as_ref()?;
+    let what = text!(
+        "This server is empty and standalone, but the cluster of {:address} expects a member here",
+        member
+    );
+    let remedy = text!(
+        "Restart it with the cluster's settings, including `NODE_IPS` and its `LOCAL_IP`. If it is meant to be \
+         standalone, remove it from that cluster and from its `NODE_IPS`, and then restart it."
+    );
+    let (kind, severity) = (FindingKind::MemberStandalone, Severity::Critical);
+    let mut issue: Issue = issue(kind, severity, "standalone", &members.own, what, remedy);
+    issue.effect = text!("It serves no zones, as they would delete their transit switches.");
+    Some(issue)
 }

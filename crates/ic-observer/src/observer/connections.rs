@@ -37,6 +37,7 @@ impl Observer {
             held: (self.hold.own.iter())
                 .flat_map(|it| it.held.clone())
                 .collect(),
+            missing_switches: self.hold.missing.iter().cloned().collect(),
             lock_owner: self.writers.lock_owner().map(str::to_owned),
         }
     }

@@ -1,6 +1,6 @@
 //! Updates the hold from the sessions of all members, and decides when it ends.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use ic_view::finding::Issue;
@@ -34,10 +34,30 @@ impl Observer {
         let has_lasted = |start: Option<Timestamp>, time| {
             start.is_some_and(|start| self.hold.last_tick.since(start) >= time)
         };
-        if has_lasted(self.hold.own.as_ref()?.last_addition, FILL_TIME) {
+        let last_addition: Option<Timestamp> = self.hold.own.as_ref()?.last_addition;
+        if self.lacks_switch() {
+            return None;
+        }
+        if has_lasted(last_addition, FILL_TIME) {
             return Some(HoldEnd::Filled);
         }
         has_lasted(self.hold.complete_since, SETTLE_TIME).then_some(HoldEnd::NothingMissing)
+    }
+
+    /// Returns the switches and routers that keep the hold from ending, as far as their names are known.
+    pub(super) fn missing_switches(&self) -> Vec<String> {
+        if self.hold.own.is_none() {
+            return Vec::new();
+        }
+        let mut names: BTreeSet<String> = self.hold.missing.clone();
+        names.extend(self.contents.missing_switches().map(|it| it.0.to_owned()));
+        Vec::from_iter(names)
+    }
+
+    fn lacks_switch(&self) -> bool {
+        !self.hold.missing.is_empty()
+            || self.contents.missing_switches().next().is_some()
+            || self.contents.lacks_used_switch()
     }
 
     /// Brings the hold up to date, and returns its issue.
@@ -45,25 +65,31 @@ impl Observer {
         if self.hold.own.is_none() {
             return self.after_hold(now);
         }
-        (self.hold.last_tick, self.hold.hosts) = (now, self.held_hosts(now));
+        self.hold.hosts = self.held_hosts(now);
+        // A member that was away has not seen the rows that showed them.
+        let reported = self.peers.clients().flat_map(|it| &it.missing_switches);
+        self.hold.add_missing(reported.cloned());
+        self.hold.missing.retain(|it| !self.contents.has_switch(it));
+        // Later, and without held zones, such rows are those of a switch that a client has just deleted.
+        if std::mem::replace(&mut self.hold.last_tick, now) == 0 || !self.hold.hosts.is_empty() {
+            let present = self.contents.missing_switches().map(|it| it.0.to_owned());
+            self.hold.add_missing(present);
+        }
         if self.hold.hosts.is_empty() {
             (self.hold.watched_since, self.hold.complete_since) = (None, None);
             return None;
         }
         let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
         self.hold.watched_since = is_visible.then(|| self.hold.watched_since.unwrap_or(now));
-        self.hold.missing.retain(|it| !self.contents.has_switch(it));
-        let mut missing = self.hold.missing.clone();
-        missing.extend(self.contents.missing_switches().map(|it| it.0.to_owned()));
-        let evidence = self.hold_evidence(now, sightings, missing.is_empty());
-        let is_complete = is_visible && evidence.is_nothing_missing();
+        let evidence = self.hold_evidence(now, sightings);
+        let is_complete = is_visible && !self.lacks_switch() && evidence.is_complete();
         self.hold.complete_since = is_complete.then(|| self.hold.complete_since.unwrap_or(now));
 
         let hosts = self.hold.hosts.values().zip(&evidence.hosts);
         let hosts = hosts
             .filter(|((it, _), known)| now.since(it.last) <= MAX_PAUSE || known.southbound > 0);
         let hosts = Vec::from_iter(hosts.map(|((it, _), _)| it.host.clone()));
-        let issue = || issue::held(&hosts, &Vec::from_iter(missing), &self.contents);
+        let issue = || issue::held(&hosts, &self.missing_switches(), &self.contents);
         (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue()))
     }
 
@@ -82,7 +108,7 @@ impl Observer {
                 issue.remedy.clone()
             );
             // Without a datapath, no zone has shown which switches it needs.
-            if !self.contents.has_datapaths() || self.contents.lacks_used_switch() {
+            if !self.contents.has_datapaths() || self.lacks_switch() {
                 issue.commands = vec![issue::restore(), issue::release()];
             }
         }
@@ -122,12 +148,7 @@ impl Observer {
         hosts
     }
 
-    fn hold_evidence(
-        &self,
-        now: Timestamp,
-        sightings: &[Sighting],
-        lacks_none: bool,
-    ) -> HoldEvidence {
+    fn hold_evidence(&self, now: Timestamp, sightings: &[Sighting]) -> HoldEvidence {
         let zones = count(self.zones.iter().filter_map(|it| self.host_of(&it.name)));
         let open = sightings.iter().filter(|it| it.connected_since.is_some());
         let mut southbound = count(open.map(|it| it.host.as_str()));
@@ -144,8 +165,7 @@ impl Observer {
         HoldEvidence {
             hosts: hosts.collect(),
             duration: now.since(self.hold.watched_since.unwrap_or(now)),
-            lacks_used_switch: self.contents.lacks_used_switch(),
-            has_all_switches: lacks_none && self.contents.has_datapaths(),
+            has_datapaths: self.contents.has_datapaths(),
             has_only_older_rows: zones.is_empty()
                 && self.zones.iter().next().is_some()
                 && self.northbound_sessions().is_empty(),

@@ -383,6 +383,7 @@ impl Observer {
             members: self.members.members(now),
             not_joined: self.members.not_joined(),
             switches: self.contents.switches(),
+            missing_switches: self.missing_switches(),
             zones: self.zones.to_vec(),
             findings: self.tracker.findings().to_vec(),
             pending: self.tracker.pending().to_vec(),

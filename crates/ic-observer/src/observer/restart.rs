@@ -37,6 +37,7 @@ impl Observer {
             findings,
             deleted_switches: self.deleted_switches.switches.clone(),
             withdrawals: self.withdrawals.all.clone(),
+            missing_switches: self.hold.missing.iter().cloned().collect(),
             ..Remembered::default()
         })
     }
@@ -56,6 +57,7 @@ impl Observer {
             self.presence.restore(zone);
         }
         self.former_findings = remembered.findings;
+        self.hold.add_missing(remembered.missing_switches);
         self.deleted_switches.restore(remembered.deleted_switches);
         self.withdrawals.replace(remembered.withdrawals);
     }

@@ -156,6 +156,9 @@ pub struct ClientReport {
     pub withdrawals: Option<Vec<Withdrawal>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldHost>,
+    /// The switches that the zones are known to have had, and that keep the hold from ending.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_switches: Vec<String>,
 }
 
 /// A host whose `ovn-ic` is held back from a northbound database that was created empty.

@@ -10,6 +10,10 @@ use super::clients::ClientReport;
 use super::guard::GuardReport;
 use super::syncs::SlowSyncs;
 use super::tls::TlsReport;
+use crate::remembered::KnownTransactions;
+
+/// How a Raft port ends in [`MemberReport::unreachable`].
+pub const NOT_CONNECTED: &str = "(not connected)";
 
 /// The client that has made a commit, if it is a client of this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,6 +102,22 @@ pub struct MemberReport {
     pub guard: GuardReport,
     /// The recent elections that it knows of.
     pub elections: Vec<Election>,
+    /// The transactions of its northbound database, while that holds back the zones of an earlier one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactions_of_hold: Option<KnownTransactions>,
+    /// The member whose cluster expects a member at its address, if it is standalone and therefore serves no zones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expected_by: Option<String>,
+}
+
+impl MemberReport {
+    /// Returns whether it shows that both databases are standalone.
+    pub fn is_standalone(&self) -> bool {
+        // A member that is still loading its files reports no cluster either, but also no schema.
+        let is_standalone =
+            |it: &DatabaseReport| it.raft.is_none() && !it.schema_version.is_empty();
+        !self.databases.is_empty() && self.databases.iter().all(is_standalone)
+    }
 }
 
 /// An election that has replaced a leader that was lost. Transfers of the leadership are not among them.
@@ -157,6 +177,8 @@ pub struct JoinWait {
     pub reason: String,
     /// Whether its own name does not resolve to it, so that it neither listens nor connects.
     pub lacks_address: bool,
+    /// Whether it asks to join under a new server ID, as it has no member's file. False from earlier versions.
+    pub has_no_file: bool,
     /// The nodes whose Raft port it cannot connect to.
     pub unreachable: Vec<String>,
     /// The nodes whose names do not resolve.
@@ -235,6 +257,9 @@ pub struct RaftMember {
     /// Whether a long message to it makes progress, or it waits for a slow disk. Only the leader and the member itself
     /// know that; `None` from others, and from earlier versions.
     pub is_busy: Option<bool>,
+    /// The IDs of further voters at its host, which are left over from before the node was rebuilt.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_ids: Vec<String>,
 }
 
 /// Since when a server knows of a finding.

@@ -124,6 +124,32 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 }));
             }
         }
+        ["a", "client", "has", "filled", "the", "database"] => {
+            for server in &mut scene.servers {
+                let unfilled = UnfilledDatabase {
+                    held: Vec::new(),
+                    last_addition: Some(now),
+                };
+                server.observer.set_unfilled(Some(unfilled));
+            }
+        }
+        [
+            name,
+            verb @ ("adds" | "deletes"),
+            "the",
+            "datapath",
+            "of",
+            switch,
+        ] => {
+            let datapath = Row::Datapath {
+                switch: (*switch).to_owned(),
+                key: 98,
+                is_router: false,
+                owner: None,
+            };
+            let row = Some(datapath).filter(|_| *verb == "adds");
+            scene.write(name, vec![(format!("datapath {switch}"), row)]);
+        }
         ["hold", verb @ ("begins" | "ends")] => {
             for server in &mut scene.servers {
                 let unfilled = (*verb == "begins").then(UnfilledDatabase::default);

@@ -414,6 +414,8 @@ impl Scene {
                 is_busy: (!server.program.ends_with("earlier")
                     && (self.leader == Some(i) || i == j))
                     .then_some(member.is_busy),
+                former_ids: (member.faults.contains("former-ids").then_some(["a1", "a2"]))
+                    .map_or_else(Vec::new, |ids| ids.map(str::to_owned).to_vec()),
             }
         });
         let has = |fault| server.faults.contains(fault);

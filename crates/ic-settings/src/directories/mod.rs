@@ -1,5 +1,7 @@
 //! The directories for databases, sockets and logs, and the names of the files in them.
 
+pub mod ovn_ctl;
+
 use std::env;
 use std::fmt;
 use std::fs;

@@ -137,7 +137,7 @@ finding_kinds! {
     FollowerOnly,
     /// Clients keep leaving the leader, as they have seen newer data than it has.
     StaleData,
-    /// The northbound database was created empty, and holds back the zones of an earlier one.
+    /// The northbound database was created empty or from a backup, and holds back the zones of an earlier one.
     EmptyDatabase,
     /// A zone writes the same row many times a second.
     WriteLoop,

@@ -52,6 +52,9 @@ pub struct View {
     pub not_joined: Vec<String>,
     /// The transit switches and routers, by name.
     pub switches: Vec<Switch>,
+    /// The transit switches and routers that the zones have had, and that a new northbound database lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_switches: Vec<String>,
     /// The zones, by name.
     pub zones: Vec<Arc<Zone>>,
     /// What is wrong. Critical findings come first, then the oldest.

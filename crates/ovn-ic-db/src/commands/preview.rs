@@ -1,5 +1,6 @@
 //! What a change would do, for all commands that change the rules or replace rows of zones, and the question before it.
 
+use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -65,8 +66,8 @@ pub fn check_known(access: &AccessReport, old: &Rules, new: &Rules) -> anyhow::R
     }
 }
 
-/// Returns the missing transit switches that held zones are known to have.
-pub fn awaited_switches(view: &View) -> impl Iterator<Item = &str> {
+/// Returns the missing transit switches that the zones are known to have. Version 0.3 names them only in its finding.
+pub fn awaited_switches(view: &View) -> BTreeSet<&str> {
     let accepted = view.accepted.iter().flat_map(|it| &it.finding);
     let findings = view.findings.iter().chain(accepted);
     let findings = findings.filter(|it| it.kind == FindingKind::EmptyDatabase);
@@ -76,6 +77,8 @@ pub fn awaited_switches(view: &View) -> impl Iterator<Item = &str> {
             Subject::Switch(name) => Some(name.as_str()),
             _ => None,
         })
+        .chain(view.missing_switches.iter().map(String::as_str))
+        .collect()
 }
 
 impl Preview {

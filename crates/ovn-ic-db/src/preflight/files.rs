@@ -1,12 +1,17 @@
 //! Whether the database files fit the settings.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use ic_bootstrap::ClusterData;
 use ic_files::inspection::{Inspected, Problem, inspect};
 use ic_files::local_file::{check_address, check_name};
+use ic_node::member::own_contents::cluster_data;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::{Settings, tls_rows};
+use ovsdb_net::address::Host;
+use ovsdb_net::peer::client_host;
 use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_util::text::shell_word;
 
@@ -102,9 +107,51 @@ pub fn check(settings: &Settings, directory: &Path, found: &mut Objections) {
             Err(error) => found.errors.push(error.to_string()),
         }
     }
+    found.warnings.extend(files.iter().filter_map(former_ids));
+    found.warnings.extend(late_creator(settings, &files));
     if is_member && settings.cluster.is_none() {
         found.warnings.push(
             "the databases are those of a cluster's member, but NODE_IPS is not set".to_owned(),
         );
     }
+}
+
+/// Returns a warning if a file lists several voters at one host. Stopping any server may then cost the quorum.
+fn former_ids(file: &ExistingFile) -> Option<String> {
+    let servers = file.member()?.servers()?;
+    let mut hosts: BTreeSet<String> = BTreeSet::new();
+    let all = servers.values().map(|address| client_host(address));
+    let rebuilt: BTreeSet<String> = all.filter(|host| !hosts.insert(host.clone())).collect();
+    let (name, control) = (
+        file.database.database(),
+        Directories::control_name(file.database),
+    );
+    (!rebuilt.is_empty()).then(|| {
+        format!(
+            "{name} has {} voters on {} hosts, as former server IDs of {} still count. Remove them before you stop a \
+             server: `ovn-appctl -t /var/run/ovn/{control} cluster/status {name}` on the leader shows which IDs are \
+             silent, and `cluster/kick {name} ID` removes one. Without a quorum, only `ovn-ic-db cluster recover` helps",
+            servers.len(),
+            hosts.len(),
+            Vec::from_iter(rebuilt).join(", ")
+        )
+    })
+}
+
+/// Returns a warning if this node has standalone databases, and the settings select another one to create the cluster.
+fn late_creator(settings: &Settings, files: &[ExistingFile]) -> Option<String> {
+    let nodes = &settings.cluster.as_ref()?.nodes;
+    let selected: &Host = nodes.leader.as_ref().or(nodes.all.first())?;
+    let has_data = |file: &ExistingFile| {
+        let contents = file.contents.as_ref().ok().filter(|it| it.member.is_none());
+        let version = contents.and_then(|it| it.version.as_ref());
+        version.is_some_and(|it| cluster_data(it, &settings.transit_switches) == ClusterData::Other)
+    };
+    (*selected != nodes.listed(&nodes.own) && files.iter().any(has_data)).then(|| {
+        format!(
+            "this node has standalone data, but serves nothing until {selected} has started. If the others have a \
+             cluster, their data replaces it; to create the cluster here at once, list this node first in NODE_IPS, \
+             without LEADER_IP"
+        )
+    })
 }

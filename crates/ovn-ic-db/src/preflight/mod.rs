@@ -4,7 +4,7 @@ pub mod files;
 mod ports;
 
 use ic_settings::config::has_databases;
-use ic_settings::directories::Directories;
+use ic_settings::directories::{Directories, ovn_ctl};
 use ic_settings::{Settings, TlsSettings};
 use ovsdb_daemon::settings::Environment;
 
@@ -49,6 +49,9 @@ pub fn check(
     };
     let directory = directory_of(settings);
     files::check(settings, &directory, &mut found);
+    if settings.directories.databases.is_none() {
+        (found.errors).extend(ovn_ctl::check_none_overlooked(&directory).err());
+    }
     if let Predecessor::Known(running) = predecessor
         && has_databases(&directory_of(running))
         && !has_databases(&directory)

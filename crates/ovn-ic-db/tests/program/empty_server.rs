@@ -66,7 +66,24 @@ fn zone_of_a_lost_database_is_held_until_a_restore() -> Result<()> {
     node.stop()?;
     std::fs::copy(node.path("saved/ovn_ic_nb_db.db"), node.file("nb"))?;
     node.start()?;
-    ensure!(resume(&node, FOREIGN)?.is_some(), "the backup has the mark");
+    ensure!(resume(&node, FOREIGN)?.is_none(), "the copy holds no zone");
+    node.cli().wait("zone release", 0, "All zones are served")?;
+    kill_and_start(&mut node)?;
+    ensure!(resume(&node, FOREIGN)?.is_some());
+    Ok(())
+}
+
+#[test]
+fn cluster_from_a_backup_holds_zones() -> Result<()> {
+    let mut node = Node::started()?;
+    node.cli().expect("backup saved", 0, "")?;
+    node.stop()?;
+    node.lose_disk()?;
+    node.cli().expect("restore --to db saved", 0, "")?;
+    let mut node = node.single_member()?;
+    node.start()?;
+    eventually(|| resume(&node, ZERO)?.context("a new zone is held"))?;
+    ensure!(resume(&node, FOREIGN)?.is_none());
     Ok(())
 }
 
@@ -123,11 +140,8 @@ fn hold_ends_when_the_switches_of_the_zones_exist() -> Result<()> {
     node.cli()
         .wait("zone release --dry-run", 0, "switch blue is missing")?;
     node.cli().expect("backup late", 0, "")?;
-    node.cli().wait(
-        "restore --dry-run late",
-        0,
-        "the backup lacks transit switch blue",
-    )?;
+    node.cli()
+        .wait("restore late", 0, "the backup lacks transit switch blue")?;
     ensure!(resume(&node, FOREIGN)?.is_none());
 
     node.stop()?;

@@ -19,6 +19,7 @@ mod health;
 mod help;
 mod http;
 mod interconnection;
+mod left_behind;
 mod log;
 mod lost_replies;
 mod no_room;

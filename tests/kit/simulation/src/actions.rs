@@ -249,6 +249,8 @@ impl Cluster {
             Action::Partition { .. }
             | Action::Configure { .. }
             | Action::CrashAtBackup { .. }
+            | Action::Recover { .. }
+            | Action::PutBackFirstFile { .. }
             | Action::Retire { .. } => self.trace.note("skipped"),
         }
     }

@@ -184,6 +184,7 @@ impl NodeSettings {
             addresses: addresses(),
             server,
             file,
+            data: ic_bootstrap::StandaloneData::None,
             remotes: Vec::new(),
             announcement: settings.announcement.clone(),
             transport: settings.wire.clone(),

@@ -171,6 +171,10 @@ pub enum Action {
     },
     /// A whole node is shut down for good.
     Retire { member: usize },
+    /// A whole node is stopped, gets `cluster recover`, and starts again.
+    Recover { member: usize },
+    /// A whole node is stopped, and gets back the file that it had as the only member.
+    PutBackFirstFile { member: usize },
 }
 
 impl fmt::Display for Action {
@@ -294,6 +298,8 @@ impl fmt::Display for Action {
                 write!(f, "{member} will {what} after {after} writes of a rename")
             }
             Action::Retire { member } => write!(f, "{member} is shut down for good"),
+            Action::Recover { member } => write!(f, "{member} recovers its cluster"),
+            Action::PutBackFirstFile { member } => write!(f, "{member} gets its first file back"),
         }
     }
 }

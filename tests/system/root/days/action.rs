@@ -36,6 +36,10 @@ pub enum Action {
     Rebuild,
     Grow,
     StartEmpty,
+    ReturnOldFiles,
+    BlankHost,
+    LateZone,
+    OutdatedBackup,
 }
 
 /// What an action takes out of service between its beginning and its end.
@@ -51,7 +55,7 @@ pub enum Scope {
 use Action::*;
 
 impl Action {
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 36] = [
         Crash,
         Stop,
         PowerCut,
@@ -84,7 +88,17 @@ impl Action {
         Rebuild,
         Grow,
         StartEmpty,
+        ReturnOldFiles,
+        BlankHost,
+        LateZone,
+        OutdatedBackup,
     ];
+
+    /// The slips of an operator during a recovery.
+    pub const SLIPS: [Self; 4] = [ReturnOldFiles, BlankHost, LateZone, OutdatedBackup];
+
+    /// The actions that start a server without its data, and so without its rules.
+    pub const EMPTY: [Self; 3] = [StartEmpty, BlankHost, LateZone];
 
     /// The actions that slow down the disk of one node, and those of all nodes.
     pub const SLOW: [Self; 2] = [SlowDisk, SlowDisks];
@@ -93,9 +107,11 @@ impl Action {
         match self {
             Crash | Stop | PowerCut | Freeze | FullDisk | LoseDisk | Isolate | Partition
             | DropIncoming | DropOutgoing | DropOneLink | CloseRaftPorts | ReplaceNode
-            | RemoveRunningNode => Scope::Node,
+            | RemoveRunningNode | BlankHost => Scope::Node,
             StopZone | CutZone | CutZoneNorthbound => Scope::Zone,
-            Recover | Rebuild | Grow | StartEmpty => Scope::Cluster,
+            Recover | Rebuild | Grow | StartEmpty | ReturnOldFiles | LateZone | OutdatedBackup => {
+                Scope::Cluster
+            }
             SlowDisk | SlowDisks | CrashAll | TransferLeader | Compact | Restore | AddSwitch
             | ChangeRules | SuspendGuard | RenewCertificates | MoveAddress => Scope::Nothing,
         }
@@ -105,8 +121,10 @@ impl Action {
         match self {
             SlowDisks | LoseDisk | CrashAll | Partition | DropIncoming | DropOutgoing
             | DropOneLink | CloseRaftPorts | TransferLeader | ReplaceNode | RemoveRunningNode
-            | Recover => setup.clustered,
+            | Recover | ReturnOldFiles | BlankHost => setup.clustered,
             Grow | StartEmpty => !setup.clustered,
+            // Without the rows that turn TLS on, no zone reaches the server to show what it lacks.
+            LateZone => !setup.clustered && setup.tls != Tls::Rows,
             ChangeRules | SuspendGuard => setup.guard != Guard::Off,
             RenewCertificates => setup.tls != Tls::Off,
             MoveAddress => setup.clustered && setup.virtual_address,
@@ -140,6 +158,8 @@ impl Action {
         match (self, second) {
             // An `ovn-ic` that restarts at an empty server loses its ports.
             (StartEmpty, _) | (_, StartEmpty) => false,
+            // These wait for the servers to notice the slip, which another step could prevent.
+            _ if Self::SLIPS.contains(&self) || Self::SLIPS.contains(&second) => false,
             // The restore would undo the other step.
             (Restore, AddSwitch) | (AddSwitch, Restore) => false,
             // The end of the first step would end the second one too.

@@ -67,7 +67,7 @@ impl Day {
     pub fn play(&mut self, round: &Round) -> Result<()> {
         self.turn += 1;
         let mut steps = self.resolve_targets(round)?;
-        if round.has_any(&[Action::SuspendGuard, Action::StartEmpty]) {
+        if round.has_any(&[Action::SuspendGuard]) || round.has_any(&Action::EMPTY) {
             self.outsiders.finish()?;
             self.outsiders.is_paused = true;
         }

@@ -11,6 +11,7 @@ mod outsiders;
 mod plan;
 mod sabotage;
 mod setup;
+mod slips;
 mod steps;
 mod writers;
 mod zones;
@@ -51,8 +52,8 @@ fn play_in(directory: &Path, plan: &Plan, played: &mut Plan) -> Result<()> {
 
 #[test]
 fn short_day_passes_all_checks() -> Result<()> {
-    // A round with slow disks can take longer than this whole day.
-    let plan = Plan::draw_without(1313, 7, &Action::SLOW);
+    // A round with slow disks or a slip can take longer than this whole day.
+    let plan = Plan::draw_without(1313, 7, &[&Action::SLOW[..], &Action::SLIPS].concat());
     // A new action changes what each seed draws. Choose a seed that covers as much then.
     expect![[r#"
         seed 1313, 7 steps: Setup { clustered: true, tls: Settings, guard: Certificates, host_names: true, virtual_address: true, timer: 1000, ovn: Newer }

@@ -111,6 +111,12 @@ impl Nodes {
             node.set_variable("LOCAL_IP", &hosts[number]);
             node.set_variable("OVN_IC_DB_ELECTION_TIMER", &self.setup.timer.to_string());
         }
+        self.launch_as_set(number)
+    }
+
+    /// Starts a node with the variables that it has.
+    pub fn launch_as_set(&mut self, number: usize) -> Result<()> {
+        let node = &mut self.all[number];
         let output = File::options()
             .create(true)
             .append(true)

@@ -116,7 +116,9 @@ impl Round {
             .steps
             .iter()
             .filter(|step| step.action.scope() == Scope::Node);
-        impaired.count() * 2 < setup.node_count() && !self.has_any(&[Action::StartEmpty])
+        let holds_zones =
+            self.has_any(&[Action::StartEmpty, Action::LateZone, Action::OutdatedBackup]);
+        impaired.count() * 2 < setup.node_count() && !holds_zones
     }
 
     /// Returns whether each zone that is not a target itself must keep working.

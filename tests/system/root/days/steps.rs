@@ -1,7 +1,5 @@
 //! The beginning and the end of each action. Tasks follow the manual.
 
-use std::fs;
-
 use anyhow::Result;
 use test_harness::node::Node;
 use test_harness::wait::eventually;
@@ -14,7 +12,7 @@ use super::ledger::Expected;
 use super::plan::Step;
 use super::setup::Tls;
 
-const BACKUP: &str = "backup --overwrite \"$DAY/backup\"";
+pub const BACKUP: &str = "backup --overwrite \"$DAY/backup\"";
 const RESTORE: &str = "restore \"$DAY/backup\"";
 
 /// Returns the packets that a step drops, as selectors of `ip rule`.
@@ -98,6 +96,10 @@ impl Day {
                 self.back_up_and_lose_all()?;
                 self.launch(0)?;
             }
+            ReturnOldFiles => self.return_old_files(target)?,
+            BlankHost => self.start_blank_host(owner, target)?,
+            LateZone => self.return_zone_late(owner)?,
+            OutdatedBackup => self.start_from_outdated_backup()?,
         }
         Ok(())
     }
@@ -141,16 +143,19 @@ impl Day {
                 })
             }
             StartEmpty => self.fill_empty_server(),
+            ReturnOldFiles => self.set_old_files_aside(target),
+            BlankHost => self.restart(target),
+            LateZone | OutdatedBackup => self.add_missing_switch(step.action == LateZone),
         }
     }
 
     /// Starts a node. Outsiders are among its first clients, as it must refuse them even before it has its rows.
-    fn launch(&mut self, node: usize) -> Result<()> {
+    pub fn launch(&mut self, node: usize) -> Result<()> {
         self.nodes.launch(node)?;
         self.send_outsiders(node)
     }
 
-    fn launch_the_others(&mut self) -> Result<()> {
+    pub fn launch_the_others(&mut self) -> Result<()> {
         for node in 0..self.nodes.setup.node_count() {
             if !self.nodes.all[node].runs() {
                 self.launch(node)?;
@@ -164,13 +169,13 @@ impl Day {
         self.launch(node)
     }
 
-    fn kill(&mut self, node: usize) -> Result<()> {
+    pub fn kill(&mut self, node: usize) -> Result<()> {
         self.nodes.all[node].check_alive()?;
         self.nodes.all[node].kill9();
         Ok(())
     }
 
-    fn wipe(&mut self, node: usize) -> Result<()> {
+    pub fn wipe(&mut self, node: usize) -> Result<()> {
         self.kill(node)?;
         self.nodes.all[node].lose_disk()
     }
@@ -184,7 +189,7 @@ impl Day {
         })
     }
 
-    fn allow_recent_loss(&mut self) -> Result<()> {
+    pub fn allow_recent_loss(&mut self) -> Result<()> {
         for writers in &mut self.writers {
             writers.close()?;
             writers.ledger.allow_recent_loss();
@@ -206,6 +211,11 @@ impl Day {
         for offset in [1, 2] {
             self.wipe((survivor + offset) % 3)?;
         }
+        self.recover_alone(survivor)
+    }
+
+    /// Makes a new cluster of one node, while the others are down.
+    pub fn recover_alone(&mut self, survivor: usize) -> Result<()> {
         self.nodes.all[survivor].stop()?;
         self.allow_recent_loss()?;
         self.nodes.try_run(survivor, "cluster recover --yes")?;
@@ -221,19 +231,25 @@ impl Day {
 
     fn rebuild(&mut self) -> Result<()> {
         self.back_up_and_lose_all()?;
-        for side in ["nb", "sb"] {
-            let backup = self.directory.join(format!("backup/ovn_ic_{side}_db.db"));
-            fs::copy(backup, self.nodes.all[0].file(side))?;
-        }
+        (self.nodes).try_run(0, &format!("{RESTORE} --to \"$DAY/0/db\""))?;
         self.launch(0)?;
         self.nodes.run(0, "health")
     }
 
     fn fill_empty_server(&mut self) -> Result<()> {
+        self.fill_empty_files()?;
+        self.record_after_empty_start()
+    }
+
+    pub fn fill_empty_files(&mut self) -> Result<()> {
         self.nodes.run(0, &format!("{RESTORE} --with-rules"))?;
         if self.nodes.setup.tls == Tls::Rows {
             self.restart(0)?;
         }
+        Ok(())
+    }
+
+    pub fn record_after_empty_start(&mut self) -> Result<()> {
         // A zone that reaches the empty southbound database first forgets the other zones until they are back. Its own
         // port is still checked: nothing would create that again.
         self.wait_for_new_subnets()?;

@@ -21,6 +21,7 @@ use ovsdb_server::standalone::DatabaseFile;
 
 use crate::member::give_way::{BackupReason, replace_with_joining};
 use crate::schemas::Schemas;
+use crate::standalone::marked_if_backup;
 
 /// The configuration of a new file.
 #[derive(Clone)]
@@ -72,6 +73,10 @@ pub fn create_cluster(
             "{}: belongs to a cluster; not creating another one in its place",
             file.path().display()
         ),
+        LocalFile::Removed(lock) => bail!(
+            "{}: belongs to a cluster; not creating another one in its place",
+            lock.file().display()
+        ),
         LocalFile::Damaged(damaged) => return Err(damaged.error),
     };
     let identity = &file.replayed().header.identity;
@@ -115,6 +120,9 @@ pub fn join_cluster(
         }
         LocalFile::Clustered(file) if state == LocalFileState::Left => {
             Ok(replace_with_joining(builder, file.into_lock(), BackupReason::Left, server_id)?.0)
+        }
+        LocalFile::Removed(lock) => {
+            Ok(replace_with_joining(builder, lock, BackupReason::Left, server_id)?.0)
         }
         LocalFile::Clustered(file) => {
             bail!("{}: is a member already", file.path().display())
@@ -211,6 +219,9 @@ impl FileBuilder {
         }
         let present = Arc::clone(file.version().schema());
         let mut version = file.version().clone();
+        if self.protects_zones {
+            version = marked_if_backup(self.database, &*self.fs, &file)?.unwrap_or(version);
+        }
         if let Some(conversion) = Conversion::of(self.schemas.at_startup(), &version, selected) {
             let (old, new) = conversion.ids();
             let reason = || self.schemas.reason_for_counters(self.database);

@@ -16,14 +16,15 @@ use ic_schemas::IcDatabase;
 use ovsdb_net::address::{Address, Host};
 use ovsdb_net::names;
 use ovsdb_raft::node::Node;
-use ovsdb_raft::wire::Announcement;
+use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::{block_if_many_rows, spawn_blocking_work};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-pub use self::queries::MembershipReply;
+pub use self::queries::{MembershipReply, NoReply, Survey};
 use ic_files::inspection::inspect_on;
+use ic_files::replaced_mark;
 use ic_protocol::added_nodes::AddedNodes;
 use ic_protocol::membership_query::Membership;
 use ic_settings::ClusterSettings;
@@ -94,6 +95,8 @@ impl ConflictContext {
         // entries that were never committed.
         let mut file_data: Option<FileData> = None;
         let mut conflicts: Option<ConflictDetector> = None;
+        // Whether the disk says that the cluster was replaced, or `None` until it has been read.
+        let mut is_marked: Option<bool> = None;
         let mut queries = JoinSet::new();
         let mut next_query = Instant::now();
         let (join_other, mut decisions) = mpsc::channel(1);
@@ -136,10 +139,10 @@ impl ConflictContext {
                 },
             };
             let now = Instant::now();
-            self.announce_cluster(node, member, &own, &connected, &mut reported);
+            let added: AddedNodes = AddedNodes::of(version);
+            self.announce_cluster(node, member, &own, &connected, &added, &mut reported);
             if let Some(cluster) = &self.cluster {
                 // A member that an operator has added is not a stale one.
-                let added = AddedNodes::of(version);
                 let is_added = |it: &&Host| added.addresses().any(|ip| names::has_address(it, ip));
                 let added = own.members.iter().filter(is_added);
                 let nodes = Vec::from_iter(cluster.nodes.all.iter().chain(added).cloned());
@@ -148,6 +151,12 @@ impl ConflictContext {
             let Some(conflicts) = self.conflicts(&mut conflicts, node) else {
                 continue;
             };
+            if is_marked.is_none() {
+                is_marked = Some(self.is_marked_as_replaced(id).await);
+            }
+            if is_marked == Some(true) {
+                conflicts.set_replaced();
+            }
             for foreign in node.foreign_members() {
                 if let Some(host) = Host::of_address(&foreign.address) {
                     let nodes = foreign.announcement.as_ref().and_then(connected_nodes);
@@ -168,8 +177,18 @@ impl ConflictContext {
                 }
             }
             let action = conflicts.decide(&own, now);
+            if let ConflictAction::Replaced(_) = action {
+                // The file is read before the conflict is reported, and clients must not be served meanwhile.
+                if !std::mem::replace(&mut reported.suspended, true) {
+                    node.suspend(true);
+                }
+                if is_marked == Some(false) {
+                    is_marked = Some(self.mark_as_replaced(id).await);
+                }
+            }
             if let ConflictAction::Discard(_)
             | ConflictAction::AskAdministrator(_)
+            | ConflictAction::Replaced(_)
             | ConflictAction::NoMajority(_) = action
                 && file_data.is_none()
             {
@@ -177,7 +196,7 @@ impl ConflictContext {
                 // The next check decides with this data.
                 continue;
             }
-            if action == ConflictAction::Keep {
+            if let ConflictAction::Keep | ConflictAction::Outlive(_) = action {
                 file_data = None;
             }
             let foreign = match reported.dials {
@@ -260,6 +279,19 @@ impl ConflictContext {
             *conflicts = Some(new);
         }
         conflicts.as_mut()
+    }
+
+    async fn is_marked_as_replaced(&self, cluster: ClusterId) -> bool {
+        let (fs, path) = (self.host.file_system(), self.path.clone());
+        let exists = spawn_blocking_work(move || replaced_mark::exists(&*fs, &path, cluster));
+        matches!(exists.await, Ok(Ok(true)))
+    }
+
+    /// Returns whether the mark is on the disk. After a failure, the next check tries again.
+    async fn mark_as_replaced(&self, cluster: ClusterId) -> bool {
+        let (fs, path) = (self.host.file_system(), self.path.clone());
+        let create = spawn_blocking_work(move || replaced_mark::create(&*fs, &path, cluster));
+        matches!(create.await, Ok(Ok(())))
     }
 
     /// Reads the database file with all entries of its log, including those that are not known to be committed.

@@ -1,11 +1,12 @@
 //! Asks other nodes at their client ports which cluster they belong to. An `ovsdb-server` answers that, too.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ic_protocol::membership_query::{Membership, is_unreachable, query_membership};
 use ovsdb_net::address::{Address, Host, Transport};
-use ovsdb_net::client::keys;
+use ovsdb_net::client::{CallError, Client, keys};
 use ovsdb_raft::wire::ClusterId;
 use tokio::task::JoinSet;
 
@@ -19,12 +20,36 @@ const MAX_START_DELAY: Duration = Duration::from_secs(1);
 /// The address of a node, and the cluster that its server belongs to.
 pub type MembershipReply = (Host, Membership);
 
+/// Why a query has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoReply {
+    Unreachable,
+    /// A server has accepted the connection and closed it, as its guard or its TLS settings do not admit this node.
+    Closed,
+}
+
+fn is_closed(error: &CallError) -> bool {
+    let kinds: [ErrorKind; 2] = [ErrorKind::ConnectionReset, ErrorKind::BrokenPipe];
+    matches!(error, CallError::Closed)
+        || matches!(error, CallError::Io(error) if kinds.contains(&error.kind()))
+}
+
+/// What the other nodes reply before a member is started.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The nodes with members of other clusters. The new member does not connect to them.
+    pub foreign: Vec<MembershipReply>,
+    /// Whether another node belongs to the member's own cluster.
+    pub has_fellow: bool,
+    /// Whether such a node is connected to a quorum.
+    pub has_leader: bool,
+}
+
 impl ConflictContext {
-    /// Queries all nodes before a member is started, and returns those with members of other clusters. The new member
-    /// does not connect to them.
+    /// Queries all nodes before a member is started.
     ///
     /// Returns as soon as a node of this cluster is connected to its quorum, as that one handles conflicts already.
-    pub async fn find_foreign_members(&self, own: ClusterId) -> Vec<MembershipReply> {
+    pub async fn survey(&self, own: ClusterId) -> Survey {
         let nodes = self.cluster.iter().flat_map(|cluster| {
             let others = cluster
                 .nodes
@@ -35,16 +60,21 @@ impl ConflictContext {
         });
         let mut queries: JoinSet<Option<MembershipReply>> =
             nodes.map(|node| self.query(node)).collect();
-        let mut foreign = Vec::new();
+        let mut survey: Survey = Survey::default();
         let deadline = tokio::time::Instant::now() + MAX_START_DELAY;
         while let Ok(Some(reply)) = tokio::time::timeout_at(deadline, queries.join_next()).await {
             match reply {
-                Ok(Some(reply)) if reply.1.cluster != own => foreign.push(reply),
-                Ok(Some((_, membership))) if membership.connected => break,
+                Ok(Some(reply)) if reply.1.cluster != own => survey.foreign.push(reply),
+                Ok(Some((_, membership))) => {
+                    (survey.has_fellow, survey.has_leader) = (true, membership.connected);
+                    if membership.connected {
+                        break;
+                    }
+                }
                 _ => {}
             }
         }
-        foreign
+        survey
     }
 
     /// Asks the server on a node which cluster it belongs to. Returns `None` if it does not reply or has no cluster.
@@ -52,23 +82,42 @@ impl ConflictContext {
         &self,
         node: Host,
     ) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
+        let database: &str = self.database.database();
+        let asking = self.ask(&node, move |client| query_membership(client, database));
+        async move { Some((node, asking.await.ok()??)) }
+    }
+
+    /// Connects to the client port of a node, and runs `query` there.
+    pub(in crate::member) fn ask<T, Q, F>(
+        &self,
+        node: &Host,
+        query: Q,
+    ) -> impl Future<Output = Result<T, NoReply>> + Send + use<T, Q, F>
+    where
+        Q: Fn(Client) -> F + Send + Sync,
+        F: Future<Output = Result<T, CallError>> + Send,
+    {
         // If this node has keys, the others probably log or refuse each connection without TLS, and operators would look
         // for a client that lacks a certificate.
         let remotes = self.has_keys().then_some(true).into_iter().chain([false]);
-        let remotes: Vec<Address> = remotes.map(|tls| self.server(&node, tls)).collect();
-        let (database, host) = (self.database.database(), Arc::clone(&self.host));
+        let remotes: Vec<Address> = remotes.map(|tls| self.server(node, tls)).collect();
+        let host = Arc::clone(&self.host);
         async move {
+            let mut failure: NoReply = NoReply::Unreachable;
             for remote in remotes {
-                let query =
-                    async { query_membership(host.connect(&remote).await?, database).await };
+                let asking = async { query(host.connect(&remote).await?).await };
                 // Neither a timeout nor a closed port shows that the node lacks TLS.
-                match tokio::time::timeout(REPLY_TIMEOUT, query).await.ok()? {
-                    Ok(membership) => return membership.map(|membership| (node, membership)),
-                    Err(error) if is_unreachable(&error) => return None,
+                let Ok(result) = tokio::time::timeout(REPLY_TIMEOUT, asking).await else {
+                    return Err(NoReply::Unreachable);
+                };
+                match result {
+                    Ok(reply) => return Ok(reply),
+                    Err(error) if is_unreachable(&error) => return Err(NoReply::Unreachable),
+                    Err(error) if is_closed(&error) => failure = NoReply::Closed,
                     Err(_) => {}
                 }
             }
-            None
+            Err(failure)
         }
     }
 

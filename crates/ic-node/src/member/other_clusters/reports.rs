@@ -6,7 +6,9 @@ use ic_bootstrap::conflict::{
     ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
 };
 use ic_bootstrap::{ClusterData, NodeReport};
+use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -42,6 +44,7 @@ impl ConflictContext {
         member: &ClusteredDatabase,
         own: &ClusterSummary,
         connected: &[String],
+        added: &AddedNodes,
         reported: &mut ReportedState,
     ) {
         let leadership = member.leadership().borrow().clone();
@@ -58,7 +61,10 @@ impl ConflictContext {
         };
         // All members know these spellings, whatever their settings have.
         let connected = connected.iter().filter_map(|it| Host::of_address(it));
-        let report = NodeReport::member(own.id, data, has_leader, connected.collect());
+        let report = NodeReport {
+            listed: self.listed_nodes(own, added),
+            ..NodeReport::member(own.id, data, has_leader, connected.collect())
+        };
         let announcement = report.announce(self.features.clone());
         let announcement = self.schemas.announce(announcement);
         if reported.announcement.as_ref() != Some(&announcement) {
@@ -71,6 +77,15 @@ impl ConflictContext {
             let others = others.map(|cluster| cluster.other_addresses(self.database));
             node.dial_also(others.unwrap_or_default());
         }
+    }
+
+    /// Returns the nodes that may join with the file of a former member, or `None` without `NODE_IPS`. Names come with their
+    /// addresses, as such a node may know itself by either.
+    fn listed_nodes(&self, own: &ClusterSummary, added: &AddedNodes) -> Option<BTreeSet<Host>> {
+        let mut nodes: BTreeSet<Host> = own.members.clone();
+        nodes.extend(self.cluster.as_ref()?.nodes.all.iter().cloned());
+        let addresses = (nodes.iter().flat_map(names::addresses)).chain(added.addresses());
+        Some(addresses.map(Host::from).chain(nodes.clone()).collect())
     }
 
     /// Executes the part of `action` that does not stop the member, and reports the conflict if it has changed.
@@ -106,12 +121,15 @@ impl ConflictContext {
                 }
                 return;
             }
-            ConflictAction::Suspend(other) | ConflictAction::Discard(other) => (other, false),
+            ConflictAction::Suspend(other)
+            | ConflictAction::Discard(other)
+            | ConflictAction::Outlive(other) => (Some(other), false),
             ConflictAction::NoMajority(other) | ConflictAction::AskAdministrator(other) => {
-                (other, true)
+                (Some(other), true)
             }
+            ConflictAction::Replaced(other) => (other, true),
         };
-        let nodes = conflicts.nodes_of(other);
+        let nodes: BTreeSet<Host> = other.map(|it| conflicts.nodes_of(it)).unwrap_or_default();
         let reported_conflict = reported.conflict.as_ref();
         // A changed list of nodes alone is not reported again.
         if reported_conflict.is_some_and(|reported_conflict| reported_conflict.action == action) {
@@ -129,7 +147,7 @@ impl ConflictContext {
         };
         let text = conflict.to_string();
         match action {
-            ConflictAction::AskAdministrator(_) => {
+            ConflictAction::AskAdministrator(_) | ConflictAction::Replaced(_) => {
                 tracing::error!(db = self.database.short(), "{text}")
             }
             _ => tracing::warn!(db = self.database.short(), "{text}"),

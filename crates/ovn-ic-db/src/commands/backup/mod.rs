@@ -74,8 +74,8 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
     let mut written = WrittenFiles::default();
     for export in exports {
         let path = backup_path(&flags.directory, export.database);
-        let comment = format!("ovn-ic-db backup of {}", export.remote);
-        let size = write_for_user(&path, &export.version, &comment, policy);
+        let source = format!("backup of {}", export.remote);
+        let size = write_for_user(&path, &export.version, &source, policy);
         let size = size.with_context(|| written.describe())?;
         written.add(&path);
         let stale = match export.is_current {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use ic_files::backup::copied;
 use ic_files::backup::write::{OverwritePolicy, write};
 use ic_files::empty_mark;
 use ovsdb_daemon::program;
@@ -20,14 +21,14 @@ use crate::progress::Progress;
 pub fn write_for_user(
     path: &Path,
     version: &Version,
-    comment: &str,
+    source: &str,
     policy: OverwritePolicy,
 ) -> anyhow::Result<u64> {
-    // A server that starts from this file has not started empty.
+    // A server that starts from this file adds a mark of its own.
     let version = &empty_mark::removed_from(version)?;
     let progress = Progress::wait(format!("writing {}", path.display()));
     let is_new = !path.try_exists().unwrap_or(true);
-    let written = write(path, version, comment, policy);
+    let written = write(path, version, &copied::comment(source), policy);
     progress.clear();
     let size = written?;
     let new_file = is_new.then(|| path.to_owned()).into_iter();

@@ -53,7 +53,6 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
     {
         program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
     }
-    let mut was_added = false;
     let names: Vec<_> = found
         .iter()
         .map(|removal| removal.database.database())
@@ -61,7 +60,7 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
     let removed: Vec<String> = found.iter().map(|it| client_host(&it.address)).collect();
     for removal in found {
         let name = removal.database.database();
-        was_added |= remove_and_revoke(local, &removal, host)
+        remove_and_revoke(local, &removal, host)
             .await
             .context(name)?;
         print_step(
@@ -72,15 +71,9 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
     print_step(
         &flags.local,
         &format!(
-            "If ovn-ic-db is started on {host} with NODE_IPS and LOCAL_IP, it joins again while there is a quorum.\n"
+            "If ovn-ic-db is started on {host}, it joins again while a member has it in NODE_IPS, or after ovn-ic-db cluster add {host}.\n"
         ),
     );
-    if was_added {
-        let text = format!(
-            "While the guard is enforcing, first run ovn-ic-db cluster add {host} again.\n"
-        );
-        print_step(&flags.local, &text);
-    }
     let event = format!("removed member {host}");
     let host = canonical(host);
     local
@@ -113,12 +106,12 @@ fn warning(zones: &[Arc<Zone>], member: &str) -> Option<String> {
     ))
 }
 
-/// Removes a member, and takes back `cluster add`. Returns whether the node had been added.
+/// Removes a member, and takes back `cluster add`.
 async fn remove_and_revoke(
     local: &LocalMembers,
     removal: &Removal,
     host: &str,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<()> {
     let (database, host) = (removal.database, canonical(host));
     let was_added = permissions::exists(local, database, &host).await?;
     let revoke = async || permissions::revoke(local, database, &host).await;
@@ -131,7 +124,7 @@ async fn remove_and_revoke(
         let failure = "the member was removed, but may still join again; repeat the command";
         revoke().await.context(failure)?;
     }
-    Ok(was_added)
+    Ok(())
 }
 
 /// Takes back `cluster add` for a node that is not a member.

@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use ic_client::call_once;
 use ic_protocol::methods::INTERCONNECTION;
-use ic_view::view::Member;
+use ic_view::view::{Finding, FindingKind, Member, Subject};
 use ovsdb_net::address::Address;
 use serde::Deserialize;
 
-/// The part of the view that has the members.
+/// The part of the view that has the members and the findings.
 #[derive(Debug, Deserialize)]
 pub struct MemberView {
     server: String,
     members: Vec<Member>,
+    #[serde(default)]
+    findings: Vec<Finding>,
 }
 
 impl MemberView {
@@ -25,6 +27,13 @@ impl MemberView {
 
     /// Returns why the node is unhealthy, or `None` if the view adds nothing to its status.
     pub fn fault(&self) -> Option<String> {
+        let is_blank_host = |it: &&Finding| {
+            it.kind == FindingKind::MemberStandalone
+                && it.subjects == [Subject::Member(self.server.clone())]
+        };
+        if let Some(finding) = self.findings.iter().find(is_blank_host) {
+            return Some(finding.what.to_string());
+        }
         let own = self.members.iter().find(|it| it.host == self.server)?;
         if let Some(impairment) = own.impairment.filter(|it| it.needs_history()) {
             let words = impairment.words();

@@ -84,10 +84,10 @@ fn describe(database: &Summary) -> String {
     if let (false, Some(decision)) = (server.healthy, decision) {
         return decision.clone();
     }
-    let joining = server
+    let outside = server
         .member()
-        .filter(|it| it.state == MemberState::Joining);
-    if let Some(reason) = joining.and_then(|member| member.troubles.first()) {
+        .filter(|it| matches!(it.state, MemberState::Joining | MemberState::Left));
+    if let Some(reason) = outside.and_then(|member| member.troubles.first()) {
         return format!("no leader ({state}): {reason}");
     }
     let mut troubles = server.member().into_iter().flat_map(|it| &it.troubles);

@@ -1,5 +1,6 @@
 //! Restores a backup to a running server, in one transaction.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -46,6 +47,7 @@ pub struct RestoreTarget {
     /// The difference without the mark of a database that was created empty, which is not data. `None` if it has none.
     shown: Option<Difference>,
     key_changes: Vec<KeyChange>,
+    hold_warnings: Vec<String>,
     /// The parameters of `transact`, and the number of `wait` operations at their beginning.
     transaction: (String, usize),
 }
@@ -85,6 +87,7 @@ impl RestoreTarget {
         limit: Duration,
     ) -> anyhow::Result<RestoreTarget> {
         let name = backup.database.database();
+        let servers: ServerAddresses = remotes.clone();
         let remotes = remotes.of(backup.database);
         let mut leader =
             ServerConnection::find(remotes, name, LeaderRequirement::Leader, limit).await?;
@@ -101,7 +104,7 @@ impl RestoreTarget {
             .and_then(|wanted| live_values::keep(&present.version, wanted, counter))
             .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
         let wanted = live_rules::keep(&present.version, wanted, rules)?;
-        let wanted = empty_mark::removed_from(&wanted)?;
+        let mut wanted = empty_mark::removed_from(&wanted)?;
         let shown = match empty_mark::value(&present.version) {
             Some(_) => Some(Difference::between(
                 &empty_mark::removed_from(&present.version)?,
@@ -109,6 +112,13 @@ impl RestoreTarget {
             )),
             None => None,
         };
+        let mut hold_warnings: Vec<String> = Vec::new();
+        if let Some(mark) = empty_mark::value(&present.version) {
+            hold_warnings = reasons_to_hold(&wanted, &ViewQuery { servers, limit }).await;
+            if !hold_warnings.is_empty() {
+                wanted = empty_mark::added_to(&wanted, Some(mark))?;
+            }
+        }
         let difference = Difference::between(&present.version, &wanted);
         let transaction = params(&present, &difference);
         if !difference.is_empty() {
@@ -125,6 +135,7 @@ impl RestoreTarget {
             difference,
             shown,
             key_changes,
+            hold_warnings,
             transaction,
         })
     }
@@ -179,20 +190,9 @@ impl RestoreTarget {
         Ok(Some(preview))
     }
 
-    /// Returns a warning for each switch that held zones have and the backup lacks. A restore ends the hold, and the
-    /// newest backup may be one of the empty server.
-    pub async fn harms_to_held_zones(&self, query: &ViewQuery) -> Vec<String> {
-        if empty_mark::value(&self.present.version).is_none() {
-            return Vec::new();
-        }
-        let Ok(reply) = query.view(None).await else {
-            return Vec::new();
-        };
-        let names = live_values::switch_names(&self.wanted);
-        awaited_switches(&reply.view)
-            .filter(|name| !names.contains(*name))
-            .map(|name| format!("the backup lacks transit switch {name}: zones will delete it, with their ports on it"))
-            .collect()
+    /// Returns why the restore does not end the hold. Empty if it does, or if there is none.
+    pub fn hold_warnings(&self) -> Vec<String> {
+        self.hold_warnings.clone()
     }
 
     /// Returns the connection to the server.
@@ -266,4 +266,20 @@ pub async fn restore_one(
             target.leader.remote
         ),
     }
+}
+
+/// Returns the reasons for which held zones could lose ports with the switches of `wanted`. The newest backup may be
+/// older than a switch, or one of the empty server.
+async fn reasons_to_hold(wanted: &Version, query: &ViewQuery) -> Vec<String> {
+    const RELEASE: &str = "or run `ovn-ic-db zone release`";
+    let Ok(reply) = query.view(None).await else {
+        return vec![format!(
+            "the server does not say which transit switches the zones need: they stay held back until it knows, {RELEASE}"
+        )];
+    };
+    let names: BTreeSet<String> = live_values::switch_names(wanted);
+    let missing = awaited_switches(&reply.view).into_iter();
+    (missing.filter(|name| !names.contains(*name)))
+        .map(|name| format!("the backup lacks transit switch {name}: the zones stay held back until you add it, {RELEASE}"))
+        .collect()
 }

@@ -79,8 +79,7 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
         }
         let mut preview = preview.unwrap_or_default();
         for target in &targets {
-            let harms = target.harms_to_held_zones(&query).await;
-            preview.effects.harms.splice(..0, harms);
+            preview.effects.harms.splice(..0, target.hold_warnings());
         }
         if !dry_run {
             preview.confirm(may_ask)?;
@@ -158,8 +157,8 @@ fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> anyhow:
     for backup in backups {
         let path = backup_path(to, backup.database);
         if !dry_run {
-            let comment = format!("ovn-ic-db restore of {}", backup.path.display());
-            let size = write_for_user(&path, &backup.version, &comment, OverwritePolicy::Keep);
+            let source = format!("restore of {}", backup.path.display());
+            let size = write_for_user(&path, &backup.version, &source, OverwritePolicy::Keep);
             size.with_context(|| written.describe())?;
             written.add(&path);
         }

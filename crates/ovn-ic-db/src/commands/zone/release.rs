@@ -1,4 +1,5 @@
-//! `ovn-ic-db zone release`: serves the zones that a northbound database holds back because it was created empty.
+//! `ovn-ic-db zone release`: serves the zones that a northbound database holds back because it was created empty
+//! or from a backup.
 
 use std::process::ExitCode;
 
@@ -46,7 +47,8 @@ fn preview_of(view: &View) -> Preview {
         "zones delete each transit switch that this database lacks, with their ports on it"
             .to_owned(),
     ];
-    harms.extend(awaited_switches(view).map(|name| format!("transit switch {name} is missing")));
+    let missing = awaited_switches(view).into_iter();
+    harms.extend(missing.map(|name| format!("transit switch {name} is missing")));
     let mut preview = Preview::default();
     preview.effects.harms = harms;
     preview

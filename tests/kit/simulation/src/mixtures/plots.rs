@@ -11,10 +11,12 @@ const FORMED: u64 = 18_000;
 /// Adds the steps of one plot to a story.
 pub(super) fn add_second_cluster(story: &mut Story, random: &mut Random) {
     let mut plot = Plot { story, random };
-    match plot.random.below(8) {
+    match plot.random.below(14) {
         0..3 => plot.reinstall_majority(),
         3..5 => plot.isolate_new_nodes(),
-        7 if plot.story.members == 3 => plot.replace_node(),
+        5..8 if plot.story.members == 3 => plot.replace_node(),
+        8..10 => plot.recover_minority(),
+        10..12 if plot.story.members >= 3 => plot.put_back_first_file(),
         _ => plot.start_apart(),
     }
     if plot.random.coin() {
@@ -91,10 +93,11 @@ impl Plot<'_> {
         self.add(0, configure(3, after));
         let down = FORMED + self.random.below(15_000);
         self.add(0, Action::Restart { member: 3, down });
-        let (member, down) = (2, 30_000);
-        let leave = match self.random.coin() {
-            true => Action::Retire { member },
-            false => Action::Restart { member, down },
+        // The members list the node for at most 35 s, so it may return before or after that.
+        let (member, down) = (2, 30_000 + self.random.below(20_000));
+        let leave = match self.random.below(4) {
+            0 => Action::Retire { member },
+            _ => Action::Restart { member, down },
         };
         self.add(FORMED, leave);
         let at = FORMED + 1_000 + self.random.below(10_000);
@@ -105,6 +108,37 @@ impl Plot<'_> {
             self.add(at, configure(member, after));
             self.add(at, Action::Restart { member, down });
         }
+    }
+
+    /// One node recovers the cluster while the others are down. They return with their old files.
+    fn recover_minority(&mut self) {
+        // The loss of the recovered node's disk would leave no cluster that may serve.
+        (self.story.steps).retain(|step| !matches!(step.action, Action::Wipe { .. }));
+        let survivor: usize = self.random.index(self.story.members);
+        for member in (0..self.story.members).filter(|member| *member != survivor) {
+            let down: u64 = 2_000 + self.random.below(30_000);
+            self.add(FORMED, Action::Restart { member, down });
+        }
+        self.add(FORMED + 1_000, Action::Recover { member: survivor });
+        self.maybe_write(FORMED + 3_000, 20_000, survivor);
+    }
+
+    /// The first node starts alone, and later returns with its file from that time.
+    fn put_back_first_file(&mut self) {
+        // A node that reaches no leader cannot know that its file is old.
+        (self.story.steps).retain(|step| matches!(step.action, Action::Write { .. }));
+        for member in 1..self.story.members {
+            self.add(
+                0,
+                Action::Restart {
+                    member,
+                    down: FORMED,
+                },
+            );
+        }
+        let (member, down) = (0, 5_000 + self.random.below(5_000));
+        self.add(2 * FORMED, Action::Restart { member, down });
+        self.add(2 * FORMED + 2_000, Action::PutBackFirstFile { member });
     }
 
     /// Divides the nodes. The first side has at least one node, and at most half of them.

@@ -56,6 +56,9 @@ impl Nodes {
             self.trace
                 .count("replaced nodes that return and cannot find the leader");
         }
+        if self.nodes.iter().any(|node| self.is_rightly_out(node)) {
+            self.trace.count("removed nodes that stay out");
+        }
         self.check_files()
     }
 
@@ -84,7 +87,13 @@ impl Nodes {
 
     fn in_service(&self) -> impl Iterator<Item = &Node> {
         let nodes = self.nodes.iter().filter(|node| !node.is_retired());
-        nodes.filter(|node| !self.cannot_find_leader(node))
+        nodes.filter(|node| !self.cannot_find_leader(node) && !self.is_rightly_out(node))
+    }
+
+    /// Returns whether a removed node stays out, and no member has it in `NODE_IPS`.
+    fn is_rightly_out(&self, node: &Node) -> bool {
+        let mut members = self.nodes.iter().filter(|other| other.member().is_some());
+        node.stays_out() && !members.any(|other| other.listed_nodes().contains(&node.number))
     }
 
     /// Returns whether a node without a member and the leader lack each other in `NODE_IPS`, as a replaced node and its
@@ -102,6 +111,10 @@ impl Nodes {
 
     /// Returns the present state, or why the nodes may not stay in it.
     fn judge(&self) -> Result<End, String> {
+        // The administrator's recovery overrules the majority.
+        if let Some(cluster) = self.ledger.recovered_cluster() {
+            return self.judge_majority(cluster);
+        }
         let majorities = self.in_service().map(|node| self.majority_for(node));
         let majorities: Vec<_> = majorities.collect::<BTreeSet<_>>().into_iter().collect();
         if let [Some(cluster)] = majorities[..] {
@@ -133,7 +146,11 @@ impl Nodes {
                 return Err(format!("node {number} has no member"));
             };
             let serves = member.leadership().borrow().connected;
-            let has_data = || node.database_file().is_some_and(|it| !it.rows.is_empty());
+            // The members of a replaced cluster also keep a file without rows.
+            let has_data = || {
+                self.ledger.recovered_cluster().is_some()
+                    || node.database_file().is_some_and(|it| !it.rows.is_empty())
+            };
             let problem = match (node.cluster() == Some(cluster), node.needs_decision()) {
                 (true, false) if serves => continue,
                 (true, false) => "does not serve clients",

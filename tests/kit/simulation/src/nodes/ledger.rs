@@ -39,6 +39,10 @@ struct State {
     connected: BTreeMap<usize, Period>,
     /// The nodes that an administrator has told to join the other cluster.
     told_to_join: BTreeSet<usize>,
+    /// When another node with a member last had each node in its `NODE_IPS`.
+    listed: BTreeMap<usize, Instant>,
+    /// The cluster that `cluster recover` has made.
+    recovered: Option<Uuid>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -91,6 +95,18 @@ impl Ledger {
         }
     }
 
+    pub fn is_listed(&self, node: usize) {
+        self.state.lock().listed.insert(node, Instant::now());
+    }
+
+    pub fn recovered(&self, cluster: Uuid) {
+        self.state.lock().recovered = Some(cluster);
+    }
+
+    pub fn recovered_cluster(&self) -> Option<Uuid> {
+        self.state.lock().recovered
+    }
+
     pub fn told_to_join(&self, node: usize) {
         self.state.lock().told_to_join.insert(node);
     }
@@ -119,8 +135,14 @@ impl Ledger {
         self.trace
             .note(format_args!("node {node} renames its file to {name}"));
         let mut state = self.state.lock();
-        let event = if name.contains(".left-") {
+        let is_listed: bool =
+            (state.listed.get(&node)).is_some_and(|at| at.elapsed() <= MAX_MAJORITY_AGE);
+        let event = if name.contains(".left-") && !is_listed {
+            Err("joins again after its removal, although no member lists it".to_owned())
+        } else if name.contains(".left-") {
             Ok("files renamed to .left")
+        } else if state.recovered == Some(cluster) {
+            Err("leaves the recovered cluster".to_owned())
         } else if !name.contains(".gave-way-") {
             Err(format!("names its backup {name}"))
         } else if state.told_to_join.contains(&node) {

@@ -105,6 +105,14 @@ impl Nodes {
             if let Some(cluster) = self.majority_for(node) {
                 self.ledger.has_majority(node.number, cluster);
             }
+            if node.member().is_some() {
+                let listed = node.listed_nodes().iter().filter(|it| **it != node.number);
+                listed.for_each(|other| self.ledger.is_listed(*other));
+            }
+            if node.leads_with_old_copy() {
+                let number: usize = node.number;
+                (self.trace).fault(format!("node {number} elects itself with an old file"));
+            }
             if node.is_connected_to_majority() {
                 self.ledger.is_connected_to_majority(node.number);
             }
@@ -141,6 +149,8 @@ impl Nodes {
                 self.nodes[member].start_after(milliseconds(down));
             }
             Action::Retire { member } => self.nodes[member].retire(),
+            Action::Recover { member } => self.nodes[member].recover(),
+            Action::PutBackFirstFile { member } => self.nodes[member].put_back_first_file(),
             Action::Wipe { member } => self.nodes[member].wipe(),
             Action::Configure {
                 member,

@@ -10,6 +10,7 @@ use ovsdb::json::Document;
 use ovsdb_file::FileSystem;
 use ovsdb_file::testing::{SimulatedDisk, Writeback};
 use ovsdb_raft::node::Node as RaftMember;
+use ovsdb_raft::status::{MemberState, MemberStatus};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::own_transaction;
@@ -44,6 +45,10 @@ pub struct Node {
     earlier: Option<ProcessLifetime>,
     next_start: Option<Instant>,
     is_retired: bool,
+    /// The database file from the first time that this node was the only member.
+    first_file: Option<Vec<u8>>,
+    /// Whether that file was put back.
+    has_old_copy: bool,
     ledger: Arc<Ledger>,
     trace: Trace,
 }
@@ -70,6 +75,8 @@ impl Node {
             earlier: None,
             next_start: None,
             is_retired: false,
+            first_file: None,
+            has_old_copy: false,
             ledger,
             trace,
         }
@@ -83,6 +90,9 @@ impl Node {
             self.trace.count("crashes during or after a rename");
             self.stop();
             self.start_after(RESTART_DELAY);
+        }
+        if self.first_file.is_none() && self.leads_alone() {
+            self.first_file = self.disk.read(&database_file());
         }
         let is_due = self.next_start().is_some_and(|at| at <= Instant::now());
         if is_due && self.earlier.as_ref().is_none_or(ProcessLifetime::has_ended) {
@@ -185,6 +195,34 @@ impl Node {
         self.disk = empty_disk(self.seed, self.number, self.lost_disks, &self.disk_delay);
     }
 
+    /// Does what `ovn-ic-db cluster recover` does, if the node has a member's file.
+    pub fn recover(&mut self) {
+        self.crash(false);
+        self.start_after(RESTART_DELAY);
+        if let Some(cluster) = rows::recover(self.disk.mount(), &database_file()) {
+            self.trace.count("recovered clusters");
+            self.ledger.recovered(cluster);
+        }
+    }
+
+    pub fn put_back_first_file(&mut self) {
+        self.crash(false);
+        if let Some(bytes) = &self.first_file {
+            self.trace.count("old copies that are put back");
+            self.disk.put(&database_file(), bytes);
+            self.has_old_copy = true;
+        }
+    }
+
+    fn leads_alone(&self) -> bool {
+        let leads = |member: Arc<ClusteredDatabase>| member.leadership().borrow().leading.is_some();
+        self.member().is_some_and(leads) && self.raft().is_some_and(|it| it.members().len() == 1)
+    }
+
+    pub fn leads_with_old_copy(&self) -> bool {
+        self.has_old_copy && self.leads_alone()
+    }
+
     pub fn configure(&mut self, nodes: Vec<usize>, leader: Option<usize>) {
         (self.variables.nodes, self.variables.leader) = (nodes, leader);
     }
@@ -276,9 +314,20 @@ impl Node {
 
     /// Returns whether `status` asks an administrator for a decision, with or without a member.
     pub fn needs_decision(&self) -> bool {
-        let members = self.process.as_ref().map(|it| &it.context.members);
-        let admin = members.and_then(|members| members.get(DATABASE.database()));
-        admin.is_some_and(|admin| admin.status().decision.is_some())
+        self.status().is_some_and(|it| it.decision.is_some())
+    }
+
+    /// Returns whether `status` says that the node is no longer a member, and does not try to join.
+    pub fn stays_out(&self) -> bool {
+        self.member().is_none()
+            && self
+                .status()
+                .is_some_and(|it| it.state == MemberState::Left)
+    }
+
+    fn status(&self) -> Option<MemberStatus> {
+        let members = &self.process.as_ref()?.context.members;
+        Some(members.get(DATABASE.database())?.status())
     }
 
     pub fn database_file(&self) -> Option<FileContents> {

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
+use ic_bootstrap::lineage;
 use ic_files::inspection::inspect_on;
 use ovsdb::Uuid;
 use ovsdb_engine::Version;
 use ovsdb_file::FileSystem;
+use ovsdb_raft::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
 
 use super::DATABASE;
 
@@ -51,4 +54,26 @@ pub fn read_file(fs: &dyn FileSystem, path: &Path) -> Option<FileContents> {
         cluster: identity.cluster_id.filter(|_| inspected.version.is_some()),
         rows: inspected.version.as_ref().map(rows).unwrap_or_default(),
     })
+}
+
+/// Replaces a member's file by that of a new cluster with its rows. Returns that cluster, or `None` if there is no such file.
+pub fn recover(fs: Arc<dyn FileSystem>, path: &Path) -> Option<Uuid> {
+    let file = inspect_on(&*fs, path, &|_| {}).ok()?;
+    let (member, version) = file.member.zip(file.version)?;
+    let cluster_id: Uuid = lineage::successor(member.header.identity.cluster_id?, Uuid::new_v4());
+    let spec: NewClusterSpec = NewClusterSpec {
+        server_id: Uuid::new_v4(),
+        cluster_id,
+        eid: Uuid::new_v4(),
+        election_timer: Some(member.election_timer()),
+        local_address: member.header.identity.local_address,
+        date: 0,
+        comment: None,
+        start_after: Position::default(),
+    };
+    let contents: NewLogFile = NewLogFile::new_cluster(spec, &version).expect("an address");
+    let lock = fs.lock(path).expect("no process");
+    ClusterFile::replace(Arc::clone(&fs), lock, &contents).expect("a new file");
+    fs.sync_dir(path.parent()?).expect("a directory");
+    Some(cluster_id)
 }

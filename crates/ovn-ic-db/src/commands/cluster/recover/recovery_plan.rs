@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
+use ic_bootstrap::lineage;
 use ic_files::inspection::{Recovered, TransactionFacts};
 use ic_protocol::added_nodes::AddedNodes;
 use ic_settings::NEW_CLUSTER_TIMER;
@@ -83,9 +84,11 @@ impl RecoveryPlan {
                 ovsdb_util::text::line(&added.join(", "))
             );
         }
+        let old: Option<Uuid> = (file.member.as_ref()).and_then(|it| it.header.identity.cluster_id);
         let spec = NewClusterSpec {
             server_id: Uuid::new_v4(),
-            cluster_id: Uuid::new_v4(),
+            cluster_id: old
+                .map_or_else(Uuid::new_v4, |old| lineage::successor(old, Uuid::new_v4())),
             eid: Uuid::new_v4(),
             local_address: local_address.to_owned(),
             election_timer: (timer != DEFAULT_ELECTION_TIMER).then_some(timer),
@@ -137,7 +140,7 @@ fn describe_member(member: &Replayed, rows: usize, last_transaction: &Transactio
         let _ = write!(text, "\n    {server} at {address}");
     }
     text.push_str(
-        "\n  They cannot join the new cluster with their old files: stop them, and move their database files away before you start them again.",
+        "\n  If they return, they stop serving as soon as they reach the new cluster, unless they run a version before 0.4.0. To let them join it, move their database files away.",
     );
     text
 }

@@ -1,0 +1,66 @@
+//! Recognizes a backup that was put into the database directory. It may lack transit switches that the zones have, as
+//! an empty database does, and so gets the [`empty_mark`](crate::empty_mark).
+//!
+//! The sign is in the comment of the backup's only transaction, so its rows are exactly those of the database. The first
+//! write or compaction by any server removes it. This form is stored data.
+
+use std::path::Path;
+
+use ovsdb_file::{FileSystem, LogError, Magic, Reader, Record};
+
+/// How the record with the rows begins.
+const RECORD_START: &[u8] = br#"{"_comment":"ovn-ic-db "#;
+/// How its comment ends.
+const SIGN: &str = " (not served yet)";
+
+/// Returns the comment for a backup. `source` says where its rows are from.
+pub fn comment(source: &str) -> String {
+    format!("ovn-ic-db {source}{SIGN}")
+}
+
+/// Returns whether a standalone file is a backup that no server has written to. Blocks.
+pub fn is_unserved(fs: &dyn FileSystem, path: &Path) -> Result<bool, LogError> {
+    let mut reader: Reader = Reader::open(fs, path, Some(Magic::Json))?;
+    let _schema: Option<Record> = reader.next_record()?;
+    let end: String = format!(r#"{SIGN}","_date":"#);
+    let has_sign: bool = reader.next_record()?.is_some_and(|rows| {
+        rows.json.starts_with(RECORD_START)
+            && memchr::memmem::find(&rows.json, end.as_bytes()).is_some()
+    });
+    Ok(has_sign && reader.next_record()?.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ic_schemas::IcDatabase;
+    use ovsdb::Schema;
+    use ovsdb_engine::Version;
+    use ovsdb_file::Disk;
+
+    use super::*;
+    use crate::backup::write::{OverwritePolicy, write};
+
+    #[test]
+    fn only_an_untouched_backup_has_the_sign() -> anyhow::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("db");
+        let schema = Schema::from_text(IcDatabase::Northbound.schema().as_bytes())?;
+        let version = Version::empty(Arc::new(schema));
+        for (comment, expected) in [
+            ("compacting database online", false),
+            ("ovn-ic-db backup of unix:/a", false),
+            ("ovn-ic-db backup of unix:/a (not served yet)", true),
+            (&comment("restore of \"b\""), true),
+        ] {
+            write(&path, &version, comment, OverwritePolicy::Replace)?;
+            assert_eq!(is_unserved(&Disk, &path)?, expected, "{comment}");
+        }
+        let text = std::fs::read_to_string(&path)?;
+        let last_record = Vec::from_iter(text.split_inclusive('\n').skip(2)).concat();
+        std::fs::write(&path, text + &last_record)?;
+        assert!(!is_unserved(&Disk, &path)?);
+        Ok(())
+    }
+}

@@ -1,0 +1,27 @@
+//! The empty file `FILE.replaced-CLUSTER`, which says that `cluster recover` has replaced the cluster with this ID.
+//!
+//! A member that has learned this must not serve its old data after a restart either, even if the new cluster is down
+//! then. The database file itself stays unchanged. This form is stored data.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use ovsdb::Uuid;
+use ovsdb_file::{FileSystem, parent_dir};
+
+fn path(file: &Path, cluster: Uuid) -> PathBuf {
+    file.with_added_extension(format!("replaced-{cluster}"))
+}
+
+/// Returns whether the cluster of a database file is marked as replaced. Blocks.
+pub fn exists(fs: &dyn FileSystem, file: &Path, cluster: Uuid) -> io::Result<bool> {
+    fs.exists(&path(file, cluster))
+}
+
+/// Marks the cluster of a database file as replaced, durably. Blocks.
+pub fn create(fs: &dyn FileSystem, file: &Path, cluster: Uuid) -> io::Result<()> {
+    match fs.create_new(&path(file, cluster), Some(file)) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
+        _ => fs.sync_dir(&parent_dir(file)),
+    }
+}

@@ -1,0 +1,131 @@
+//! Hosts that return with old files or with none, and clusters that are created beside data.
+
+use anyhow::{Result, ensure};
+use test_harness::cluster::status::announced;
+use test_harness::cluster::{self, Cluster, Kind, Wiring};
+use test_harness::wait::eventually;
+use test_harness::world::Side;
+
+use crate::cluster_commands::start_three;
+
+const ALL: &str = "NODE_IPS=@0,@1,@2";
+
+fn serves(cluster: &Cluster, node: usize, side: Side) -> Result<bool> {
+    Ok(announced(&cluster.node(node).socket(side), side)?.connected)
+}
+
+fn wait_until_zones_are_turned_away(cluster: &Cluster, node: usize) -> Result<()> {
+    eventually(|| {
+        for side in Side::BOTH {
+            ensure!(!serves(cluster, node, side)?, "{node} serves {side:?}");
+        }
+        Ok(())
+    })
+}
+
+fn start_standalone(cluster: &mut Cluster, number: usize) -> Result<()> {
+    let address = cluster.addressed(&format!("@{number}"));
+    cluster.launch_with(number, "NODE_IPS= LOCAL_IP=")?;
+    let node = cluster.node_mut(number);
+    node.kill9();
+    node.set_variable("OVN_IC_DB_LISTEN", &address);
+    node.start()
+}
+
+#[test]
+fn old_majority_stops_for_a_recovered_cluster_and_remembers_that() -> Result<()> {
+    let mut cluster = start_three(None)?;
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    cluster.expect(0, "cluster recover --yes", 0, "")?;
+    cluster.node_mut(0).launch()?;
+    cluster.wait(0, "health", 0, "healthy")?;
+    cluster.node(0).add_switch("green")?;
+    for node in [1, 2] {
+        cluster.node_mut(node).launch()?;
+    }
+    let has_both_marks = |cluster: &Cluster, node: usize| {
+        let names = std::fs::read_dir(cluster.node(node).path("db"))?.flatten();
+        let marks = names.filter(|it| it.file_name().to_string_lossy().contains(".replaced-"));
+        ensure!(marks.count() == 2);
+        Ok(())
+    };
+    for node in [1, 2] {
+        cluster.wait(node, "health", 1, "has replaced cluster")?;
+        eventually(|| has_both_marks(&cluster, node))?;
+    }
+    cluster.wait(0, "health", 0, "healthy")?;
+    cluster.node_mut(0).wait_for_log("nb", "still runs on")?;
+
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    for node in [1, 2] {
+        cluster.node_mut(node).launch()?;
+    }
+    for node in [1, 2] {
+        cluster.wait(node, "health", 1, "has replaced cluster")?;
+        wait_until_zones_are_turned_away(&cluster, node)?;
+    }
+    cluster.node_mut(0).launch()?;
+    for node in [1, 2] {
+        cluster.node_mut(node).stop()?;
+        cluster.node_mut(node).lose_disk()?;
+    }
+    for node in [1, 2] {
+        cluster.node_mut(node).launch()?;
+    }
+    cluster.wait(0, "cluster members", 0, "Quorum: 3 of 3")?;
+    ensure!(cluster.node(2).switches()?.contains("green"));
+    Ok(())
+}
+
+#[test]
+fn removed_node_stays_out_until_it_is_added() -> Result<()> {
+    let mut cluster = start_three(None)?;
+    cluster.node_mut(2).kill9();
+    cluster.wait(0, "cluster remove @2", 0, "")?;
+    for node in [0, 1] {
+        cluster.node_mut(node).stop()?;
+        cluster.launch_with(node, &format!("NODE_IPS=@0,@1 LOCAL_IP=@{node}"))?;
+        cluster.wait(node, "health", 0, "healthy")?;
+    }
+    for _ in 0..2 {
+        cluster.node_mut(2).kill9();
+        cluster.node_mut(2).launch()?;
+        cluster.wait(2, "health", 1, "no longer a member")?;
+        let said = cluster.wait_shown(2, "doctor", "was removed from its cluster")?;
+        ensure!(!said.contains("quorum"), "{said}");
+    }
+    cluster.wait(0, "cluster members", 0, "Quorum: 2 of 2")?;
+    cluster.wait(0, "cluster add @2", 0, "")?;
+    cluster.wait(2, "cluster members", 0, "Quorum: 3 of 3")?;
+    Ok(())
+}
+
+#[test]
+fn blank_host_serves_no_zone() -> Result<()> {
+    let mut cluster = start_three(None)?;
+    cluster.node_mut(2).kill9();
+    cluster.node_mut(2).lose_disk()?;
+    start_standalone(&mut cluster, 2)?;
+    wait_until_zones_are_turned_away(&cluster, 2)?;
+    cluster.wait(2, "health", 1, "expects a member here")?;
+    cluster.node_mut(2).stop()?;
+    cluster.launch_with(2, &format!("{ALL} LOCAL_IP=@2"))?;
+    cluster.wait(2, "cluster members", 0, "Quorum: 3 of 3")?;
+    Ok(())
+}
+
+#[test]
+fn new_cluster_gets_the_data_of_any_node() -> Result<()> {
+    let mut cluster = Cluster::new(&cluster::Options::three(Kind::OvnIcDb, Wiring::Loopback))?;
+    start_standalone(&mut cluster, 2)?;
+    cluster.node(2).add_switch("blue")?;
+    for node in [0, 1] {
+        cluster.launch_with(node, &format!("{ALL} LOCAL_IP=@{node}"))?;
+    }
+    cluster.wait(0, "health", 1, "a standalone server with data runs on @2")?;
+    cluster.node_mut(2).stop()?;
+    cluster.launch_with(2, &format!("{ALL} LOCAL_IP=@2"))?;
+    cluster.wait(0, "cluster members", 0, "Quorum: 3 of 3")?;
+    ensure!(cluster.node(0).switches()?.contains("blue"));
+    Ok(())
+}

@@ -1,0 +1,173 @@
+//! The actions in which an operator slips during a recovery. No zone may lose a port by them.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use test_harness::cluster::status::announced;
+use test_harness::packets::Ovn;
+use test_harness::wait::eventually;
+use test_harness::world::Side;
+
+use super::day::Day;
+use super::hosts::{NODES, ZONES, address};
+use super::steps::BACKUP;
+
+/// A transit switch that is newer than the backup, and the port that only one zone has on it.
+const SWITCH: &str = "recent";
+const PORT: &str = "recent-port";
+const LATE_ZONE: usize = 2;
+/// Time that the nodes skip, in milliseconds. It is longer than any timer of the hold.
+const LONG_TIME: &str = "70000";
+
+impl Day {
+    /// Recovers the cluster on one node. The other two return with their files, and so with the old quorum.
+    pub fn return_old_files(&mut self, survivor: usize) -> Result<()> {
+        let others = [1, 2].map(|offset| (survivor + offset) % 3);
+        others.into_iter().try_for_each(|node| self.kill(node))?;
+        self.recover_alone(survivor)?;
+        self.launch_the_others()?;
+        for node in others {
+            let cli = self.nodes.all[node].container_cli();
+            cli.wait("health", 1, "has replaced cluster")?;
+            self.wait_until_zones_are_turned_away(node)?;
+        }
+        self.restart_ovn_ic(0)
+    }
+
+    pub fn set_old_files_aside(&mut self, survivor: usize) -> Result<()> {
+        for offset in [1, 2] {
+            self.wipe((survivor + offset) % 3)?;
+        }
+        self.launch_the_others()
+    }
+
+    /// Starts a member's host without its files and its settings.
+    pub fn start_blank_host(&mut self, owner: usize, node: usize) -> Result<()> {
+        self.wipe(node)?;
+        // Until the members have noticed it, the server is one like any other.
+        let zones = ZONES.map(|zone| format!("from {} to {}", address(zone), address(node)));
+        self.hosts.set_dropped(owner, &zones, true)?;
+        if self.hosts.address_holder == Some(node) {
+            self.hosts.move_address((node + 1) % 3)?;
+        }
+        for name in ["NODE_IPS", "LOCAL_IP"] {
+            self.nodes.all[node].set_variable(name, "");
+        }
+        self.nodes.launch_as_set(node)?;
+        self.wait_until_zones_are_turned_away(node)?;
+        self.hosts.set_dropped(owner, &zones, false)?;
+        (0..3).try_for_each(|zone| self.restart_ovn_ic(zone))
+    }
+
+    /// Starts a single server empty. The only zone that uses the newest switch is cut off until long afterwards.
+    pub fn return_zone_late(&mut self, owner: usize) -> Result<()> {
+        self.back_up_and_add_switch()?;
+        let zone = address(ZONES[LATE_ZONE]);
+        let packets = [format!("from {zone}"), format!("to {zone}")];
+        self.hosts.set_dropped(owner, &packets, true)?;
+        self.lose_data()?;
+        self.launch(0)?;
+        self.check_switch_is_awaited()?;
+        self.fill_empty_files()?;
+        self.check_switch_is_awaited()?;
+        self.hosts.set_dropped(owner, &packets, false)
+    }
+
+    /// Copies a backup into the directory of the first node. It lacks the newest switch.
+    pub fn start_from_outdated_backup(&mut self) -> Result<()> {
+        self.back_up_and_add_switch()?;
+        self.lose_data()?;
+        for side in Side::BOTH {
+            let file = self.nodes.all[0].file(side);
+            if !file.exists() {
+                let name = file.file_name().unwrap_or_default();
+                fs::copy(self.directory.join("backup").join(name), file)?;
+            }
+        }
+        self.launch_the_others()?;
+        self.check_switch_is_awaited()
+    }
+
+    /// Adds the switch again, which must release the zones with their ports.
+    pub fn add_missing_switch(&mut self, may_have_forgotten: bool) -> Result<()> {
+        self.nodes
+            .ctl(0, Side::Northbound, &["--may-exist", "ts-add", SWITCH])?;
+        // The late zone shows that it is served by getting a further switch.
+        self.nodes
+            .ctl(0, Side::Northbound, &["--may-exist", "ts-add", "spare"])?;
+        self.zones.all[LATE_ZONE].wait_switch("spare", true)?;
+        let port = json!([["name", "==", PORT]]);
+        let ports = self.zones.all[LATE_ZONE]
+            .nb
+            .select("Logical_Switch_Port", port)?;
+        ensure!(ports.len() == 1, "the zone has lost its port on {SWITCH}");
+        for name in ["spare", SWITCH] {
+            self.nodes
+                .ctl(0, Side::Northbound, &["--if-exists", "ts-del", name])?;
+        }
+        if may_have_forgotten {
+            self.record_after_empty_start()?;
+        }
+        Ok(())
+    }
+
+    fn back_up_and_add_switch(&mut self) -> Result<()> {
+        self.nodes.run(0, BACKUP)?;
+        self.nodes
+            .ctl(0, Side::Northbound, &["--may-exist", "ts-add", SWITCH])?;
+        for zone in &mut self.zones.all {
+            zone.wait_switch(SWITCH, true)?;
+        }
+        let zone = &self.zones.all[LATE_ZONE];
+        zone.nbctl.run(&format!("lsp-add {SWITCH} {PORT}"))?;
+        for node in self.nodes.working() {
+            eventually(|| {
+                let datapaths = node.list("sb", "Datapath_Binding", "transit_switch")?;
+                ensure!(datapaths.contains(SWITCH), "{datapaths}");
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Stops all nodes and deletes their databases. Zones from OVN 26.03 on write nothing while they are held, so with
+    /// them the southbound database stays: nothing else would show that a switch is missing.
+    fn lose_data(&mut self) -> Result<()> {
+        let do_held_zones_write = matches!(self.nodes.setup.ovn, Ovn::Installed | Ovn::Newer);
+        for node in NODES {
+            if do_held_zones_write {
+                self.wipe(node)?;
+            } else if self.nodes.all[node].runs() {
+                self.kill(node)?;
+                fs::remove_file(self.nodes.all[node].file(Side::Northbound))?;
+            }
+        }
+        self.allow_recent_loss()
+    }
+
+    /// Checks that the first node knows of the missing switch, and holds the zones however much time passes.
+    fn check_switch_is_awaited(&mut self) -> Result<()> {
+        let cli = self.nodes.all[0].container_cli();
+        let words = format!("switch {SWITCH} is missing");
+        cli.wait("zone release --dry-run", 0, &words)?;
+        for node in self.nodes.working() {
+            node.control("sb", &["ovn-ic-db/skip-time", LONG_TIME])?;
+        }
+        cli.wait("zone release --dry-run", 0, &words).map(drop)
+    }
+
+    fn wait_until_zones_are_turned_away(&self, node: usize) -> Result<()> {
+        Side::BOTH.into_iter().try_for_each(|side| {
+            eventually(|| {
+                let row = announced(&self.nodes.all[node].socket(side), side)?;
+                ensure!(!row.connected, "node {node} serves {side:?}");
+                Ok(())
+            })
+        })
+    }
+
+    fn restart_ovn_ic(&mut self, zone: usize) -> Result<()> {
+        self.zones.start_ovn_ic(zone, self.nodes.setup, &self.hosts)
+    }
+}
