@@ -1,0 +1,37 @@
+#!/bin/sh
+# Unpacks OVN 26.03 and its Open vSwitch from Debian's unstable suite, with their libraries, into the target folder.
+# That suite changes over time, so only the slow tests use it. Nothing of the machine's own Debian changes. Does nothing
+# where all of the programs are there already.
+#
+#   DEBIAN_MIRROR  where packages come from [where apt gets those of the machine's own release]
+set -eu
+cd "$(dirname "$0")/../../.."
+# shellcheck source=tests/kit/setup/wrap-programs.sh
+. tests/kit/setup/wrap-programs.sh
+place=$(realpath -m "${CARGO_TARGET_DIR:-target}")/ovn-26.03
+if has_programs "$place"; then exit 0; fi
+mkdir -p "$(dirname "$place")"
+work=$(mktemp -d "$place.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+chmod 755 "$work"
+
+# apt gets its own sources, lists and cache. With an empty status file, it also downloads every library.
+apt=$work/apt
+mkdir -p "$apt/sources" "$apt/lists/partial" "$apt/cache/archives/partial"
+: >"$apt/status"
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) sid main" >"$apt/sources.list"
+private_apt() {
+    apt-get -qq -o Dir::Etc::SourceList="$apt/sources.list" -o Dir::Etc::SourceParts="$apt/sources" \
+        -o Dir::State::Lists="$apt/lists" -o Dir::State::status="$apt/status" \
+        -o Dir::State::extended_states="$apt/extended_states" -o Dir::Cache="$apt/cache" "$@"
+}
+private_apt update --error-on=any
+# shellcheck disable=SC2086
+private_apt install --yes --download-only --no-install-recommends $packages
+for package in "$apt"/cache/archives/*.deb; do
+    dpkg-deb --extract "$package" "$work/root"
+done
+rm -rf "$apt"
+wrap_programs "$work" "$place"
+"$place/ovn-ic" --version | grep -q ' 26\.03\.' ||
+    echo "note: Debian's unstable suite has moved on; the tests that ask for OVN 26.03 get the release above" >&2
