@@ -11,7 +11,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run demo build release image dist clean help check test doctests soak lint advisories packages base-images test-runner \
+.PHONY: run demo build release image dist clean help check test doctests soak lint advisories packages current-ovn base-images test-runner \
 	simulate catalogue days endurance upgrade-test package-test kubernetes-test from-nothing-test fuzz bench faults world instructions
 
 ## Build and run
@@ -95,11 +95,12 @@ SOAK_SEED ?= $(TARGET)/soak-seed
 # Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters,
 # ten minutes of random faults in a cluster with writers and monitors, a large snapshot, pairs of the catalogue, and ten
 # days in operation. The first failure ends it. The next soak begins with the round that failed or was stopped.
-soak: kubernetes-test upgrade-test package-test release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
+soak: kubernetes-test upgrade-test package-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|catalogue|days)::/))
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) days
+	$(MAKE) days DAYS_OVN=26.03 DAYS_SETUPS=10
 	@set -e; export $(WITH_RELEASE_BUILD); end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
 	while [ "$$(date +%s)" -lt "$$end" ]; do \
 		seed=$$(cat $(SOAK_SEED) 2>/dev/null || date +%s | tee $(SOAK_SEED)); \
@@ -130,6 +131,10 @@ packages: ## install the programs that the system tests need
 	$(SETUP)/install-python.sh
 	$(SETUP)/unpack-newer-ovsdb.sh
 
+# Debian's unstable suite changes over time, so `make test` does without it.
+current-ovn: ## unpack OVN 26.03, for the slow tests
+	$(SETUP)/unpack-current-ovn.sh
+
 base-images: packages
 	$(SETUP)/make-bases.sh
 
@@ -149,10 +154,10 @@ else
 	$(TARGET)/checked/simulate seeds --from $(FROM) --count $(SEEDS) $(if $(MIX),--mixture $(MIX))
 endif
 
-catalogue: packages test-runner release ## mistakes and unusual set-ups with real packets, against doctor and trace
+catalogue: packages current-ovn test-runner release ## mistakes and unusual set-ups with real packets, against doctor and trace
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::catalogue::) --no-capture
 
-days: packages test-runner release ## random set-ups, faults and tasks under real zones (DAYS_SEED, DAYS_SETUPS, DAYS_STEPS, DAYS_JOBS)
+days: packages current-ovn test-runner release ## random set-ups, faults and tasks under real zones (DAYS_SEED, DAYS_SETUPS, DAYS_STEPS, DAYS_OVN, DAYS_JOBS)
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::days::) --no-capture
 
 ENDURANCE_SECONDS ?= 3600

@@ -53,7 +53,7 @@ fn whole() -> Result<()> {
     let chosen = choose(&entries)?;
     let mut rounds = Vec::new();
     for nodes in setting("CATALOGUE_NODES", "1,3") {
-        for release in setting("CATALOGUE_OVN", "23.03,25.03") {
+        for release in setting("CATALOGUE_OVN", "23.03,25.03,26.03") {
             let options = Options {
                 ovn: Ovn::parse(&release)?,
                 nodes: nodes.parse().context("CATALOGUE_NODES")?,
@@ -63,8 +63,8 @@ fn whole() -> Result<()> {
         }
     }
     rounds.retain(|round| {
-        let mut releases = round.entries.iter().filter_map(|entry| entry.release);
-        releases.all(|release| release == round.options.ovn)
+        let mut releases = round.entries.iter().map(|entry| &entry.releases);
+        releases.all(|it| it.is_empty() || it.contains(&round.options.ovn))
     });
     play(&rounds, number("CATALOGUE_JOBS", 2)?.max(1).try_into()?)
 }

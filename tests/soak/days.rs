@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use anyhow::{Context, Result, ensure};
-use test_harness::packets::in_parallel;
+use test_harness::packets::{Ovn, in_parallel};
 
 use super::catalogue::{number, setting};
 use crate::root::days::{Action, Plan, play};
@@ -25,8 +25,11 @@ fn many_seeds() -> Result<()> {
     let (first, count) = (number("DAYS_SEED", 1)?, number("DAYS_SETUPS", 30)?);
     let steps = number("DAYS_STEPS", 34)?.try_into()?;
     let (only, without) = (actions("DAYS_ONLY")?, actions("DAYS_WITHOUT")?);
+    let release = setting("DAYS_OVN", "").pop();
+    let ovn = release.as_deref().map(Ovn::parse).transpose()?;
     let draw = |seed| {
         let mut plan = Plan::draw(seed, steps);
+        plan.setup.ovn = ovn.unwrap_or(plan.setup.ovn);
         plan.retain(|round| (only.is_empty() || round.has_any(&only)) && !round.has_any(&without));
         plan
     };

@@ -10,7 +10,7 @@ use crate::root::packets::{guard, hand_over};
 #[test]
 #[ignore = "takes minutes: make soak"]
 fn accidents_cost_no_ping_with_any_release_and_number_of_nodes() -> Result<()> {
-    for ovn in [Ovn::Installed, Ovn::Newer] {
+    for ovn in [Ovn::Installed, Ovn::Newer, Ovn::Current] {
         for nodes in [1, 3] {
             guard::play(ovn, nodes, nodes > 1)
                 .with_context(|| format!("{ovn:?} on {nodes} nodes"))?;

@@ -62,11 +62,19 @@ pub fn earlier_ovn_ic_db() -> Result<PathBuf> {
 /// # Errors
 /// If it does not exist. The error says how to get it.
 pub fn newer_ovsdb_server() -> Result<PathBuf> {
-    let test = std::env::current_exe().context("cannot find the path of the test")?;
+    unpacked("ovsdb-3.5/ovsdb-server", "unpack-newer-ovsdb.sh")
+}
+
+/// Returns a file that a script of `tests/kit/setup` unpacks into the target folder.
+///
+/// # Errors
+/// If it does not exist. The error names the script.
+pub fn unpacked(file: &str, script: &str) -> Result<PathBuf> {
+    let test: PathBuf = std::env::current_exe().context("cannot find the path of the test")?;
     test.ancestors()
-        .map(|dir| dir.join("ovsdb-3.5/ovsdb-server"))
-        .find(|candidate| candidate.is_file())
-        .context("ovsdb-server 3.5 is missing: run tests/kit/setup/unpack-newer-ovsdb.sh")
+        .map(|dir| dir.join(file))
+        .find(|candidate| candidate.exists())
+        .with_context(|| format!("{file} is missing: run tests/kit/setup/{script}"))
 }
 
 /// Returns a program of this workspace that was built with the test.

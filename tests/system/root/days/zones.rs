@@ -10,10 +10,9 @@ use test_harness::client::Client;
 use test_harness::cluster::status::error_in;
 use test_harness::daemon::Daemon;
 use test_harness::packets::Ovn;
-use test_harness::programs::require;
 use test_harness::world::database::{text, uuid};
 use test_harness::world::zone::Zone;
-use test_harness::world::{Side, newer_ovn};
+use test_harness::world::Side;
 
 use super::hosts::{Hosts, ZONES, remotes};
 use super::setup::{Guard, Setup, Tls};
@@ -50,8 +49,8 @@ impl Zones {
             // The zone's own `ovn-ic` runs outside the private network, so it is replaced.
             let nowhere = |_| format!("unix:{}/nowhere", directory.display());
             let mut zone = Zone::start(n, &directory.join(format!("az{n}")), &nowhere)?;
-            if setup.ovn == Ovn::Newer {
-                zone.upgrade()?;
+            if setup.ovn != Ovn::Installed {
+                zone.upgrade(setup.ovn)?;
             }
             zone.kill_ovn_ic();
             zone.nbctl
@@ -87,10 +86,7 @@ impl Zones {
         if setup.tls != Tls::Off {
             arguments.extend(hosts.tls_options(&name));
         }
-        let program = match setup.ovn {
-            Ovn::Installed => require("ovn-ic", "ovn-ic")?,
-            Ovn::Newer => newer_ovn::path("ovn-ic")?,
-        };
+        let program = setup.ovn.program("ovn-ic", "ovn-ic")?;
         let arguments = arguments.into_iter().map(OsString::from).collect();
         let log = self.directory.join(format!("{name}.log"));
         let daemon = Daemon::new(program, arguments, log).within(hosts.enter(ZONES[index]));

@@ -31,8 +31,8 @@ pub struct Entry {
     pub is_quick: bool,
     /// Whether it needs all zones, and so is in no pair.
     pub is_alone: bool,
-    /// The only release of OVN that behaves so, or `None` if both do.
-    pub release: Option<Ovn>,
+    /// The only releases of OVN that behave so. Empty if all do.
+    pub releases: Vec<Ovn>,
     /// What manages the zones, in each world that it is played in.
     pub managers: Vec<Manager>,
     /// Whether it needs three nodes.
@@ -129,7 +129,8 @@ pub fn catalogue() -> Result<Vec<Entry>> {
                 managers.push(Manager::Operator);
             }
             let is_known = |mark: &&str| {
-                ["quick", "alone", "cluster", "23.03", "25.03"].contains(mark)
+                ["quick", "alone", "cluster"].contains(mark)
+                    || Ovn::parse(mark).is_ok()
                     || MANAGERS.iter().any(|(known, _)| known == mark)
             };
             ensure!(marks.iter().all(is_known), "unknown mark in: {line}");
@@ -139,7 +140,7 @@ pub fn catalogue() -> Result<Vec<Entry>> {
                 class,
                 is_quick: marks.contains(&"quick"),
                 is_alone: marks.contains(&"alone") || class == Class::Production,
-                release: marks.iter().find_map(|mark| Ovn::parse(mark).ok()),
+                releases: marks.iter().filter_map(|it| Ovn::parse(it).ok()).collect(),
                 managers,
                 needs_cluster: marks.contains(&"cluster"),
                 lines: Vec::new(),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::programs::require;
+use crate::programs::{require, unpacked};
 use crate::world::newer_ovn;
 
 /// Programs with their Debian packages.
@@ -33,6 +33,8 @@ pub enum Ovn {
     Installed,
     /// OVN 25.03, which `tests/kit/setup/unpack-newer-ovsdb.sh` unpacks.
     Newer,
+    /// OVN 26.03, which `tests/kit/setup/unpack-current-ovn.sh` unpacks. `make test` must not use it.
+    Current,
 }
 
 impl fmt::Display for Ovn {
@@ -40,6 +42,7 @@ impl fmt::Display for Ovn {
         f.write_str(match self {
             Self::Installed => "23.03",
             Self::Newer => "25.03",
+            Self::Current => "26.03",
         })
     }
 }
@@ -48,13 +51,38 @@ impl Ovn {
     /// Returns the release with this number.
     ///
     /// # Errors
-    /// If it is neither 23.03 nor 25.03.
+    /// If the tests have no such release.
     pub fn parse(release: &str) -> Result<Self> {
         match release {
             "23.03" => Ok(Self::Installed),
             "25.03" => Ok(Self::Newer),
-            _ => bail!("the release of OVN must be 23.03 or 25.03, not {release:?}"),
+            "26.03" => Ok(Self::Current),
+            _ => bail!("the release of OVN must be 23.03, 25.03 or 26.03, not {release:?}"),
         }
+    }
+
+    /// Returns the path of one of the release's programs, which is in this Debian package.
+    ///
+    /// # Errors
+    /// If it is missing. The error says how to get it.
+    pub fn program(self, name: &str, package: &str) -> Result<PathBuf> {
+        match self {
+            Self::Installed => require(name, package),
+            Self::Newer => newer_ovn::path(name),
+            Self::Current => unpacked(&format!("ovn-26.03/{name}"), "unpack-current-ovn.sh"),
+        }
+    }
+
+    /// Returns the directory that has the schemas in `ovn` and `openvswitch`.
+    ///
+    /// # Errors
+    /// If the release is missing. The error says how to get it.
+    pub fn shared_files(self) -> Result<PathBuf> {
+        if self == Self::Installed {
+            return Ok(PathBuf::from("/usr/share"));
+        }
+        let daemon: PathBuf = self.program("ovn-ic", "ovn-ic")?;
+        Ok(daemon.with_file_name("root/usr/share"))
     }
 
     /// Returns the variables `PATH` and `SCHEMAS` of a world's shells.
@@ -68,10 +96,7 @@ impl Ovn {
         );
         let mut programs = Vec::new();
         for (program, package) in DAEMONS {
-            programs.push(match self {
-                Self::Installed => require(program, package)?,
-                Self::Newer => newer_ovn::path(program)?,
-            });
+            programs.push(self.program(program, package)?);
         }
         for (program, package) in TOOLS {
             programs.push(require(program, package)?);
@@ -80,11 +105,7 @@ impl Ovn {
         let mut path = vec!["/run/world/bin"];
         path.extend(folders.chain(["/usr/bin", "/usr/sbin", "/bin", "/sbin"]));
         path.dedup();
-        let schemas = match self {
-            Self::Installed => PathBuf::from("/usr/share"),
-            Self::Newer => newer_ovn::path("root/usr/share")?,
-        };
-        let schemas = schemas.display().to_string();
+        let schemas: String = self.shared_files()?.display().to_string();
         Ok([("PATH", path.join(":")), ("SCHEMAS", schemas)])
     }
 }

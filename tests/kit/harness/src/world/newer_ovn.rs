@@ -2,23 +2,17 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
 use super::ctl::Ctl;
-use crate::programs::newer_ovsdb_server;
+use crate::programs::unpacked;
 
 /// Returns the path of a program, or of another unpacked file.
 ///
 /// # Errors
 /// If it is missing. The error says how to get it.
 pub fn path(name: &str) -> Result<PathBuf> {
-    let path = newer_ovsdb_server()?.with_file_name(name);
-    ensure!(
-        path.exists(),
-        "{} is missing: run tests/kit/setup/unpack-newer-ovsdb.sh",
-        path.display()
-    );
-    Ok(path)
+    unpacked(&format!("ovsdb-3.5/{name}"), "unpack-newer-ovsdb.sh")
 }
 
 /// Returns a tool such as `ovn-nbctl` for the database at `remotes`.

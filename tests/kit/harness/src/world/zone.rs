@@ -10,8 +10,8 @@ use serde_json::json;
 use super::ctl::Ctl;
 use super::database::{Database, Row, entry, text};
 use super::interconnect::{Side, debian_schema};
-use super::newer_ovn;
 use crate::daemon::Daemon;
+use crate::packets::Ovn;
 use crate::programs::{Program, require, tool};
 use crate::server::{Options, Server, Source};
 
@@ -103,11 +103,11 @@ impl Zone {
         self.check_alive()
     }
 
-    /// Stops the zone, converts its databases to OVN 25.03, and starts that release's programs.
+    /// Stops the zone, converts its databases to a newer release, and starts that release's programs.
     ///
     /// # Errors
     /// If a conversion fails, or a program does not start.
-    pub fn upgrade(&mut self) -> Result<()> {
+    pub fn upgrade(&mut self, ovn: Ovn) -> Result<()> {
         self.daemons.iter_mut().rev().for_each(Daemon::kill9);
         // A killed server can leave half a record, which `ovsdb-tool convert` rejects.
         for server in &mut self.servers {
@@ -117,16 +117,17 @@ impl Zone {
             ("nb", &self.servers[0], &mut self.nbctl),
             ("sb", &self.servers[1], &mut self.sbctl),
         ] {
-            let schema = newer_ovn::schemas()?.join(format!("ovn-{stem}.ovsschema"));
+            let schema = (ovn.shared_files()?).join(format!("ovn/ovn-{stem}.ovsschema"));
             tool(
                 "ovsdb-tool",
                 [Path::new("convert"), server.database(), &schema],
             )?;
-            *ctl = newer_ovn::ctl(&format!("ovn-{stem}ctl"), &remote(server))?;
+            let program = ovn.program(&format!("ovn-{stem}ctl"), "ovn-common")?;
+            *ctl = Ctl::at(program, &remote(server));
         }
         let [northd, ic] = &mut self.daemons;
-        northd.set_executable(newer_ovn::path("ovn-northd")?);
-        ic.set_executable(newer_ovn::path("ovn-ic")?);
+        northd.set_executable(ovn.program("ovn-northd", "ovn-central")?);
+        ic.set_executable(ovn.program("ovn-ic", "ovn-ic")?);
         self.start_again()
     }
 

@@ -10,6 +10,7 @@ use super::registration::converged;
 use super::routes::new_route;
 use crate::world::ctl::Ctl;
 use crate::world::database::{entry, uuid};
+use crate::packets::Ovn;
 use crate::world::{Report, Side, TwoZones, newer_ovn};
 
 /// The route that the second zone advertises with a tag.
@@ -20,7 +21,7 @@ const TAGGED: &str = "10.50.0.0/24";
 /// # Errors
 /// If a check fails.
 pub fn one_zone(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
-    world.zones[1].upgrade()?;
+    world.zones[1].upgrade(Ovn::Newer)?;
     advertise_tag(world, report)?;
     learn_from_older_zone(world, report)?;
     converged(world, report, "mixed releases")?;
@@ -44,7 +45,7 @@ pub fn one_zone(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
 pub fn other_zone(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let nbctl = newer_nbctl(world)?;
     report.transcribe(&nbctl.run("get IC_NB_Global . nb_ic_cfg sb_ic_cfg")?);
-    world.zones[0].upgrade()?;
+    world.zones[0].upgrade(Ovn::Newer)?;
     report.check("after the upgrade, both zones confirm it", || {
         nbctl.run("wait-until IC_NB_Global . sb_ic_cfg=1")
     })?;
