@@ -1,4 +1,4 @@
-//! The values that a zone may write into rows that it may change: their sizes, and the counters.
+//! The values that a zone may write into rows that it may change: their sizes, required columns, and the counters.
 
 use std::collections::BTreeSet;
 
@@ -33,6 +33,14 @@ pub(super) fn check(proposed: Proposed<'_>, zones: &BTreeSet<String>) -> Result<
             return Err(Violation::of_value(what, name, "shorten its values"));
         }
         let cells = |row| Cells::new(proposed.before, table, row);
+        // A row that already lacks the column is not this client's doing, and must not stop its zone.
+        if let Some(column) = missing_column(name, cells(new))
+            && old.is_none_or(|old| missing_column(name, cells(old)).is_none())
+        {
+            let what: String = format!("store a row without {column} in {name}");
+            let remedy: &str = "set that column, or the ovn-ic of other zones would crash";
+            return Err(Violation::of_value(what, name, remedy));
+        }
         if let Some(old) = old
             && let Some(column) = wrong_counter(proposed, zones, name, cells(old), cells(new))
         {
@@ -45,6 +53,17 @@ pub(super) fn check(proposed: Proposed<'_>, zones: &BTreeSet<String>) -> Result<
         }
     }
     Ok(())
+}
+
+/// Returns an empty column that the schema makes optional, but that `ovn-ic` reads without a check for null. The
+/// `ovn-ic` that creates such a row always sets the column.
+fn missing_column(table: &str, row: Cells<'_>) -> Option<&'static str> {
+    let column: &str = match table {
+        "Service_Monitor" => "protocol",
+        "Datapath_Binding" if row.text("type") == "transit-router" => "nb_ic_uuid",
+        _ => return None,
+    };
+    row.value(column).is_empty().then_some(column)
 }
 
 /// Returns a counter that gets a value that neither `ovn-ic` nor `--wait=sb` would write. Each `ovn-ic` counts towards

@@ -84,7 +84,7 @@ impl<'a> Rights<'a> {
         );
         let update = old.zip(new);
         let changes_only =
-            |columns| update.is_some_and(|(old, new)| old.differs_only_in(new, columns));
+            |columns: &[&str]| update.is_some_and(|(old, new)| old.differs_only_in(new, columns));
         // Both states count, or a zone could take a row over, or give one away.
         let states = || old.into_iter().chain(new);
         let check_names =
@@ -106,9 +106,18 @@ impl<'a> Rights<'a> {
             "Service_Monitor" => {
                 let is_target =
                     |row: Cells<'_>| self.zones.contains(row.text("target_availability_zone"));
-                match changes_only(&["status"]) && old.is_some_and(is_target) {
-                    true => Ok(()),
-                    false => check_names("source_availability_zone"),
+                // `ovn-ic` looks a check up without its source. So all zones that check a backend, and a source that
+                // was renamed, write their options into one row. Discarding that change would not help: after a
+                // commit, `ovn-ic` sends nothing until it has seen an update.
+                let shared: &[&str] = if old.is_some_and(is_target) {
+                    &["options", "status"]
+                } else {
+                    &["options"]
+                };
+                if !self.zones.is_empty() && changes_only(shared) {
+                    Ok(())
+                } else {
+                    check_names("source_availability_zone")
                 }
             }
             _ if self.zones.is_empty() => Err(None),
