@@ -1,5 +1,7 @@
 //! The screens of `zone remove`.
 
+use std::collections::BTreeSet;
+
 use ic_view::format::{age, counted, sentence_list};
 use ic_view::view::{Connection, Platform, Timestamp, View, Zone};
 
@@ -18,6 +20,8 @@ pub struct OtherRows {
     pub removed: Vec<(String, Vec<String>)>,
     /// The number of other zones' health checks that are set to `offline`, as their backends are in the zone.
     pub offline_checks: usize,
+    /// The names of the zone's ports that stay, because all zones share them.
+    pub shared_ports: BTreeSet<String>,
 }
 
 /// Returns what a removal does, or has done if `done`.
@@ -47,6 +51,11 @@ pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> 
         let checks = counted(others.offline_checks, "health check");
         let go = verb("go", others.offline_checks, done);
         end += &format!("{checks} of other zones on its backends {go} offline. ");
+    }
+    if !others.shared_ports.is_empty() {
+        let ports: String = counted(others.shared_ports.len(), "port");
+        let keep: &str = if done { "keep" } else { "would keep" };
+        end += &format!("The other zones {keep} {ports} that all zones share. ");
     }
     let short = name(&zone.name);
     end += &match zone.connection {
@@ -113,6 +122,8 @@ fn state(zone: &Zone, now: Timestamp) -> String {
 fn rows(zone: &Zone, others: &OtherRows) -> Vec<Vec<Cell>> {
     let gateways = zone.gateways.iter().map(gateway_text);
     let ports = zone.ports.iter();
+    let ports = ports.filter(|port| !others.shared_ports.contains(&port.name));
+    let port_count: usize = ports.clone().count();
     let ports = ports.map(|port| {
         format!(
             "{} on {}",
@@ -123,7 +134,7 @@ fn rows(zone: &Zone, others: &OtherRows) -> Vec<Vec<Cell>> {
     let subnets = zone.subnets.iter().map(|subnet| line(&subnet.network));
     let subnet_count = zone.subnet_count.max(zone.subnets.len());
     let mut rows = kind_rows("gateway", zone.gateways.len(), gateways);
-    rows.extend(kind_rows("port", zone.ports.len(), ports));
+    rows.extend(kind_rows("port", port_count, ports));
     rows.extend(kind_rows("subnet", subnet_count, subnets));
     for (noun, items) in &others.removed {
         let texts = items.iter().map(|item| line(item));

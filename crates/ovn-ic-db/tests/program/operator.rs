@@ -156,6 +156,62 @@ fn removal_lists_all_rows_and_leaves_no_check_online() -> Result<()> {
     Ok(())
 }
 
+/// The rows are as an `ovn-ic` of OVN's main branch writes them for `tsp-add` and for a port of the type `switch`.
+#[test]
+fn removal_leaves_the_ports_that_all_zones_share() -> Result<()> {
+    let mut program = with_two_zones()?;
+    let id =
+        |zone| anyhow::Ok(json_of(&program, &format!("zone show {zone}"))?["zone"]["id"].clone());
+    let (az1, az2) = (id("az1")?, id("az2")?);
+    let request = |name: &str, chassis: &str| json!({"op": "insert", "table": "Transit_Switch_Port", "uuid-name": name, "row": {"name": name, "chassis": chassis}});
+    let ports = json!(["set", [["named-uuid", "shared"], ["named-uuid", "own"]]]);
+    let add =
+        json!({"op": "update", "table": "Transit_Switch", "where": [], "row": {"ports": ports}});
+    program.transact("nb", &[request("shared", ""), request("own", "gw1"), add])?;
+    let binding = |name: &str, key: u32, gateway: &str, address: &str| {
+        json!({"op": "insert", "table": "Port_Binding", "row": {
+            "logical_port": name, "transit_switch": "ts", "type": "transit-switch-port", "tunnel_key": key,
+            "availability_zone": ["uuid", az1], "gateway": gateway, "address": address
+        }})
+    };
+    let bindings = [
+        binding("shared", 7, "", "02:00:00:00:07:09 10.9.0.9"),
+        binding("own", 8, "gw1", "02:00:00:00:07:08 10.9.0.8"),
+        binding("leaf", 9, "", "unknown"),
+    ];
+    program.transact("sb", &bindings)?;
+    program.wait("the ports in the view", |program| {
+        Ok((json_of(program, "zone show az1")?["zone"]["ports"][3].is_object()).then_some(()))
+    })?;
+    let select = |name: &str| {
+        let columns = ["_uuid", "tunnel_key", "availability_zone"];
+        let select = json!({"op": "select", "table": "Port_Binding", "where": [["logical_port", "==", name]], "columns": columns});
+        anyhow::Ok(program.client("sb")?.transact(SOUTHBOUND, &[select])?[0]["rows"].clone())
+    };
+    let mut expected = select("shared")?;
+    expected[0]["availability_zone"] = json!(["uuid", az2]);
+
+    let rows = json_of(&program, "zone remove az1 --dry-run")?["rows"].clone();
+    ensure!(rows["Port_Binding"] == 3, "{rows}");
+    let (status, shown) = program.cli().run("zone remove az1 --force")?;
+    let flat = unwrapped(&shown);
+    ensure!(
+        status == 0 && flat.contains("3 ports") && !flat.contains("10.9.0.9"),
+        "{shown}"
+    );
+    ensure!(
+        flat.contains("The other zones keep 1 port that all zones share."),
+        "{shown}"
+    );
+    ensure!(select("shared")? == expected);
+    ensure!(select("own")? == json!([]) && select("leaf")? == json!([]));
+
+    // No zone is left that could have it.
+    let (status, shown) = program.cli().run("zone remove az2 --force")?;
+    ensure!(status == 0 && select("shared")? == json!([]), "{shown}");
+    Ok(())
+}
+
 #[test]
 fn screens_fit_a_narrow_terminal() -> Result<()> {
     let program = with_two_zones()?;

@@ -1,6 +1,6 @@
 //! Lists what the removal of a zone takes or changes beyond the gateways, ports and subnets of the view.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use ic_terminal::OtherRows;
 use ovsdb::Schema;
@@ -31,8 +31,12 @@ pub fn selects(schema: &Schema, name: &str, rows: &[RowSelection]) -> Vec<Value>
 }
 
 impl Inventory {
-    /// Reads the results of [`selects`].
-    pub fn read(rows: &[RowSelection], results: &[Value]) -> Inventory {
+    /// Reads the results of [`selects`]. The `shared_ports` are not deleted.
+    pub fn read(
+        rows: &[RowSelection],
+        results: &[Value],
+        shared_ports: BTreeSet<String>,
+    ) -> Inventory {
         let mut results = results.iter().map(|result| {
             let rows = result["rows"].as_array();
             rows.into_iter().flatten().collect::<Vec<&Value>>()
@@ -41,6 +45,14 @@ impl Inventory {
         let mut tables: Vec<(&str, Vec<&Value>)> = Vec::new();
         for selection in rows {
             tables.push((&selection.table, results.next().unwrap_or_default()));
+        }
+        for (_, ports) in tables
+            .iter_mut()
+            .filter(|(table, _)| *table == "Port_Binding")
+        {
+            ports.retain(|row| {
+                (row["logical_port"].as_str()).is_none_or(|it| !shared_ports.contains(it))
+            });
         }
         let all = tables.iter().flat_map(|(_, rows)| rows);
         let used: HashSet<&Value> = all.flat_map(|row| elements(&row["encaps"])).collect();
@@ -54,6 +66,7 @@ impl Inventory {
             others: OtherRows {
                 removed: tables.iter().filter_map(describe).collect(),
                 offline_checks: results.next().map_or(0, |checks| checks.len()),
+                shared_ports,
             },
         }
     }

@@ -4,6 +4,7 @@ mod inventory;
 mod lookup;
 mod release;
 mod remove;
+mod shared_ports;
 mod transaction;
 
 use std::process::ExitCode;

@@ -24,6 +24,7 @@ use tokio::time::sleep;
 
 use super::find_zone;
 use super::inventory::{self, Inventory};
+use super::shared_ports::SharedPorts;
 use super::transaction::{self, RowSelection};
 use crate::command_line::RemoveZoneFlags;
 use crate::commands::preview::{Preview, present_rows};
@@ -60,9 +61,10 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
             // The zone may have come back while the question was open.
             view = query.view(Some(&flags.name)).await?.view;
         }
-        match flags.dry_run {
-            true => inventory_of(&query, &flags.name).await,
-            false => remove(&query, flags, &mut view).await,
+        if flags.dry_run {
+            inventory_of(&query, &view, &flags.name).await
+        } else {
+            remove(&query, flags, &mut view).await
         }
     });
     let removal = removal.map_err(anyhow::Error::from).flatten();
@@ -130,11 +132,17 @@ fn without_paths_of(version: &Version, zone: Uuid) -> anyhow::Result<Version> {
 }
 
 /// Returns what a removal would take. It needs no quorum.
-async fn inventory_of(query: &ViewQuery, name: &str) -> anyhow::Result<Removal> {
+async fn inventory_of(query: &ViewQuery, view: &View, name: &str) -> anyhow::Result<Removal> {
+    let zone = find_zone(view, name).map_err(anyhow::Error::msg)?;
+    let shared: SharedPorts = SharedPorts::find(query, view, zone).await?;
     let (mut server, rows) = find_rows(query, name, LeaderRequirement::Any).await?;
     let selects = inventory::selects(&server.schema, name, &rows);
     let results = server.transact(selects, query.limit).await?;
-    Ok(Removal::Removed(Inventory::read(&rows, &results)))
+    Ok(Removal::Removed(Inventory::read(
+        &rows,
+        &results,
+        shared.names,
+    )))
 }
 
 /// Prints why the zone is not removed. Returns the exit status.
@@ -165,7 +173,10 @@ async fn remove(
             return Ok(Removal::Refused);
         }
         let id = zone.id.clone();
-        if let Some(inventory) = delete_rows(query, name).await? {
+        let shared: SharedPorts = SharedPorts::find(query, view, zone)
+            .await
+            .context("not removed")?;
+        if let Some(inventory) = delete_rows(query, name, shared).await? {
             let event = format!("removed zone {}", short_name(name));
             record(&query.servers, &event).await;
             // A zone whose ovn-ic still runs has a new UUID soon.
@@ -196,7 +207,11 @@ async fn find_rows(
 
 /// Deletes the rows of a zone in one transaction, and returns them. `None` if another client has written such rows in
 /// the meantime: then nothing is changed.
-async fn delete_rows(query: &ViewQuery, name: &str) -> anyhow::Result<Option<Inventory>> {
+async fn delete_rows(
+    query: &ViewQuery,
+    name: &str,
+    shared: SharedPorts,
+) -> anyhow::Result<Option<Inventory>> {
     let found = find_rows(query, name, LeaderRequirement::Leader).await;
     let (mut leader, rows) = found.context("not removed")?;
     let mut selects = transaction::selects(&rows);
@@ -207,11 +222,11 @@ async fn delete_rows(query: &ViewQuery, name: &str) -> anyhow::Result<Option<Inv
     let found = found.context("not removed")?;
     let (versions, contents) = found.split_at(rows.len().min(found.len()));
     let checks = transaction::checks_of_backends(&leader.schema, name);
-    let deletes = transaction::deletes(&rows, versions, checks);
+    let deletes = transaction::deletes(&rows, versions, shared.transfers(), checks);
     let results = leader.transact(deletes, query.limit).await;
     let results = results.context("outcome unknown: run ovn-ic-db zone list to see it")?;
     match read_results(&results, rows.len()) {
-        TransactionOutcome::Done => Ok(Some(Inventory::read(&rows, contents))),
+        TransactionOutcome::Done => Ok(Some(Inventory::read(&rows, contents, shared.names))),
         TransactionOutcome::Changed => Ok(None),
         TransactionOutcome::Rejected(why) => bail!("not removed: {}: {why}", leader.remote),
     }

@@ -71,11 +71,14 @@ pub fn selects(rows: &[RowSelection]) -> Vec<Value> {
 /// Returns the operations that delete the rows. They fail if a row was inserted, changed or deleted since the versions
 /// in `results` were fetched. There is a `wait` operation for each element of `rows` at the beginning.
 ///
+/// The `transfers` take rows away from the zone before its rows are deleted.
+///
 /// The `checks` are set to `offline`: nobody writes their status any more, and load balancers would keep using the
 /// backends. Deleting them would not do, as the `ovn-ic` that asks for them creates them again.
 pub fn deletes(
     rows: &[RowSelection],
     results: &[Value],
+    transfers: Vec<Value>,
     checks: Option<RowSelection>,
 ) -> Vec<Value> {
     let waits = rows
@@ -97,7 +100,12 @@ pub fn deletes(
         json!({"op": "comment", "comment": "ovn-ic-db zone remove"}),
         json!({"op": "commit", "durable": true}),
     ];
-    waits.chain(deletes).chain(offline).chain(end).collect()
+    waits
+        .chain(transfers)
+        .chain(deletes)
+        .chain(offline)
+        .chain(end)
+        .collect()
 }
 
 #[cfg(test)]
@@ -131,7 +139,7 @@ mod tests {
             table: "T".to_owned(),
             condition: json!([["z", "==", 1]]),
         }];
-        let operations = deletes(&rows, &[json!({"rows": [{"_uuid": 7}]})], None);
+        let operations = deletes(&rows, &[json!({"rows": [{"_uuid": 7}]})], Vec::new(), None);
         assert_eq!(operations[0]["rows"], json!([{"_uuid": 7}]));
         assert_eq!(operations[0]["where"], operations[1]["where"]);
         let names = operations
