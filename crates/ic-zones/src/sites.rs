@@ -20,6 +20,8 @@ pub struct Site<'a> {
     pub router: Option<&'a Router>,
     ports: Vec<&'a TransitPort>,
     pub subnets: Vec<Subnet<'a>>,
+    /// Whether the router shares a network with another router of its zone.
+    is_linked: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +48,25 @@ impl<'a> Site<'a> {
         self.zone != other.zone && self.ports.iter().any(|it| other.is_on(&it.switch))
     }
 
+    /// Returns whether a subnet is on this site's router, and not on one behind it.
+    fn is_own(&self, subnet: &Subnet) -> bool {
+        let routers = self.router.zip(subnet.gateway);
+        routers.is_none_or(|(own, (router, _))| std::ptr::eq(own, router))
+    }
+
+    /// Returns whether this site's router sends the packets for a subnet to the subnet's own router.
+    fn forwards_to(&self, subnet: &Subnet) -> bool {
+        let routes = self.router.iter().flat_map(|it| &it.routes);
+        let routes = routes.filter(|it| !it.is_by_source && it.prefix.contains(&subnet.prefix));
+        let next_hop = routes
+            .max_by_key(|it| it.prefix.prefix_len())
+            .and_then(|it| it.next_hop);
+        let ports = subnet.gateway.iter().flat_map(|(router, _)| &router.ports);
+        ports
+            .flat_map(|it| &it.networks)
+            .any(|it| Some(it.addr()) == next_hop)
+    }
+
     /// Returns its subnets without those that the other router has too, such as Kube-OVN's `join`.
     fn subnets_apart_from(&self, other: &Site) -> impl Iterator<Item = Subnet<'a>> {
         let ports = other.router.iter().flat_map(|it| &it.ports);
@@ -64,7 +85,9 @@ impl<'a> Site<'a> {
         let of_family = |is_ipv4| {
             let subnets = self
                 .subnets_apart_from(other)
-                .filter(|it| it.prefix.addr().is_ipv4() == is_ipv4);
+                .filter(|it| it.prefix.addr().is_ipv4() == is_ipv4 && self.is_own(it))
+                // A router in front of others has links and uplinks, which no other zone is meant to reach.
+                .filter(|it| !self.is_linked || it.is_advertised || it.pods > 0);
             subnets.max_by_key(|it| (it.is_advertised, it.pods))
         };
         let mut main: Vec<_> = [true, false].into_iter().filter_map(of_family).collect();
@@ -74,10 +97,21 @@ impl<'a> Site<'a> {
 }
 
 impl Evidence {
-    /// Returns the routers of a zone that have a port on a transit switch.
+    /// Returns the routers of a zone that have a port on a transit switch. Each also has the subnets with pods that it
+    /// forwards to a router behind it. Those count only where another zone has a route to them.
     pub(crate) fn sites<'a>(&'a self, zone: &'a str) -> Vec<Site<'a>> {
-        let mut sites = self.all_sites(zone);
-        sites.retain(|it| !it.ports.is_empty());
+        let (inner, mut sites): (Vec<Site>, Vec<Site>) = self
+            .all_sites(zone)
+            .into_iter()
+            .partition(|it| it.ports.is_empty());
+        for site in sites.iter_mut().filter(|it| it.is_linked) {
+            let subnets = inner.iter().flat_map(|it| &it.subnets);
+            let behind: Vec<Subnet> = subnets
+                .filter(|it| it.pods > 0 && site.forwards_to(it))
+                .copied()
+                .collect();
+            site.subnets.extend(behind);
+        }
         sites
     }
 
@@ -106,10 +140,19 @@ impl Evidence {
                 router: None,
                 ports: self.interconnection.ports_of(name).collect(),
                 subnets: advertised.iter().map(|it| subnet(*it, None, 0)).collect(),
+                is_linked: false,
             }];
         };
         let pods = pods_by_switch(zone);
         let attachments: Vec<_> = self.attachments(zone).collect();
+        let mut router_counts: HashMap<IpNet, usize> = HashMap::new();
+        for router in &zone.routers {
+            let networks: HashSet<IpNet> =
+                self.inner_networks(zone, router).map(|it| it.1).collect();
+            networks
+                .into_iter()
+                .for_each(|it| *router_counts.entry(it).or_default() += 1);
+        }
         let site = |router: &'a Router| {
             let own = attachments
                 .iter()
@@ -123,6 +166,9 @@ impl Evidence {
                 router: Some(router),
                 ports: own.map(|it| it.0).collect(),
                 subnets: subnets.collect(),
+                is_linked: self
+                    .inner_networks(zone, router)
+                    .any(|(_, it)| router_counts.get(&it) > Some(&1)),
             }
         };
         zone.routers.iter().map(site).collect()
@@ -192,6 +238,7 @@ impl Evidence {
     pub(crate) fn private_subnets(&self, site: &Site, other: &Site) -> impl Iterator<Item = Fault> {
         let is_private = move |it: &Subnet| {
             (it.pods > 0 || it.asked.is_some())
+                && site.is_own(it)
                 && !it.is_advertised
                 && !self.has_route(other, site, it)
         };
