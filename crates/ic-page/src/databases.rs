@@ -96,7 +96,9 @@ fn load(page: &Page, series: &LoadSeries) -> Markup {
             dd.health {
                 b { (current.map_or("-".to_owned(), value)) }
                 @if let Some(highest) = highest {
-                    " " span.soft { "at most " (value(highest)) }
+                    @if current.map(value) != Some(value(highest)) {
+                        " " span.soft { "(peak " (value(highest)) ")" }
+                    }
                     svg viewBox="0 0 100 32" preserveAspectRatio="none" aria-hidden="true" {
                         path d="M0 31H100" {}
                         polyline points=(points(series, highest)) {}

@@ -40,7 +40,7 @@ pub fn pending(view: &View) -> Markup {
                 ul {
                     @for finding in view.pending.iter().take(MAX_LISTED) {
                         li {
-                            h3 { (text(&finding.what)) " " span.soft { (age(view, finding.since)) } }
+                            h3 { (text(&finding.what)) " " span.soft { (duration(view, finding)) } }
                             p.soft { (text(&finding.remedy)) }
                         }
                     }
@@ -48,6 +48,15 @@ pub fn pending(view: &View) -> Markup {
             }
         }
     }
+}
+
+/// Returns how long a finding has lasted. Nothing if its sentence ends with a duration, such as `for 9 s`.
+fn duration(view: &View, finding: &Finding) -> Markup {
+    let what: String = finding.what.to_string();
+    let end: Vec<&str> = what.rsplit(' ').take(3).collect();
+    let has_duration: bool =
+        matches!(end[..], [_, number, "for"] if number.starts_with(|c: char| c.is_ascii_digit()));
+    html! { @if !has_duration { (age(view, finding.since)) } }
 }
 
 /// Returns how many findings of each severity there are: `5 critical, 1 warning`.
@@ -72,7 +81,7 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
                         (finding.number)
                     }
                     " " h3 { (text(&finding.what)) }
-                    " " (age(view, finding.since))
+                    " " (duration(view, finding))
                     p {
                         (text(&finding.remedy))
                         " " span.how aria-hidden="true" { "How" }

@@ -391,3 +391,32 @@ fn names_are_whole_unless_they_are_very_long() {
         ["x".repeat(42) + "…" + &"x".repeat(21)]
     );
 }
+
+#[test]
+fn durations_and_peaks_are_shown_once() {
+    let mut view = findings();
+    view.pending = view.findings.clone();
+    for finding in &mut view.pending {
+        finding.key += "-pending";
+    }
+    view.load[0].values = vec![10.0];
+    view.load[1].values = vec![12.0, 10.0];
+    let shown = seen(&render(&view));
+    assert_eq!(
+        shown.matches("not been connected for 11 min\n").count(),
+        2,
+        "{shown}"
+    );
+    assert!(shown.contains("| disconnected for 11 min |"), "{shown}");
+    let peak = |index: usize, value| format!("{value} {0} (peak", view.load[index].unit);
+    assert!(shown.contains(&format!("{} 12 ", peak(1, 10))), "{shown}");
+    assert!(!shown.contains("(peak 10 "), "{shown}");
+}
+
+#[test]
+fn page_without_zones_shows_the_next_step() {
+    let mut view = healthy();
+    assert!(!render(&view).contains("Next, give"));
+    view.zones.clear();
+    assert!(seen(&render(&view)).contains("NB_Global . name=NAME"));
+}

@@ -16,6 +16,7 @@ pub fn verdict(view: &View) -> Markup {
                 path d="M4 4l16 16M20 4L4 20" stroke="currentColor" stroke-width="3" stroke-linecap="round" {}
             }
             h1 #verdict aria-live="polite" { (text(&view.verdict.text)) }
+            @if let Some(step) = view.first_step() { p { (text(&step)) } }
             p.if-stale {
                 "The data below is out of date. The page keeps trying to reconnect. On a node, run " (code("ovn-ic-db doctor"))
             }

@@ -42,7 +42,7 @@ impl Render for ZoneTable<'_> {
         out.push_str(r#"<h2 id="zones-heading">Zones</h2><table class="zones-table">"#);
         let headings = [
             "Zone",
-            "Connected",
+            "Connection",
             "Gateways",
             "Ports",
             "Advertises",
@@ -76,7 +76,7 @@ fn rows(page: &Page, zone: &Zone, has_details: bool) -> Markup {
         tbody id=(anchor) {
             tr {
                 th scope="row" { a href={ "#" (anchor) } { (name(&zone.name)) } (marks(marked.own.iter().copied())) }
-                td.health data-is="connected" { (connection(page, zone, marked)) }
+                td.health data-is="connection" { (connection(page, zone, marked)) }
                 td data-is="gateways" { (gateways(zone, marked)) }
                 td data-is="ports" { (ports(zone, marked)) }
                 td data-is="advertises" { (subnets(zone, marked)) }
@@ -105,11 +105,11 @@ fn without_details(zone: &Zone) -> Markup {
 fn connection(page: &Page, zone: &Zone, marked: &ZoneMarks) -> Markup {
     match zone.connection {
         Connection::Unknown => html! { span.soft { "unknown" } },
-        Connection::Connected { since } => age(page.view, since),
+        Connection::Connected { since } => html! { "connected for " (age(page.view, since)) },
         Connection::Gone { since } if has(&marked.own, FindingKind::ZoneGone) => {
-            html! { b.crit { "not for " (age(page.view, since)) } }
+            html! { b.crit { "disconnected for " (age(page.view, since)) } }
         }
-        Connection::Gone { since } => html! { "not for " (age(page.view, since)) },
+        Connection::Gone { since } => html! { "disconnected for " (age(page.view, since)) },
     }
 }
 

@@ -174,9 +174,13 @@ impl Topology {
 }
 
 impl Analysis {
-    /// Returns the tunnel key of a switch if VXLAN cannot carry it. Keys are only small with `vxlan_mode` (OVN 25.03).
+    /// Returns the tunnel key of a switch or router if VXLAN cannot carry it.
     pub(crate) fn key_beyond_vxlan(&self, switch: &str) -> Option<i64> {
-        match self.rows.get(&self.switches.datapaths(switch).next()?)? {
+        let datapath: Option<RowId> = self.switches.datapaths(switch).next();
+        match self
+            .rows
+            .get(&datapath.or_else(|| self.switches.router_datapath(switch))?)?
+        {
             Row::Datapath { key, .. } => Some(*key).filter(|key| *key > MAX_VXLAN_KEY),
             _ => None,
         }

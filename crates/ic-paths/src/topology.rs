@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ic_addresses::PortAddresses;
 use ic_rows::contents::Contents;
+use ic_rows::contents::requested_ports::RequestedPort;
 use ic_rows::network::Address;
 use ic_rows::row::{Row, RowId};
 use ic_rows::switches::ROUTER_PORT;
@@ -29,6 +30,8 @@ pub struct TransitPort {
     /// Whether routes are exchanged over it. That is not so for ports of transit routers, for those of `tsp-add`, and
     /// for those that lead to a switch. These are healthy without a gateway and without a route.
     pub is_routed: bool,
+    /// Whether the northbound database has a row for it.
+    pub is_requested: bool,
 }
 
 impl TransitPort {
@@ -60,6 +63,8 @@ pub struct TransitGateway {
 pub struct SwitchPorts {
     /// The routed ports of each zone that has some.
     pub routed: BTreeMap<RowId, Vec<Arc<TransitPort>>>,
+    /// The ports that the northbound database has a row for.
+    pub requested: Vec<Arc<TransitPort>>,
     /// The zones with any port.
     pub zones: BTreeSet<RowId>,
     /// The ports by what only one should have.
@@ -115,6 +120,9 @@ impl Topology {
                         .entry(*zone)
                         .or_default()
                         .push(Arc::clone(port));
+                }
+                if port.is_requested {
+                    switch.requested.push(Arc::clone(port));
                 }
                 for claim in port.claims() {
                     switch
@@ -285,9 +293,13 @@ fn port(contents: &Contents, id: RowId) -> Option<TransitPort> {
     else {
         return None;
     };
-    let is_routed = kind.as_deref() != Some(ROUTER_PORT)
-        && contents.port_request(name).is_none()
-        && address != "unknown";
+    let request: Option<RequestedPort> = contents.requested_port(name);
+    // The binding of a transit router's port does not repeat the chassis.
+    let requested_chassis: Option<String> = request
+        .filter(|it| it.router.is_some() && !it.chassis.is_empty())
+        .map(|it| it.chassis.to_owned());
+    let is_routed =
+        kind.as_deref() != Some(ROUTER_PORT) && request.is_none() && address != "unknown";
     Some(TransitPort {
         id,
         zone: zone.unwrap_or_default(),
@@ -295,8 +307,9 @@ fn port(contents: &Contents, id: RowId) -> Option<TransitPort> {
         switch: switch.clone(),
         router: router.clone(),
         addresses: PortAddresses::new(address),
-        chassis: gateway.clone(),
+        chassis: gateway.clone().or(requested_chassis),
         key: *key,
         is_routed,
+        is_requested: request.is_some(),
     })
 }

@@ -13,8 +13,43 @@ use crate::topology::{TransitGateway, TransitPort};
 pub struct TunnelMismatch {
     pub gateway: Arc<TransitGateway>,
     pub other: Arc<TransitGateway>,
-    /// The switch and its key, if the gateway only has VXLAN and that cannot carry the key.
-    pub long_key: Option<(String, i64)>,
+    /// Set if the gateway only has VXLAN, and that cannot carry the key.
+    pub long_key: Option<LongKey>,
+}
+
+/// The tunnel key of a switch or router that is too large for VXLAN.
+#[derive(Debug, Clone)]
+pub struct LongKey {
+    pub switch: String,
+    pub key: i64,
+    pub cure: Cure,
+}
+
+/// What gives the gateways on a switch or router with a long key a working tunnel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cure {
+    /// `vxlan_mode`, with which `ovn-ic` gives switches small keys.
+    SmallKey,
+    /// Geneve, because routers never get a small key, or because another gateway has no VXLAN tunnel.
+    Geneve,
+    /// Geneve, because a zone is known to be older than `vxlan_mode`.
+    GeneveOrUpgrade,
+}
+
+fn cure(analysis: &Analysis, switch: &str, gateways: &[&Arc<TransitGateway>]) -> Cure {
+    let has_vxlan =
+        |gateway: &&Arc<TransitGateway>| gateway.tunnel_kinds().any(|((kind, _), _)| kind == VXLAN);
+    if analysis.switches.datapaths(switch).next().is_none() || !gateways.iter().all(has_vxlan) {
+        Cure::Geneve
+    } else if analysis
+        .zones
+        .values()
+        .any(|it| it.routes_without_router > 0)
+    {
+        Cure::GeneveOrUpgrade
+    } else {
+        Cure::SmallKey
+    }
 }
 
 /// Returns the gateways of these ports that have no usable tunnel in common with those of a larger class.
@@ -24,12 +59,18 @@ pub fn compare<'a>(
     ports: impl Iterator<Item = &'a Arc<TransitPort>>,
 ) -> Vec<TunnelMismatch> {
     let long_key = analysis.key_beyond_vxlan(switch);
-    let carries = |kind: &str| kind != VXLAN || long_key.is_none();
+    let is_key_small: bool = long_key.is_none();
+    let carries = |kind: &str| kind != VXLAN || is_key_small;
     let gateways = ports.filter_map(|port| analysis.topology.gateway(port).ok());
     let gateways: Vec<_> = gateways.collect();
     let mut classes: BTreeMap<BTreeSet<TunnelKind>, Vec<(usize, &Arc<TransitGateway>)>> =
         BTreeMap::new();
     let mut mismatches = Vec::new();
+    let long_key: Option<LongKey> = long_key.map(|key| LongKey {
+        switch: switch.to_owned(),
+        key,
+        cure: cure(analysis, switch, &gateways),
+    });
     for (place, &gateway) in gateways.iter().enumerate() {
         let kinds: BTreeSet<_> = gateway.tunnel_kinds().map(|(kind, _)| kind).collect();
         if kinds.is_empty() || kinds.iter().any(|(kind, _)| carries(kind)) {
@@ -38,7 +79,7 @@ pub fn compare<'a>(
             mismatches.push(TunnelMismatch {
                 gateway: Arc::clone(gateway),
                 other: Arc::clone(other),
-                long_key: long_key.map(|key| (switch.to_owned(), key)),
+                long_key: long_key.clone(),
             });
         }
     }

@@ -24,7 +24,11 @@ pub enum Row {
         chassis: String,
         /// The networks of a router's port, separated by spaces.
         networks: String,
+        /// The transit router that the port names. `None` for the port of a switch.
+        router: Option<RowId>,
     },
+    /// `IC_NB_Global`: whether `options:vxlan_mode` is on.
+    VxlanMode(bool),
     /// `IC_SB_Global`: the keys of accepted findings, each with its stored value.
     Acceptances(Vec<(String, String)>),
     /// `Availability_Zone`.
@@ -86,15 +90,35 @@ pub enum Row {
         /// Whether it has `external_ids:lr-id`, which OVN 23.03 does not write yet. `None` if no `ovn-ic` has written it.
         names_router: Option<bool>,
     },
+    /// `Service_Monitor`. It has no owner, as several zones write it.
+    HealthCheck {
+        /// The name of the zone that has created the row.
+        source: String,
+        /// The name of the zone with the backend.
+        target: String,
+        /// The backend's IP address.
+        backend: String,
+        port: i64,
+    },
+    /// `Address_Set`.
+    AddressSet {
+        zone: Option<RowId>,
+        name: String,
+        /// A hash of the addresses, of which there may be very many.
+        digest: u32,
+    },
     /// A [`Row::Route`] or [`Row::Port`] that has the guard's mark.
     Withheld(Box<Row>),
 }
 
 impl Row {
-    /// Returns the zone of a gateway, port or route.
+    /// Returns the zone of a gateway, port, route or address set.
     pub fn zone(&self) -> Option<RowId> {
         match self {
-            Row::Gateway { zone, .. } | Row::Port { zone, .. } | Row::Route { zone, .. } => *zone,
+            Row::Gateway { zone, .. }
+            | Row::Port { zone, .. }
+            | Row::Route { zone, .. }
+            | Row::AddressSet { zone, .. } => *zone,
             Row::Withheld(route) => route.zone(),
             _ => None,
         }

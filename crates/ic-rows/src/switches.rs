@@ -7,7 +7,7 @@ use ic_view::name_order::compare_names;
 use ic_view::view::{Platform, Switch};
 use ipnet::IpNet;
 
-use crate::claims::{count, count_key};
+use crate::claims::count;
 use crate::contents::platforms::after_switch;
 use crate::network::Network;
 use crate::row::RowId;
@@ -18,8 +18,8 @@ pub struct Switches {
     switches: BTreeMap<String, SwitchRows>,
     /// The routers of the northbound database.
     routers: BTreeSet<(String, RowId)>,
-    /// The number of the routers' datapaths, which have no names, by the northbound row that they name.
-    router_datapaths: BTreeMap<Option<RowId>, usize>,
+    /// The routers' datapaths, which have no names, each after the northbound row that it names.
+    router_datapaths: BTreeSet<(Option<RowId>, RowId)>,
 }
 
 /// The rows that name a switch.
@@ -70,8 +70,21 @@ impl Switches {
     }
 
     /// Adds the datapath of a router, or removes it.
-    pub fn set_router_datapath(&mut self, owner: Option<RowId>, is_present: bool) {
-        count_key(&mut self.router_datapaths, owner, is_present);
+    pub fn set_router_datapath(&mut self, id: RowId, owner: Option<RowId>, is_present: bool) {
+        crate::claims::set(&mut self.router_datapaths, (owner, id), is_present);
+    }
+
+    fn datapaths_of(&self, owner: Option<RowId>) -> impl Iterator<Item = RowId> {
+        let datapaths = self
+            .router_datapaths
+            .range((owner, 0)..=(owner, RowId::MAX));
+        datapaths.map(|(_, id)| *id)
+    }
+
+    /// Returns the datapath of a transit router, or `None` if there is no such router or datapath.
+    pub fn router_datapath(&self, name: &str) -> Option<RowId> {
+        let mut rows = self.switches.get(name)?.northbound.keys();
+        rows.find_map(|id| self.datapaths_of(Some(*id)).next())
     }
 
     pub fn datapaths(&self, name: &str) -> impl Iterator<Item = RowId> {
@@ -204,8 +217,8 @@ impl Switches {
     /// Returns the routers that have no datapath in the southbound database. One that names no router may be any's.
     pub fn routers_without_datapath(&self) -> impl Iterator<Item = &str> + '_ {
         let routers = self.routers.iter();
-        let missing = routers.filter(|(_, id)| !self.router_datapaths.contains_key(&Some(*id)));
-        let unnamed = self.router_datapaths.get(&None).copied().unwrap_or(0);
+        let missing = routers.filter(|(_, id)| self.datapaths_of(Some(*id)).next().is_none());
+        let unnamed: usize = self.datapaths_of(None).count();
         let is_certain = missing.clone().count() > unnamed;
         missing
             .filter(move |_| is_certain)
@@ -214,7 +227,7 @@ impl Switches {
 
     /// Returns whether the southbound database has more routers than the northbound one.
     pub fn lacks_router(&self) -> bool {
-        self.router_datapaths.values().sum::<usize>() > self.routers.len()
+        self.router_datapaths.len() > self.routers.len()
     }
 
     pub fn has_router_ports(&self, name: &str) -> bool {

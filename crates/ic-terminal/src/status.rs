@@ -19,10 +19,6 @@ const MAX_FINDINGS: usize = 20;
 const MAX_PENDING: usize = 5;
 /// Maximum number of listed findings that are accepted.
 const MAX_ACCEPTED: usize = 5;
-/// What to do with a server that works and has no zones.
-const FIRST_STEP: &str = "Next, give each zone the address of this server, or those of all nodes of its cluster. \
-    With Kube-OVN, set ic-db-host in the ConfigMap ovn-ic-config. With OVN alone, start ovn-ic with \
-    --ic-nb-db=tcp:ADDRESS:6645 and --ic-sb-db=tcp:ADDRESS:6646, if the ports are the default ones.";
 
 /// Returns the screen of `status`: the most important sentence, findings, zones and databases.
 pub fn status(view: &View) -> String {
@@ -50,9 +46,9 @@ pub fn status(view: &View) -> String {
     if !view.databases.is_empty() {
         out.push('\n');
         write_databases(&mut out, &view.databases);
-        if view.zones.is_empty() && view.databases.iter().all(|database| database.served) {
+        if let Some(step) = view.first_step() {
             out.push('\n');
-            write_paragraph(&mut out, FIRST_STEP, PLAIN);
+            write_paragraph(&mut out, &step.to_string(), PLAIN);
         }
     }
     out

@@ -22,7 +22,9 @@ pub type FindingNumbers<'a> = HashMap<&'a str, Vec<usize>>;
 /// Returns the screen of `zone list`.
 pub fn zone_list(view: &View) -> String {
     if view.zones.is_empty() {
-        return paragraph("No zones. A zone registers itself when its ovn-ic connects.");
+        return paragraph(
+            "No zones. A zone registers itself when it has a name and its ovn-ic connects.",
+        );
     }
     let numbers = finding_numbers(view);
     let mut out = String::new();

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use crate::hashes::{digest, fnv};
 use crate::text::{Span, Text};
 use crate::view::{Command, Finding, FindingKind, Severity, Subject, Timestamp};
@@ -177,6 +179,20 @@ pub fn column_argument(column: &str, value: &str) -> String {
     }
     let value = value.replace('\\', r"\\").replace('"', "\\\"");
     shell_argument(&format!("{column}=\"{value}\""))
+}
+
+/// Returns the command that sets a column of a named row in the northbound database. It is for the tables that the
+/// `ovn-ic-nbctl` beside the server may be too old for.
+pub fn update_command(table: &str, name: &str, column: &str, values: &[String]) -> Command {
+    let value: Value = match values {
+        [value] => json!(value),
+        _ => json!(["set", values]),
+    };
+    let update: Value = json!({"op": "update", "table": table, "where": [["name", "==", name]], "row": {column: value}});
+    let transaction: String = shell_argument(&json!(["OVN_IC_Northbound", update]).to_string());
+    let socket: &str = "unix:${OVN_RUNDIR:-/var/run/ovn}/ovn_ic_nb_db.sock";
+    let line: String = format!("ovsdb-client --no-leader-only transact {socket} {transaction}");
+    Command::new("", line)
 }
 
 /// Returns a name as the last argument of a shell command. What a user has chosen is never a command or a flag.

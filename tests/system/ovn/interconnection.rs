@@ -208,7 +208,7 @@ const IS_STALE: &str = r"/answer from the server since \d\d \w+, [\d:]{8} UTC/.t
     && document.querySelector('link[rel=icon]').href != window.icon
     && !document.querySelector('.verdict svg').checkVisibility()
     && document.querySelector('p.if-stale').checkVisibility()
-    && [...document.querySelectorAll('[data-is=connected], [data-is=northbound]')].every(it => it.textContent == 'unknown')";
+    && [...document.querySelectorAll('[data-is=connection], [data-is=northbound]')].every(it => it.textContent == 'unknown')";
 
 const PREFIX: &str = "staging-eu-central-cluster-";
 

@@ -29,6 +29,10 @@ const RACES: &[&str] = &["timed out", "aborted", "not owner"];
 /// Maximum duration of a session that only checks the role. A longer one has watched it.
 const MAX_ROLE_CHECK_TIME: Duration = Duration::from_secs(6);
 
+/// Minimum duration of a session whose client is taken to have waited for a reply. An `ovn-ic` answers the first replies
+/// at once, and by default waits for 10 s.
+const MIN_WAIT_FOR_REPLY: Duration = Duration::from_secs(8);
+
 /// Reads the sessions of both databases.
 pub struct SessionReader {
     /// Each database's server, and the end of the last session that was read.
@@ -66,17 +70,33 @@ impl SessionReader {
         sessions
     }
 
-    /// Returns the visits that have ended since the last call.
+    /// Returns the visits that have ended since the last call, and records those that are failures of their hosts.
     pub fn visits(&mut self, now: Timestamp) -> Vec<Visit> {
         let mut visits = Vec::new();
         for (database, server, read) in &mut self.servers {
             for (end, session) in server.service.sessions_ended_after(*read) {
                 *read = end.max(*read);
+                if has_missed_reply(*database, &session) {
+                    let host: String = session.host.clone();
+                    failed_hosts::Caller { host, port: 0 }.failed(HostFailure::UNREAD_REPLY);
+                }
                 visits.extend(visit(*database, session, time_of(now, end)));
             }
         }
         visits
     }
+}
+
+/// Returns whether a daemon has left long after the server had answered its first monitor, without going on. A client
+/// that has read the answer either asks for the database or leaves at once. One that waits only sends a probe.
+fn has_missed_reply(database: IcDatabase, session: &ClientSession) -> bool {
+    let behavior: &Behavior = &session.behavior;
+    behavior.is_change_aware
+        && behavior.has_accepted_role.is_some()
+        && behavior.monitor(server_database::NAME).is_some()
+        && behavior.monitor(database.database()).is_none()
+        && session.age >= MIN_WAIT_FOR_REPLY
+        && session.host != LOCAL_SOCKET
 }
 
 /// Returns what an ended session shows about its client's opinion of this server, or `None` if it shows nothing.

@@ -5,7 +5,8 @@ use ic_view::format::age;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, Connection, FindingKind, Platform, Subject, Timestamp, Zone};
 
-use crate::reports::clients::Side;
+use super::failures::unread_reply_remedy;
+use crate::reports::clients::{HostFailure, Side};
 use crate::sessions::presence::{MAX_INTERRUPTION, Northbound, ZonePresence};
 use crate::sessions::shortages::Shortage;
 use crate::sessions::zone_list::{ZoneList, row_id};
@@ -26,12 +27,14 @@ const NORTHBOUND_EFFECT: &str = "The zone does not learn about new transit switc
                                  without this connection neither advertises nor learns routes.";
 
 /// Returns the finding that a zone is not connected, or `None` if it may be. `is_northbound_only` is whether its
-/// host has a session at that database, and none at the other.
+/// host has a session at that database, and none at the other. `failure` is how the connections of its host fail at
+/// present, if they do.
 pub fn not_connected(
     now: Timestamp,
     zone: &Zone,
     presence: &ZonePresence,
     is_northbound_only: bool,
+    failure: Option<&HostFailure>,
 ) -> Option<Issue> {
     let Connection::Gone { since } = zone.connection else {
         return None;
@@ -40,6 +43,17 @@ pub fn not_connected(
         Northbound::Lost(_) => without_northbound(zone),
         _ => gone(&age(now, since), zone, presence, is_northbound_only),
     };
+    // A host whose connections fail has reached the port, so it must not be told to open it.
+    let is_told_to_open: bool = matches!(presence.northbound, Northbound::Lost(_))
+        || (is_northbound_only && zone.possible_hosts.is_empty());
+    if let Some((remedy, command)) = failure.and_then(unread_reply_remedy) {
+        issue.remedy = remedy;
+        issue.commands = [vec![command], zone.platform.ovn_ic_log(&zone.name)].concat();
+    } else if failure.is_some() && is_told_to_open {
+        issue.remedy = text!(
+            "Check the log of its `ovn-ic`, and the address and certificate that it uses for each database."
+        );
+    }
     issue.grace = MAX_INTERRUPTION;
     issue.since = Some(since);
     Some(issue)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ic_view::finding::{Issue, key_of};
 use ic_view::format::{age, count};
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Member, Severity, Subject, Timestamp};
+use ic_view::view::{Command, FindingKind, Member, Severity, Subject, Timestamp};
 
 use crate::reports::clients::HostFailure;
 use crate::reports::member::Sighting;
@@ -50,6 +50,13 @@ impl<'a> Failures<'a> {
         Failures(hosts)
     }
 
+    /// Returns the last failure of a host that still tries to connect, or `None` if there is none.
+    pub fn current(&self, now: Timestamp, host: &str) -> Option<&HostFailure> {
+        self.0
+            .get(host)
+            .filter(|it| now.since(it.last) <= MAX_PAUSE)
+    }
+
     /// Returns an issue for each host that keeps failing. Members have findings of their own.
     pub fn issues(
         &self,
@@ -75,14 +82,17 @@ impl<'a> Failures<'a> {
                 Severity::Warning,
                 key_of("failing", &host.replace(':', ".")),
                 text!("Connections from {:address} keep failing", host),
-                match is_at_raft_port(failure) {
-                    true => sentence(now, failure),
-                    false => text!(
-                        "{} Check the client's log, addresses, ports and certificate (if any), or stop the client.",
-                        sentence(now, failure)
-                    ),
-                },
+                sentence(now, failure),
             );
+            if let Some((remedy, command)) = unread_reply_remedy(failure) {
+                issue.remedy = text!("{} {}", issue.remedy, remedy);
+                issue.commands = vec![command];
+            } else if !is_at_raft_port(failure) {
+                issue.remedy = text!(
+                    "{} Check the client's log, addresses, ports and certificate (if any), or stop the client.",
+                    issue.remedy
+                );
+            }
             issue.effect = text!("If the client is an ovn-ic, its zone receives no route updates.");
             let zones = zones.at(host);
             issue.subjects = zones.map(|it| Subject::Zone(it.name.clone())).collect();
@@ -133,24 +143,41 @@ fn is_at_raft_port(failure: &HostFailure) -> bool {
     failure.reason.ends_with("connected to a Raft port")
 }
 
+/// Returns what to do about a host that does not receive replies, or `None` for any other failure. The first large
+/// message of a session is the reply with the schemas, so this is how a path that drops large packets shows.
+pub fn unread_reply_remedy(failure: &HostFailure) -> Option<(Text, Command)> {
+    (failure.reason == HostFailure::UNREAD_REPLY).then(|| {
+        let remedy: Text = text!(
+            "Check whether the path to that host drops large packets, as a VPN with a smaller MTU can, and lower the \
+             MTU or clamp the TCP MSS there. Otherwise, check whether the host is overloaded."
+        );
+        let ping: &str = "ping -c 3 SERVER; ping -c 3 -s 1472 SERVER  # both must get replies";
+        (remedy, Command::new(&failure.host, ping))
+    })
+}
+
 /// Returns how a host has failed, and the remedy if the reason leaves only one.
 fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
     let (host, port, reason) = (&failure.host, failure.port, &failure.reason);
     let age = age(now, failure.last);
+    let at_port = |word: &str| match port {
+        0 => String::new(),
+        port => format!(" {word} port {port}"),
+    };
     let seen = match failure.count {
         0 | 1 => text!(
-            "A connection from {:address} to port {} failed {} ago: {}.",
+            "A connection from {:address}{} failed {} ago: {}.",
             host,
-            port,
+            at_port("to"),
             age,
             reason
         ),
         number => text!(
-            "{} connections from {:address} have failed, the last one {} ago at port {}: {}.",
+            "{} connections from {:address} have failed, the last one {} ago{}: {}.",
             count(number),
             host,
             age,
-            port,
+            at_port("at"),
             reason
         ),
     };

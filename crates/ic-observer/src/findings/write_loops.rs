@@ -3,17 +3,18 @@
 //! A burst writes many rows once each, and a loop writes one row many times. Every member sees the commits, so no
 //! reports are needed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use ic_rows::row::{Row, RowChange, RowId};
 use ic_view::finding::Issue;
 use ic_view::format::count;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Platform, Timestamp, Zone};
+use ic_view::view::{FindingKind, Platform, Subject, Timestamp, Zone};
 
 use super::disconnected_zones;
 use super::gateway_moves::GatewayMoves;
+use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
 
 /// Maximum number of rows that are followed for a zone. The one with the oldest write is dropped first.
@@ -29,6 +30,9 @@ const MIN_DURATION: Duration = Duration::from_secs(15);
 /// Minimum number of writes per second. A loop makes hundreds, but few over a long link or on a busy machine.
 const MIN_RATE: u64 = 2;
 
+/// Number of earlier contents of an address set that a new one is compared with.
+const MAX_DIGESTS: usize = 4;
+
 /// What stays the same when a row is deleted and inserted again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Identity<T> {
@@ -40,6 +44,21 @@ enum Identity<T> {
     Gateway(T),
     /// By the name of its switch, or else by the row of its router.
     Datapath(T, Option<RowId>),
+    HealthCheck {
+        backend: T,
+        port: i64,
+        source: T,
+        target: T,
+    },
+    AddressSet(T),
+}
+
+/// Whose rows a series is among.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Owner {
+    Zone(String),
+    Datapaths,
+    HealthChecks,
 }
 
 /// The row that stands for a commit.
@@ -48,19 +67,22 @@ pub struct WrittenRow {
     identity: Identity<String>,
     /// The chassis that a port is bound to. `None` for other rows.
     gateway: Option<String>,
+    /// The hash of an address set's contents. `None` for other rows.
+    digest: Option<u32>,
 }
 
 /// The rows that each zone has written lately.
 #[derive(Debug, Default)]
 pub struct WriteLoops {
-    /// Datapaths belong to no zone, and stand under `None`.
-    zones: BTreeMap<Option<String>, Vec<Series>>,
+    zones: BTreeMap<Owner, Vec<Series>>,
 }
 
 #[derive(Debug)]
 struct Series {
     row: Identity<String>,
     moves: GatewayMoves,
+    /// The last contents of an address set.
+    digests: VecDeque<u32>,
     first: Timestamp,
     last: Timestamp,
     /// Writes since `counted_since`.
@@ -74,13 +96,33 @@ struct Series {
 /// only deletes.
 pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
     let identities = rows.iter().filter_map(|(_, row)| match row.as_ref()? {
-        Row::Route { prefix, switch, .. } => Some((Identity::Route { prefix, switch }, None)),
-        Row::Port { name, gateway, .. } => Some((Identity::Port(name), gateway.as_ref())),
-        Row::Gateway { chassis, .. } => Some((Identity::Gateway(chassis), None)),
-        Row::Datapath { switch, owner, .. } => Some((Identity::Datapath(switch, *owner), None)),
+        Row::Route { prefix, switch, .. } => Some((Identity::Route { prefix, switch }, None, None)),
+        Row::Port { name, gateway, .. } => Some((Identity::Port(name), gateway.as_ref(), None)),
+        Row::Gateway { chassis, .. } => Some((Identity::Gateway(chassis), None, None)),
+        Row::Datapath { switch, owner, .. } => {
+            Some((Identity::Datapath(switch, *owner), None, None))
+        }
+        Row::HealthCheck {
+            source,
+            target,
+            backend,
+            port,
+        } => Some((
+            Identity::HealthCheck {
+                backend,
+                port: *port,
+                source,
+                target,
+            },
+            None,
+            None,
+        )),
+        Row::AddressSet { name, digest, .. } => {
+            Some((Identity::AddressSet(name), None, Some(*digest)))
+        }
         _ => None,
     });
-    let (identity, gateway) = identities.min()?;
+    let (identity, gateway, digest) = identities.min()?;
     let identity = match identity {
         Identity::Route { prefix, switch } => Identity::Route {
             prefix: prefix.clone(),
@@ -89,23 +131,41 @@ pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
         Identity::Port(name) => Identity::Port(name.clone()),
         Identity::Gateway(chassis) => Identity::Gateway(chassis.clone()),
         Identity::Datapath(switch, owner) => Identity::Datapath(switch.clone(), owner),
+        Identity::HealthCheck {
+            backend,
+            port,
+            source,
+            target,
+        } => Identity::HealthCheck {
+            backend: backend.clone(),
+            port,
+            source: source.clone(),
+            target: target.clone(),
+        },
+        Identity::AddressSet(name) => Identity::AddressSet(name.clone()),
     };
     let gateway = gateway.cloned();
-    Some(WrittenRow { identity, gateway })
+    Some(WrittenRow {
+        identity,
+        gateway,
+        digest,
+    })
 }
 
 impl WriteLoops {
     /// Records a commit of a zone's rows, or of no zone's.
     pub fn add(&mut self, time: Timestamp, zone: Option<&str>, row: WrittenRow) {
-        let owner = match (&row.identity, zone) {
-            (Identity::Datapath(..), _) => None,
-            (_, Some(zone)) => Some(zone.to_owned()),
+        let owner: Owner = match (&row.identity, zone) {
+            (Identity::Datapath(..), _) => Owner::Datapaths,
+            (Identity::HealthCheck { .. }, _) => Owner::HealthChecks,
+            (_, Some(zone)) => Owner::Zone(zone.to_owned()),
             (_, None) => return,
         };
         let all = self.zones.entry(owner).or_default();
         if let Some(series) = all.iter_mut().find(|series| series.row == row.identity) {
             series.moves.add(row.gateway);
-            series.writes += 1;
+            // A set follows the pods of its zone, and so may change all the time. Only a loop repeats its contents.
+            series.writes += u64::from(row.digest.is_none_or(|it| series.repeats(it)));
             series.last = series.last.max(time);
             return;
         }
@@ -117,6 +177,7 @@ impl WriteLoops {
         all.push(Series {
             row: row.identity,
             moves: GatewayMoves::default(),
+            digests: row.digest.into_iter().collect(),
             first: time,
             last: time,
             writes: 1,
@@ -141,7 +202,7 @@ impl WriteLoops {
         });
     }
 
-    fn oldest_loop(&self, owner: &Option<String>) -> Option<&Series> {
+    fn oldest_loop(&self, owner: &Owner) -> Option<&Series> {
         let all = self.zones.get(owner)?.iter();
         all.filter(|series| series.last.since(series.first) >= MIN_DURATION)
             .min_by_key(|series| (series.first, &series.row))
@@ -149,7 +210,7 @@ impl WriteLoops {
 
     /// Returns the finding that zones undo each other's changes of a datapath, or `None` if they do not.
     pub fn datapath_issue(&self) -> Option<Issue> {
-        let series = self.oldest_loop(&None)?;
+        let series = self.oldest_loop(&Owner::Datapaths)?;
         let what = Text::from("The datapath of ");
         let what = match &series.row {
             Identity::Datapath(switch, _) if !switch.is_empty() => text!("{}{:name}", what, switch),
@@ -168,9 +229,47 @@ impl WriteLoops {
         Some(series.explain(issue))
     }
 
+    /// Returns the finding that zones undo each other's options of a health check, or `None` if they do not.
+    pub fn health_check_issue(&self, zones: &ZoneList) -> Option<Issue> {
+        let series: &Series = self.oldest_loop(&Owner::HealthChecks)?;
+        let Identity::HealthCheck {
+            backend,
+            port,
+            source,
+            target,
+        } = &series.row
+        else {
+            return None;
+        };
+        let what: Text = text!(
+            "The health check of {:address}, port {}, in {:name} is rewritten in a loop",
+            backend,
+            port,
+            target
+        );
+        let remedy: Text = text!(
+            "Give the health checks of this backend the same options in all zones. `ovn-ic` keeps only one row for \
+             them, which each zone overwrites with its own options."
+        );
+        let key: String = "health-check-loop".to_owned();
+        let mut issue: Issue =
+            series.explain(Issue::critical(FindingKind::WriteLoop, key, what, remedy));
+        issue.effect = text!(
+            "The backend is checked with changing options. The databases and every ovn-ic must process all these changes."
+        );
+        let platform: Platform = Platform::common(zones.iter().map(|zone| zone.platform));
+        let list = |nbctl: &str| {
+            format!("{nbctl} --columns=_uuid,vip,options list Load_Balancer_Health_Check")
+        };
+        issue.commands = platform.nbctl("each zone", list);
+        let source = zones.iter().find(|zone| zone.name == *source);
+        issue.subjects = Vec::from_iter(source.map(|zone| Subject::Zone(zone.name.clone())));
+        Some(issue)
+    }
+
     /// Returns the finding that a zone is in a loop, or `None` if it is not.
     pub fn issue(&self, zone: &Zone) -> Option<Issue> {
-        let series = self.oldest_loop(&Some(zone.name.clone()))?;
+        let series = self.oldest_loop(&Owner::Zone(zone.name.clone()))?;
         if let Identity::Port(port) = &series.row
             && let Some(mut issue) = series.moves.issue(zone, port)
         {
@@ -185,7 +284,8 @@ impl WriteLoops {
             Identity::Route { prefix, .. } => text!("{}route {:address}", what, prefix),
             Identity::Port(name) => text!("{}port {:name}", what, name),
             Identity::Gateway(chassis) => text!("{}gateway {:name}", what, chassis),
-            Identity::Datapath(..) => return None,
+            Identity::AddressSet(name) => text!("{}address set {:name}", what, name),
+            Identity::Datapath(..) | Identity::HealthCheck { .. } => return None,
         };
         let (what, remedy) = (text!("{} in a loop", what), remedy(zone, &series.row));
         let mut issue =
@@ -196,6 +296,14 @@ impl WriteLoops {
 }
 
 impl Series {
+    /// Records the contents of an address set, and returns whether it has had them lately.
+    fn repeats(&mut self, digest: u32) -> bool {
+        let is_repeated: bool = self.digests.contains(&digest);
+        self.digests.truncate(MAX_DIGESTS - 1);
+        self.digests.push_front(digest);
+        is_repeated
+    }
+
     fn explain(&self, mut issue: Issue) -> Issue {
         issue.effect = Text::from(
             "The other zones may fail to learn this row. The databases and every ovn-ic must process all these changes.",

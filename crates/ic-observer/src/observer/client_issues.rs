@@ -6,6 +6,7 @@ use ic_view::finding::Issue;
 use ic_view::view::{Database, Subject, Timestamp};
 
 use super::Observer;
+use crate::findings::failures::Failures;
 use crate::findings::{disconnected_zones, lock_owner, rejected_zones, visits};
 use crate::reports::clients::{Counters, HostFailure, RejectedSession, Side, Visit};
 use crate::reports::member::Sighting;
@@ -22,6 +23,12 @@ impl Observer {
     /// Takes the last failure of each host at this server's ports.
     pub fn failures(&mut self, failures: Vec<HostFailure>) {
         self.own_failures = failures;
+    }
+
+    /// Returns the last failure of each host at any member.
+    pub(super) fn all_failures(&self, now: Timestamp) -> Failures<'_> {
+        let others = self.peers.clients().flat_map(|report| &report.failures);
+        Failures::new(now, self.own_failures.iter().chain(others))
     }
 
     /// Takes the present counters of `--wait=sb`.
@@ -44,19 +51,28 @@ impl Observer {
         let subjects = departures.iter().flat_map(|issue| &issue.subjects);
         let departing: HashSet<&str> = subjects.filter_map(Subject::zone).collect();
         let northbound_only = self.northbound_only(sightings);
+        let failures: Failures = self.all_failures(now);
         for zone in self.zones.iter() {
             if let Some(presence) = self.presence.get(&zone.name) {
                 let is_northbound_only = !departing.contains(zone.name.as_str())
                     && presence
                         .host()
                         .is_some_and(|it| northbound_only.contains(it));
-                let issue =
-                    disconnected_zones::not_connected(now, zone, presence, is_northbound_only);
+                let failure: Option<&HostFailure> =
+                    presence.host().and_then(|it| failures.current(now, it));
+                let issue = disconnected_zones::not_connected(
+                    now,
+                    zone,
+                    presence,
+                    is_northbound_only,
+                    failure,
+                );
                 issues.extend(issue);
             }
             issues.extend(self.write_loops.issue(zone));
         }
         issues.extend(self.write_loops.datapath_issue());
+        issues.extend(self.write_loops.health_check_issue(&self.zones));
         issues.extend(departures);
         let shortages = self.shortages.iter();
         issues

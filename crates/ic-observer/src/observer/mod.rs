@@ -345,8 +345,7 @@ impl Observer {
         self.contents.forget_fleeting_routes();
         issues.extend(self.client_issues(now, sightings));
         issues.extend(self.guard.issues(now));
-        let others = self.peers.clients().flat_map(|report| &report.failures);
-        let failures = failures::Failures::new(now, self.own_failures.iter().chain(others));
+        let failures: failures::Failures = self.all_failures(now);
         issues.extend(failures.issues(now, &self.zones, &self.members.members(now), sightings));
         let mut issues = causes::without_symptoms(issues);
         failures.add_to(now, &self.zones, &mut issues);

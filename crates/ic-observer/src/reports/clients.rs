@@ -70,12 +70,18 @@ pub struct HostFailure {
     /// The host name by which this server shows the node at that address, or `None` if there is none.
     #[serde(skip)]
     pub node_name: Option<String>,
+    /// 0 if it is unknown.
     pub port: u16,
     pub reason: String,
     /// Number of failures in the series.
     pub count: u64,
     pub first: Timestamp,
     pub last: Timestamp,
+}
+
+impl HostFailure {
+    /// The reason for an `ovn-ic` that has given up waiting for a reply which the server had sent.
+    pub const UNREAD_REPLY: &str = "it connects, but does not receive the server's replies";
 }
 
 /// A commit of a client that is no `ovn-ic`.

@@ -61,12 +61,16 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         [host, "fails", "at", server, "with", reason @ ..] => {
             let server = scene.server(server);
             let server = &mut scene.servers[server];
+            let (port, reason) = match reason {
+                ["unread", "replies"] => (0, HostFailure::UNREAD_REPLY.to_owned()),
+                _ => (6646, reason.join(" ")),
+            };
             let former = server.failures.extract_if(.., |it| it.host == *host).next();
             server.failures.push(HostFailure {
                 host: (*host).to_owned(),
                 node_name: None,
-                port: 6646,
-                reason: reason.join(" "),
+                port,
+                reason,
                 count: former.as_ref().map_or(1, |former| former.count + 1),
                 first: former.map_or(now, |former| former.first),
                 last: now,

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use ic_rows::row::Row;
+use ic_rows::testing::rows::chassis;
 use ic_view::format::{age, utc};
 use ic_view::view::{Connection, Evidence, Finding, Timestamp, View, Zone};
 
@@ -277,7 +278,7 @@ fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
             return keys.into_iter().map(|key| (key, None)).collect();
         }
         ["gateway", host] => {
-            let chassis = format!("chassis-{host}");
+            let chassis = chassis(host);
             let gateway = Row::Gateway {
                 zone: id,
                 chassis,
@@ -298,12 +299,29 @@ fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 name: format!("{switch}-{zone}"),
                 switch: (*switch).to_owned(),
                 kind: (*kind != "port").then(|| (*kind).to_owned()),
-                gateway: Some(format!("chassis-{gateway}")),
-                address: format!("02:00:00:00:00:01 {address}/24"),
+                gateway: Some(chassis(gateway)),
+                address: format!("0a:58:00:00:00:01 {address}/24"),
                 key: (ic_rows::testing::rows::id(&format!("{zone} {address}")) as u32).into(),
                 router: String::new(),
             };
             vec![(format!("{zone} port {switch}"), port)]
+        }
+        ["check", "on", target] => {
+            let check = Row::HealthCheck {
+                source: zone.to_owned(),
+                target: (*target).to_owned(),
+                backend: "10.2.0.9".to_owned(),
+                port: 80,
+            };
+            vec![(format!("{zone} check {target}"), check)]
+        }
+        ["set", name, "with", addresses] => {
+            let set = Row::AddressSet {
+                zone: id,
+                name: (*name).to_owned(),
+                digest: ic_view::hashes::fnv(addresses.bytes()),
+            };
+            vec![(format!("{zone} set {name}"), set)]
         }
         ["subnets", list, "over", switch] => list
             .split(',')

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ic_paths::findings::requested_ports;
 use ic_view::finding::Issue;
 use ic_view::text::text;
 use ic_view::view::FindingKind;
@@ -30,6 +31,8 @@ const HIDES: &[Rule] = &[
     (&[LockOwnerStalls], |_| true, &[SwitchMismatch]),
     // Their remedies would give the router a second port.
     (&[SwitchDeleted], |_| true, &[NoPort, NoPath, UnknownNextHop, SwitchMismatch]),
+    // The zone is meant to get its port from the northbound database.
+    (&[NoGateway, SwitchMismatch], |it| it.key.starts_with(requested_ports::KEY), &[NoPort]),
     (&[NoSwitch], |_| true, &[NoGateway, NoPort]),
     (&[RegistrationLoop], |_| true, &[NoGateway, NoPort, NoSubnet, ZoneGone]),
     // Its remedy would turn on what is on.

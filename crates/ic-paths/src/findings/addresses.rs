@@ -37,7 +37,7 @@ pub fn addresses_twice(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Iss
 }
 
 fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) -> Option<Issue> {
-    let (first_switch, first_address, _) = addresses.first()?;
+    let (first_switch, first_address, first_ports) = addresses.first()?;
     let last = zones.last()?;
     let switches = addresses.iter().map(|it| OrderedName(it.0.to_owned()));
     let switches: BTreeSet<OrderedName> = switches.collect();
@@ -54,10 +54,17 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
         "an address other than {:address}",
         first_address.to_string()
     );
-    let remedy = platform.remedy(
-        remedies::rejoin_remedy(who.clone(), text!("with {}", another)),
-        text!("Give the router port of {} {}.", who, another),
-    );
+    let remedy: Text = match first_ports.iter().rfind(|port| port.is_requested) {
+        Some(port) => text!(
+            "Give {:name} {} in its Transit_Switch_Port row.",
+            port.name,
+            another
+        ),
+        None => platform.remedy(
+            remedies::rejoin_remedy(who.clone(), text!("with {}", another)),
+            text!("Give the router port of {} {}.", who, another),
+        ),
+    };
     let users = Text::from(if zones.len() == 1 { "Ports of " } else { "" });
     let mut issue = Issue::critical(
         FindingKind::AddressTwice,
@@ -96,6 +103,10 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
 fn commands(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) -> Vec<Command> {
     let mut changed: BTreeMap<(RowId, &str), (&TransitPort, Vec<Clash>)> = BTreeMap::new();
     for (_, clash, ports) in addresses {
+        // The remedy changes the northbound row of such a port, and nothing in a zone.
+        if ports.iter().any(|port| port.is_requested) {
+            continue;
+        }
         let kept = ports.iter().find(|port| port.zone == zones[0].id);
         for port in ports
             .iter()

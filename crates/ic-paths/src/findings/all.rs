@@ -6,7 +6,7 @@ use ic_view::finding::Issue;
 
 use super::{
     addresses, gateways, invalid, joining, limit, networks, next_hops, overlaps, remedies,
-    shared_networks, switches, tunnels, withheld_ports, zones,
+    requested_ports, router_networks, shared_networks, switches, tunnels, withheld_ports, zones,
 };
 use crate::analysis::Analysis;
 
@@ -30,6 +30,10 @@ pub fn find_link_issues(analysis: &Analysis) -> Vec<Issue> {
         tunnels::tunnel_addresses_twice(analysis),
         switches::switch_mismatches(analysis),
         invalid::invalid_addresses(analysis),
+        requested_ports::without_binding(analysis),
+        router_networks::clashes(analysis),
+        router_networks::invalid_networks(analysis),
+        zones::unknown_check_targets(analysis),
     ];
     kinds.into_iter().flat_map(limit).collect()
 }

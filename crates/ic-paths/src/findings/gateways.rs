@@ -12,7 +12,7 @@ use ovsdb_util::text::shell_word;
 
 use super::MISSING_GRACE;
 use super::named_zones::NamedZone;
-use super::remedies::{self, MAX_MENDED};
+use super::remedies::{self, MARK_GATEWAY, MAX_MENDED};
 use crate::analysis::Analysis;
 use crate::links::GatewayFault;
 use crate::topology::TransitPort;
@@ -39,6 +39,14 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
         let routed = ports.iter().filter(|port| port.is_routed).take(MAX_MENDED);
         let bind = |port: &&TransitPort| bind(&zone, port, &gateway.chassis);
         issue.commands = routed.flat_map(bind).collect();
+        // The northbound row decides where such a port is, so the zone cannot bind it elsewhere.
+        if let Some(chassis) = first.chassis.as_ref().filter(|_| first.is_requested) {
+            issue.remedy = text!(
+                "Make that chassis a gateway, or change the port's `chassis` in the northbound database."
+            );
+            let line: String = format!("{MARK_GATEWAY}  # on chassis {}", shell_word(chassis));
+            issue.commands.insert(0, zone.command(line));
+        }
         Some(issue)
     });
     issues.collect()

@@ -10,6 +10,8 @@ mod networks;
 mod next_hops;
 mod overlaps;
 pub mod remedies;
+pub mod requested_ports;
+mod router_networks;
 mod shared_networks;
 pub mod switches;
 mod tunnels;

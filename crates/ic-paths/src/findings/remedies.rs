@@ -15,6 +15,9 @@ use crate::topology::{Topology, TransitPort};
 /// Maximum number of zones or ports that an issue has commands for.
 pub const MAX_MENDED: usize = 8;
 
+/// The command that makes a chassis a gateway.
+pub const MARK_GATEWAY: &str = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
+
 /// Returns shell text for the name of the router's port behind a port. Only the zone's own database has it.
 pub fn router_port(nbctl: &str, port: &TransitPort) -> String {
     let name = shell_word(&port.name);

@@ -7,7 +7,7 @@ use ic_rows::row::{Row, RowId};
 use ic_view::finding::{Issue, key};
 use ic_view::ovn_bugs;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, IC_SBCTL, Subject};
+use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Subject};
 use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, text_key, zones_key};
@@ -15,7 +15,7 @@ use super::remedies::MAX_MENDED;
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::analysis::Analysis;
 use crate::links::{Clash, MAX_VXLAN_KEY, VXLAN};
-use crate::tunnel_classes::TunnelMismatch;
+use crate::tunnel_classes::{Cure, LongKey, TunnelMismatch};
 
 /// Returns an issue for each tunnel key that several transit switches have.
 pub fn tunnel_keys_twice(analysis: &Analysis) -> Vec<Issue> {
@@ -141,12 +141,21 @@ pub fn tunnel_mismatches(analysis: &Analysis) -> Vec<Issue> {
     let mut zones: BTreeMap<RowId, BTreeMap<&str, &TunnelMismatch>> = BTreeMap::new();
     for mismatch in &analysis.survey.mismatches {
         let gateways = zones.entry(mismatch.gateway.zone).or_default();
-        gateways.entry(&mismatch.gateway.host).or_insert(mismatch);
+        let kept: &mut &TunnelMismatch = gateways.entry(&mismatch.gateway.host).or_insert(mismatch);
+        // A gateway that must change for one switch has no use for a small key on another.
+        if needs_small_key(kept).is_some() && needs_small_key(mismatch).is_none() {
+            *kept = mismatch;
+        }
     }
     let named = NamedZone::sorted(analysis, zones.keys().copied());
     let issues = named.iter().filter_map(|zone| {
         let mismatches = zones.get(&zone.id)?;
-        let mut issue = mismatch_issue(analysis, zone, mismatches.values().next()?);
+        let first: &TunnelMismatch = mismatches.values().min_by_key(|it| needs_small_key(it).is_some())?;
+        let mut issue = mismatch_issue(analysis, zone, first);
+        if let Some(long_key) = needs_small_key(first) {
+            issue.commands = small_key_commands(analysis, long_key);
+            return Some(issue);
+        }
         let plain = mismatches.values().take(MAX_MENDED).map(|mismatch| {
             let setting = match wanted_type(mismatch) {
                 Some(kind) => format!("ovn-encap-type={}", shell_word(kind)),
@@ -163,6 +172,57 @@ pub fn tunnel_mismatches(analysis: &Analysis) -> Vec<Issue> {
         Some(issue)
     });
     issues.collect()
+}
+
+/// Returns the long key if a small one would end the mismatch.
+fn needs_small_key(mismatch: &TunnelMismatch) -> Option<&LongKey> {
+    (mismatch.long_key.as_ref()).filter(|it| it.cure == Cure::SmallKey)
+}
+
+/// `ovn-ic` replaces existing keys only at the moment when it sees the option change.
+fn small_key_commands(analysis: &Analysis, long_key: &LongKey) -> Vec<Command> {
+    if !analysis.has_vxlan_mode() {
+        let line: String = format!("{IC_NBCTL} set IC_NB_Global . options:vxlan_mode=true");
+        return vec![Command::new("", line)];
+    }
+    let destroy = |id: RowId| {
+        format!(
+            "{IC_SBCTL} --if-exists destroy Datapath_Binding {}",
+            uuid(id)
+        )
+    };
+    let datapaths = analysis
+        .switches
+        .datapaths(&long_key.switch)
+        .take(MAX_MENDED);
+    datapaths.map(|id| Command::new("", destroy(id))).collect()
+}
+
+fn long_key_remedy(analysis: &Analysis, zone: &NamedZone, long_key: &LongKey) -> Text {
+    let geneve: Text = text!("the tunnel type of {:name} to geneve", zone.name);
+    let remedy: Text = match long_key.cure {
+        Cure::SmallKey if analysis.has_vxlan_mode() => text!(
+            "`vxlan_mode` is set, so remove the switch's datapath to get a smaller key. If a zone is older than OVN \
+             25.03, change {} instead.",
+            geneve
+        ),
+        Cure::SmallKey => text!(
+            "Set `options:vxlan_mode=true` in IC_NB_Global to get smaller keys. If a zone is older than OVN 25.03, \
+             change {} instead.",
+            geneve
+        ),
+        Cure::Geneve => text!("Change {}.", geneve),
+        Cure::GeneveOrUpgrade => text!(
+            "Change {}. To keep VXLAN, upgrade all zones to OVN 25.03 or later, and set \
+             `options:vxlan_mode=true` in IC_NB_Global.",
+            geneve
+        ),
+    };
+    text!(
+        "VXLAN cannot carry the tunnel key of {:name}. {}",
+        long_key.switch,
+        remedy
+    )
 }
 
 /// Returns the tunnel type that a gateway needs. `None` if it needs another address.
@@ -194,13 +254,14 @@ fn mismatch_issue(analysis: &Analysis, zone: &NamedZone, mismatch: &TunnelMismat
         gateway.tunnels_text(),
         zone.name
     );
-    let remedy = match wanted_type(mismatch) {
-        Some(kind) => text!(
+    let remedy: Text = match (long_key, wanted_type(mismatch)) {
+        (Some(long_key), _) => long_key_remedy(analysis, zone, long_key),
+        (None, Some(kind)) => text!(
             "Change the tunnel type of {:name} to {:name}.",
             zone.name,
             kind
         ),
-        None => text!(
+        (None, None) => text!(
             "Give {:name} a tunnel address that {:name} can reach, in the same address family.",
             gateway.host,
             other.host
@@ -213,10 +274,8 @@ fn mismatch_issue(analysis: &Analysis, zone: &NamedZone, mismatch: &TunnelMismat
             "{}. Both ends of a tunnel need the same type and address family.",
             other.tunnels_text()
         ),
-        Some((switch, key)) => text!(
-            "{:name} has the tunnel key {}, but {} only carries keys up to {}. If all zones run \
-             OVN 25.03 or newer, `options:vxlan_mode=true` in IC_NB_Global makes the keys small \
-             enough.",
+        Some(LongKey { switch, key, .. }) => text!(
+            "{:name} has the tunnel key {}, but {} only carries keys up to {}.",
             switch,
             key,
             VXLAN,

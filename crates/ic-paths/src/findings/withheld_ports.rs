@@ -50,6 +50,7 @@ fn port(analysis: &Analysis, id: RowId) -> Option<TransitPort> {
         chassis: None,
         key,
         is_routed: true,
+        is_requested: false,
     })
 }
 

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use ic_rows::contents::zone_rows::{ZoneRows, uuid};
 use ic_rows::row::{Row, RowId};
-use ic_view::finding::Issue;
+use ic_view::finding::{Issue, key};
 use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, IC_SBCTL, Platform};
 use ic_view::{kube_ovn, ovn_bugs};
 use ovsdb_util::text::shell_word;
 
-use super::named_zones::{NamedZone, names, zones_key};
-use super::remedies::create_switch;
+use super::named_zones::{NamedZone, names, text_key, zones_key};
+use super::remedies::{MARK_GATEWAY, MAX_MENDED, create_switch};
 use super::{MISSING_GRACE, list};
 use crate::analysis::Analysis;
 
@@ -70,15 +70,14 @@ pub fn no_gateway(analysis: &Analysis) -> Vec<Issue> {
             issue.effect = "No zone can reach them.".into();
         }
         let zone = &zones[0];
-        let line = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
         // Without a row in Gateway, the host's name is not known.
         let mut chassis = analysis
             .topology
             .routed(zone.id)
             .filter_map(|port| port.chassis.as_ref());
         let line = match chassis.next() {
-            Some(chassis) => format!("{line}  # on chassis {}", shell_word(chassis)),
-            None => line.to_owned(),
+            Some(chassis) => format!("{MARK_GATEWAY}  # on chassis {}", shell_word(chassis)),
+            None => MARK_GATEWAY.to_owned(),
         };
         let start = zone.command("systemctl start ovn-controller  # there, if it does not run");
         issue.commands = zone.platform.commands(
@@ -285,6 +284,36 @@ pub fn unregistered_zones(analysis: &Analysis) -> Vec<Issue> {
             .collect();
         issue.grace = MISSING_GRACE;
         issue
+    });
+    issues.collect()
+}
+
+/// Returns an issue for each zone that is not registered, and has backends that registered zones want checked.
+pub fn unknown_check_targets(analysis: &Analysis) -> Vec<Issue> {
+    let checks = analysis.health_checks.keys();
+    let checks: Vec<(&String, RowId)> = checks
+        .filter(|(target, _)| analysis.zone_id(target).is_none())
+        .filter_map(|(target, source)| Some((target, analysis.zone_id(source)?)))
+        .collect();
+    let issues = checks.chunk_by(|a, b| a.0 == b.0).filter_map(|checks| {
+        let (target, _) = checks.first()?;
+        let sources: Vec<NamedZone> = NamedZone::sorted(analysis, checks.iter().map(|it| it.1));
+        let mut issue: Issue = Issue::warning(
+            FindingKind::UnregisteredZone,
+            key("checked-zone", &[text_key(target)]),
+            text!(
+                "{} name the zone {:name}, which is not registered",
+                names("Health checks of ".into(), &sources),
+                target
+            ),
+            text!("Correct the zone name in the load balancers' `ip_port_mappings`, or remove those backends."),
+        );
+        issue.effect = "No zone checks the health of those backends.".into();
+        let list = |nbctl: &str| format!("{nbctl} --columns=name,ip_port_mappings list Load_Balancer");
+        issue.commands = (sources.iter().take(MAX_MENDED)).flat_map(|it| it.nbctl(list)).collect();
+        issue.subjects = sources.iter().map(NamedZone::subject).collect();
+        issue.grace = MISSING_GRACE;
+        Some(issue)
     });
     issues.collect()
 }

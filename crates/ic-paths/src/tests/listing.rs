@@ -1,6 +1,6 @@
 use ic_rows::listing::*;
 use ic_rows::row::Row;
-use ic_rows::testing::rows::{changes, id};
+use ic_rows::testing::rows::{changes, chassis, id};
 use serde_json::json;
 
 use crate::listing::listing_with_issues;
@@ -27,6 +27,7 @@ fn json_has_the_values_as_they_were_written() {
         name: "ts-az1".to_owned(),
         chassis: "gw9".to_owned(),
         networks: String::new(),
+        router: None,
     };
     let rows = &mut northbound.as_mut().expect("rows").rows;
     rows.push((id("request"), Some(request)));
@@ -50,11 +51,11 @@ fn json_has_the_values_as_they_were_written() {
         "zones": [{
             "name": "az1",
             "gateways": [{
-                "name": "chassis-az1-worker", "hostname": "az1-worker",
+                "name": chassis("az1-worker"), "hostname": "az1-worker",
                 "tunnels": [{"type": "geneve", "ip": "192.168.71.41"}]
             }],
             "ports": [{
-                "name": "ts-az1", "switch": "ts", "type": null, "gateway": "chassis-az1-worker",
+                "name": "ts-az1", "switch": "ts", "type": null, "gateway": chassis("az1-worker"),
                 "chassis": "gw9", "tunnel_key": 1, "address": "02:00:00:00:00:01 169.254.100.41/24"
             }],
             "routes": [route("10.2.0.1/16"), route("10.11.0.1/16"), route("fd00::/64")]

@@ -54,6 +54,7 @@ fn transit_router_and_requested_ports_need_no_gateway() {
         name: name.to_owned(),
         chassis: String::new(),
         networks: networks.to_owned(),
+        router: None,
     };
     let datapath = Row::Datapath {
         switch: String::new(),
@@ -77,7 +78,7 @@ fn transit_router_and_requested_ports_need_no_gateway() {
 
 #[test]
 fn set_ups_are_as_expected() {
-    for name in ["healthy", "mistakes"] {
+    for name in ["healthy", "mistakes", "newer_tables"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("testdata/{name}.txt"));
         let expected = std::fs::read_to_string(&path).expect("a script");
         let mut analysis = Analysis::default();

@@ -5,6 +5,7 @@
 
 pub mod advertised;
 pub mod platforms;
+pub mod requested_ports;
 pub mod zone_rows;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -27,7 +28,7 @@ pub const SUMMARY_SUBNETS: usize = 20;
 /// The rows of both databases.
 #[derive(Debug, Default)]
 pub struct Contents {
-    /// All rows but routes.
+    /// All rows but routes and address sets.
     pub rows: HashMap<RowId, Row>,
     pub routes: Routes,
     /// The zones by the UUID of their row, and those that are not registered but have rows. Rows without a zone belong
@@ -43,6 +44,10 @@ pub struct Contents {
     pub tunnels: Tunnels,
     /// The datapaths by their tunnel keys.
     pub tunnel_keys: Claims<i64>,
+    /// The number of health checks by the names of their target and their source.
+    pub health_checks: BTreeMap<(String, String), usize>,
+    /// The number of global rows with `vxlan_mode`. A row that replaces another one may come first.
+    vxlan_modes: usize,
     pub is_northbound_unknown: bool,
 }
 
@@ -99,11 +104,12 @@ impl Contents {
                     self.index_route(id, &route, true, notify);
                     self.routes.insert(id, route);
                 }
+                // Address sets change with each pod, and no path depends on them.
+                Some(Row::AddressSet { .. }) | None => {}
                 Some(row) => {
                     self.index(id, &row, true, notify);
                     self.rows.insert(id, row);
                 }
-                None => {}
             }
         }
     }
@@ -183,9 +189,10 @@ impl Contents {
                 is_router,
                 owner,
             } => {
-                match is_router {
-                    true => self.switches.set_router_datapath(*owner, is_present),
-                    false => self.switches.set_datapath(id, switch, is_present),
+                if *is_router {
+                    self.switches.set_router_datapath(id, *owner, is_present);
+                } else {
+                    self.switches.set_datapath(id, switch, is_present);
                 }
                 self.tunnel_keys.set(*key, id, is_present);
             }
@@ -203,7 +210,12 @@ impl Contents {
             }
             // Routes have indexes of their own.
             Row::Route { .. } => {}
-            Row::Acceptances(_) => {}
+            Row::Acceptances(_) | Row::AddressSet { .. } | Row::VxlanMode(false) => {}
+            Row::VxlanMode(true) => claims::count(&mut self.vxlan_modes, is_present),
+            Row::HealthCheck { source, target, .. } => {
+                let zones: (String, String) = (target.clone(), source.clone());
+                claims::count_key(&mut self.health_checks, zones, is_present);
+            }
             Row::PortRequest { name, .. } => {
                 set(&mut self.port_requests, (name.clone(), id), is_present);
                 // The summary of the zone with that port has the addresses of this row.
@@ -278,6 +290,11 @@ impl Contents {
     /// Returns a row that is no route.
     pub fn row(&self, id: RowId) -> Option<&Row> {
         self.rows.get(&id)
+    }
+
+    /// Returns whether the northbound database asks the zones for tunnel keys that VXLAN can carry.
+    pub fn has_vxlan_mode(&self) -> bool {
+        self.vxlan_modes > 0
     }
 
     /// Returns whether the northbound database has a transit switch or router.

@@ -145,15 +145,6 @@ impl Contents {
         self.entrances(zone).any(|it| it.switch == switch)
     }
 
-    /// Returns the networks that the northbound database gives a port. `None` if it does not have the port.
-    pub fn port_request(&self, port: &str) -> Option<&str> {
-        let (_, id) = self.port_requests.range((port.to_owned(), 0)..).next()?;
-        match self.rows.get(id)? {
-            Row::PortRequest { name, networks, .. } if name == port => Some(networks),
-            _ => None,
-        }
-    }
-
     pub fn gateway(&self, id: RowId) -> Option<Gateway> {
         let Some(Row::Gateway {
             chassis,
@@ -192,7 +183,7 @@ impl Contents {
             return None;
         };
         // The port of a transit router has only its MAC address in the southbound database.
-        let requested = self.port_request(name).unwrap_or_default();
+        let requested: &str = self.requested_port(name).map_or("", |it| it.networks);
         let addresses = port_addresses(address).chain(port_addresses(requested));
         Some(Port {
             switch: switch.clone(),

@@ -3,6 +3,7 @@
 
 use ic_guard::mark::MARK_KEY;
 use ic_view::acceptance;
+use ic_view::hashes::fnv;
 use ic_view::view::Platform;
 use ovsdb::{Atom, ColumnId, Schema, TableId, TableSchema, Uuid};
 use ovsdb_engine::Row;
@@ -67,10 +68,19 @@ fn table_reader(table: &TableSchema) -> Option<TableReader> {
             let name = table.find("name");
             let chassis = table.find("chassis");
             let networks = table.find("networks");
+            let router: MaybeColumn = table.find("tr_uuid");
             Box::new(move |row: &Row| model::Row::PortRequest {
                 name: text(row, name),
                 chassis: text(row, chassis),
                 networks: words(row, networks),
+                router: id(row, router),
+            })
+        }
+        "IC_NB_Global" => {
+            let options: MaybeColumn = table.find("options");
+            Box::new(move |row: &Row| {
+                let mode: Option<String> = map_value(row, options, "vxlan_mode");
+                model::Row::VxlanMode(mode.is_some_and(|it| it.eq_ignore_ascii_case("true")))
             })
         }
         "IC_SB_Global" => {
@@ -155,6 +165,28 @@ fn table_reader(table: &TableSchema) -> Option<TableReader> {
                 names_router: names_router(row, external_ids),
             })
         }
+        "Service_Monitor" => {
+            let source: MaybeColumn = table.find("source_availability_zone");
+            let target: MaybeColumn = table.find("target_availability_zone");
+            let backend: MaybeColumn = table.find("ip");
+            let port: MaybeColumn = table.find("port");
+            Box::new(move |row: &Row| model::Row::HealthCheck {
+                source: text(row, source),
+                target: text(row, target),
+                backend: text(row, backend),
+                port: integer(row, port),
+            })
+        }
+        "Address_Set" => {
+            let zone: MaybeColumn = table.find("availability_zone");
+            let name: MaybeColumn = table.find("name");
+            let addresses: MaybeColumn = table.find("addresses");
+            Box::new(move |row: &Row| model::Row::AddressSet {
+                zone: id(row, zone),
+                name: text(row, name),
+                digest: digest(row, addresses),
+            })
+        }
         _ => return None,
     };
     Some(reader)
@@ -186,6 +218,11 @@ fn text(row: &Row, column: MaybeColumn) -> String {
 fn words(row: &Row, column: MaybeColumn) -> String {
     let words: Vec<&str> = atoms(row, column).iter().filter_map(Atom::as_str).collect();
     words.join(" ")
+}
+
+fn digest(row: &Row, column: MaybeColumn) -> u32 {
+    let texts = atoms(row, column).iter().filter_map(Atom::as_str);
+    fnv(texts.flat_map(|text| text.bytes().chain([0])))
 }
 
 /// Returns what has marked a transit switch as its own.

@@ -141,10 +141,39 @@ fn requested_chassis_of_a_port_is_read() {
         SchemaPolicy::Newest,
         &[port, router],
     );
-    let expected = Input::PortRequest {
-        name: "tr-p".to_owned(),
-        chassis: "gw9".to_owned(),
-        networks: "100.65.0.1/30".to_owned(),
+    let is_expected = |row: &Input| {
+        matches!(row, Input::PortRequest { name, chassis, networks, router: Some(_) }
+            if [name, chassis, networks] == ["tr-p", "gw9", "100.65.0.1/30"])
     };
-    assert!(rows.contains(&expected), "{rows:?}");
+    assert!(rows.iter().any(is_expected), "{rows:?}");
+}
+
+#[test]
+fn vxlan_mode_health_checks_and_address_sets_are_read() {
+    let global = r#"{"op":"insert","table":"IC_NB_Global","row":{"options":["map",[["vxlan_mode","True"]]]}}"#;
+    let found = rows(IcDatabase::Northbound, SchemaPolicy::Newest, &[global]);
+    assert_eq!(found, [Input::VxlanMode(true)]);
+
+    let check = r#"{"op":"insert","table":"Service_Monitor","row":{"ip":"10.3.0.2","port":80,"source_availability_zone":"a","target_availability_zone":"b"}}"#;
+    let expected = Input::HealthCheck {
+        source: "a".to_owned(),
+        target: "b".to_owned(),
+        backend: "10.3.0.2".to_owned(),
+        port: 80,
+    };
+    let found = rows(IcDatabase::Southbound, SchemaPolicy::Newest, &[check]);
+    assert_eq!(found, [expected]);
+
+    let digest = |address: &str| {
+        let zone = r#"{"op":"insert","table":"Availability_Zone","uuid-name":"z","row":{}}"#;
+        let set = r#"{"op":"insert","table":"Address_Set","row":{"availability_zone":["named-uuid","z"],"addresses":"A"}}"#;
+        let set = set.replace(r#""A""#, address);
+        let found = rows(IcDatabase::Southbound, SchemaPolicy::Newest, &[zone, &set]);
+        found.into_iter().find_map(|row| match row {
+            Input::AddressSet { digest, .. } => Some(digest),
+            _ => None,
+        })
+    };
+    assert_eq!(digest(r#""10.1.0.2""#), digest(r#""10.1.0.2""#));
+    assert_ne!(digest(r#""10.1.0.2""#), digest(r#""10.1.0.3""#));
 }

@@ -9,16 +9,25 @@
 //! port az1 ts 169.254.100.41 az1-worker
 //! route az1 ts 10.16.0.1/16 169.254.100.41
 //! join az1 41 10.16.0.1/16
+//! request tr p1 az1-worker 10.30.1.1/24
+//! binding az1 tr p1
+//! check az1 az2 10.17.0.2
+//! vxlan-mode
 //! ```
 //!
 //! `port` is named as Kube-OVN does it, `plain-port` is not. Its addresses are separated by commas, and in a /24 unless
 //! they have a length; its router may follow its gateway. A gateway's tunnel type may follow its address. `static` and
 //! `vip` are routes of other origins; a route's table may follow its next hop. `ts` has the mark of Kube-OVN.
 //! `join` is what a zone of Kube-OVN writes: its row, a gateway, a port on `ts`, and a route to each subnet.
+//!
+//! `request` is the northbound row of a port on `tr` or a switch, with its gateway: `none`, a host, or `=CHASSIS`.
+//! `binding` is the southbound row of that port, which an address may follow. `datapath tr` belongs to `router tr`.
+//! `old-route` is a route of OVN 23.03.
 
 use ic_view::view::Platform;
 
 use crate::row::{Row, RowChange, RowId};
+use crate::switches::ROUTER_PORT;
 
 /// Returns the UUID of the row with this name.
 pub fn id(name: &str) -> RowId {
@@ -26,6 +35,15 @@ pub fn id(name: &str) -> RowId {
         .fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, |hash, byte| {
             (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
         })
+}
+
+/// Returns the chassis name of a host. The workers of Kube-OVN, such as `az1-worker` and `w1`, have a UUID.
+pub fn chassis(host: &str) -> String {
+    if host.contains("worker") || host.starts_with('w') {
+        format!("{:08x}-0000-4000-8000-000000000000", id(host) as u32)
+    } else {
+        format!("chassis-{host}")
+    }
 }
 
 /// Returns the changes that a text stands for.
@@ -43,7 +61,7 @@ fn port_address(number: u32, addresses: &str) -> String {
             false => format!("{address}/24"),
         });
     let addresses: Vec<String> = addresses.collect();
-    format!("02:00:{} {}", mac.join(":"), addresses.join(" "))
+    format!("0a:58:{} {}", mac.join(":"), addresses.join(" "))
 }
 
 fn line_changes(line: &str) -> Vec<RowChange> {
@@ -70,6 +88,38 @@ fn line_changes(line: &str) -> Vec<RowChange> {
                 _ => Platform::Unknown,
             },
         },
+        "datapath" if word(1) == "tr" => Row::Datapath {
+            switch: String::new(),
+            key: word(2).parse().expect("a number"),
+            is_router: true,
+            owner: Some(id("router tr")),
+        },
+        "request" => Row::PortRequest {
+            name: word(2),
+            chassis: match words[3] {
+                "none" => String::new(),
+                host => (host.strip_prefix('=')).map_or_else(|| chassis(host), str::to_owned),
+            },
+            networks: words[4..].join(" "),
+            router: (word(1) == "tr").then(|| id("router tr")),
+        },
+        "binding" => Row::Port {
+            zone,
+            name: word(3),
+            switch: word(2),
+            kind: (word(2) == "tr").then(|| ROUTER_PORT.to_owned()),
+            gateway: None,
+            address: format!("02:00:00:00:00:01 {}", word(4)),
+            key: (id(&word(3)) as u32).into(),
+            router: String::new(),
+        },
+        "check" => Row::HealthCheck {
+            source: word(1),
+            target: word(2),
+            backend: word(3),
+            port: 80,
+        },
+        "vxlan-mode" => Row::VxlanMode(true),
         "datapath" => Row::Datapath {
             switch: word(1).replace("router", ""),
             key: word(2).parse().expect("a number"),
@@ -81,7 +131,7 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             let tunnel = id(&format!("tunnel {line}"));
             let gateway = Row::Gateway {
                 zone,
-                chassis: format!("chassis-{}", word(2)),
+                chassis: chassis(&word(2)),
                 host: word(2),
                 tunnels: vec![tunnel],
             };
@@ -107,15 +157,15 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             },
             switch: word(2),
             kind: None,
-            gateway: Some(format!("chassis-{}", word(4)))
-                .filter(|_| words.len() > 4 && words[4] != "none"),
+            gateway: Some(chassis(&word(4))).filter(|_| words.len() > 4 && words[4] != "none"),
             address: port_address(number, &word(3)),
             key: number.into(),
             router: word(5),
         },
-        kind @ ("route" | "static" | "vip") => Row::Route {
-            names_router: None,
+        kind @ ("route" | "old-route" | "static" | "vip") => Row::Route {
+            names_router: (kind == "old-route").then_some(false),
             origin: kind
+                .trim_start_matches("old-")
                 .replace("route", "connected")
                 .replace("vip", "loadbalancer"),
             zone,

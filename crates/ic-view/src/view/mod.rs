@@ -76,6 +76,20 @@ pub struct View {
 }
 
 impl View {
+    /// Returns what to do with a server that works and has no zones, or `None` for any other.
+    pub fn first_step(&self) -> Option<Text> {
+        let is_served: bool =
+            !self.databases.is_empty() && self.databases.iter().all(|it| it.served);
+        (is_served && self.zones.is_empty()).then(|| {
+            text!(
+                "Next, give each zone a name and the addresses of all nodes; a zone without a name connects, but \
+                 does not register. With Kube-OVN, set `az-name` and `ic-db-host` in the ConfigMap `ovn-ic-config`. \
+                 With OVN alone, run `ovn-nbctl set NB_Global . name=NAME`, and start `ovn-ic` with \
+                 `--ic-nb-db=tcp:ADDRESS:6645` and `--ic-sb-db=tcp:ADDRESS:6646`, if the ports are the default ones."
+            )
+        })
+    }
+
     /// Returns the number of findings with this severity.
     pub fn count_findings(&self, severity: Severity) -> usize {
         let findings = self.findings.iter();
