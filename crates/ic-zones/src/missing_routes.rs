@@ -47,7 +47,7 @@ impl Evidence {
         );
         let remedy = if own.is_empty() {
             what = text!("{}, and no port on a transit switch", what);
-            "Connect the router to a transit switch, or to a router that has a port there."
+            "Add a route through a router that is on a transit switch, or connect this router to one."
         } else {
             "Add a static route, or enable route learning in this zone and route advertising in \
              the zone that owns the subnet."
