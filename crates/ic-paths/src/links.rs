@@ -186,6 +186,11 @@ impl Analysis {
         }
     }
 
+    /// Returns whether the routes of a zone show that it is older than OVN 23.09.
+    pub(crate) fn has_old_zone(&self) -> bool {
+        self.zones.values().any(|it| it.routes_without_router > 0)
+    }
+
     /// Returns why a switch carries no packets.
     pub(crate) fn switch_fault(&self, name: &str) -> Option<SwitchFault> {
         if !self.is_northbound_unknown && !self.switches.is_wanted(name) {

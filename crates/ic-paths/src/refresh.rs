@@ -26,7 +26,7 @@ impl Analysis {
     pub(crate) fn update_paths(&mut self) {
         self.contents.update_offers();
         let mut is_joined_anew = false;
-        if self.link_issues.is_none() {
+        if self.link_issues.is_none() || self.survey.had_old_zone != self.has_old_zone() {
             let topology = Topology::new(self);
             is_joined_anew = topology.joined != self.topology.joined
                 || topology.abandoned != self.topology.abandoned;

@@ -37,6 +37,8 @@ pub struct Survey {
     pub open: BTreeSet<String>,
     /// Whether some switch has several networks on purpose, with a zone that is in more than one.
     pub is_partitioned: bool,
+    /// [`Analysis::has_old_zone`] at the time of the survey. Any route can change it.
+    pub had_old_zone: bool,
 }
 
 /// A zone on a switch.
@@ -109,7 +111,10 @@ type Hop<'a> = (IpAddr, &'a Arc<TransitPort>);
 
 impl Survey {
     pub fn new(analysis: &Analysis) -> Survey {
-        let mut survey = Survey::default();
+        let mut survey: Survey = Survey {
+            had_old_zone: analysis.has_old_zone(),
+            ..Survey::default()
+        };
         for (switch, ports) in &analysis.topology.switches {
             let mut zones: Vec<RowId> = ports.routed.keys().copied().collect();
             zones.sort_by_cached_key(|zone| OrderedName(analysis.zone_name(*zone)));

@@ -41,11 +41,7 @@ fn cure(analysis: &Analysis, switch: &str, gateways: &[&Arc<TransitGateway>]) ->
         |gateway: &&Arc<TransitGateway>| gateway.tunnel_kinds().any(|((kind, _), _)| kind == VXLAN);
     if analysis.switches.datapaths(switch).next().is_none() || !gateways.iter().all(has_vxlan) {
         Cure::Geneve
-    } else if analysis
-        .zones
-        .values()
-        .any(|it| it.routes_without_router > 0)
-    {
+    } else if analysis.has_old_zone() {
         Cure::GeneveOrUpgrade
     } else {
         Cure::SmallKey

@@ -87,12 +87,11 @@ impl SessionReader {
     }
 }
 
-/// Returns whether a daemon has left long after the server had answered its first monitor, without going on. A client
+/// Returns whether a client has left long after the server had answered its first monitor, without going on. A client
 /// that has read the answer either asks for the database or leaves at once. One that waits only sends a probe.
 fn has_missed_reply(database: IcDatabase, session: &ClientSession) -> bool {
     let behavior: &Behavior = &session.behavior;
-    behavior.is_change_aware
-        && behavior.has_accepted_role.is_some()
+    behavior.has_accepted_role.is_some()
         && behavior.monitor(server_database::NAME).is_some()
         && behavior.monitor(database.database()).is_none()
         && session.age >= MIN_WAIT_FOR_REPLY
@@ -202,6 +201,37 @@ mod tests {
     use ovsdb_server::report::behavior::LibraryMonitor;
 
     use super::*;
+
+    #[test]
+    fn only_a_client_that_waits_after_the_role_has_missed_a_reply() {
+        let has_missed = |seconds, databases: &[&str], has_accepted_role| {
+            let monitor = |database: &&str| LibraryMonitor {
+                database: (*database).to_owned(),
+                tables: Vec::new(),
+                has_counter: false,
+            };
+            let session = ClientSession {
+                id: 1,
+                host: "192.0.2.1".to_owned(),
+                uses_tls: false,
+                age: Duration::from_secs(seconds),
+                behavior: Arc::new(Behavior {
+                    monitors: databases.iter().map(monitor).collect(),
+                    has_accepted_role,
+                    ..Behavior::default()
+                }),
+            };
+            has_missed_reply(IcDatabase::Southbound, &session)
+        };
+        assert!(has_missed(10, &["_Server"], Some(true)));
+        assert!(!has_missed(0, &["_Server"], Some(false)), "a refusal");
+        assert!(!has_missed(10, &["_Server"], None), "a late reply");
+        assert!(!has_missed(
+            10,
+            &["_Server", "OVN_IC_Southbound"],
+            Some(true)
+        ));
+    }
 
     #[test]
     fn tools_are_not_counted() {

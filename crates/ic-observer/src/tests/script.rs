@@ -277,8 +277,10 @@ fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
             let keys = scene.keys(&format!("{zone} "));
             return keys.into_iter().map(|key| (key, None)).collect();
         }
-        ["gateway", host] => {
-            let chassis = chassis(host);
+        ["gateway", host] | ["gateway", host, "as", _] => {
+            let chassis = row
+                .get(3)
+                .map_or_else(|| chassis(host), |it| (*it).to_owned());
             let gateway = Row::Gateway {
                 zone: id,
                 chassis,

@@ -178,7 +178,7 @@ fn zones_lack_something() {
           No zone can reach it.
           No Port_Binding row belongs to it.
           az8$ kubectl -n kube-system logs --tail=20 deploy/ovn-ic-controller
-          az8$ ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | grep 'networks.*\"169[.]254[.]100[.][^\"]*.24\"' || ovn-nbctl lrp-add $(ovn-nbctl --bare --columns=_uuid list Logical_Router) lrp-ts-az8 02:1c:b6:6e:84:e0 169.254.100.254/24 -- lrp-set-gateway-chassis lrp-ts-az8 chassis-w
+          az8$ ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | grep 'networks.*\"169[.]254[.]100[.][^\"]*.24\"' || ovn-nbctl lrp-add $(ovn-nbctl --bare --columns=_uuid list Logical_Router) lrp-ts-az8 02:1c:b6:6e:84:e0 169.254.100.254/24 -- lrp-set-gateway-chassis lrp-ts-az8 4e4a9a9e-0000-4000-8000-000000000000
           az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk '$1 == \"port\" { p = $2 } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\"
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet

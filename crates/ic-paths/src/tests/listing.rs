@@ -56,7 +56,7 @@ fn json_has_the_values_as_they_were_written() {
             }],
             "ports": [{
                 "name": "ts-az1", "switch": "ts", "type": null, "gateway": chassis("az1-worker"),
-                "chassis": "gw9", "tunnel_key": 1, "address": "02:00:00:00:00:01 169.254.100.41/24"
+                "chassis": "gw9", "tunnel_key": 1, "address": "0a:58:00:00:00:01 169.254.100.41/24"
             }],
             "routes": [route("10.2.0.1/16"), route("10.11.0.1/16"), route("fd00::/64")]
         }],
@@ -109,17 +109,21 @@ fn troubles_are_the_issues_of_the_view() {
 
 #[test]
 fn part_of_an_unreadable_database_is_empty() {
-    let southbound = read("s", "datapath ts 5\njoin az1 41 10.16.0.1/16");
+    let southbound = read(
+        "s",
+        "datapath ts 5\nzone az1\ngateway az1 gw1 192.168.71.41\nport az1 ts 169.254.100.41 gw1\n\
+         route az1 ts 10.16.0.1/16 169.254.100.41",
+    );
     let listing = listing_with_issues(&unreadable(), &southbound);
     let expected = "\
 Interconnection  1 zone, 1 gateway, 1 port, 1 route
   NAME  KIND    TUNNEL KEY  PORTS  ROUTES
   ts    switch  5           1      1
   az1  1 gateway, 1 port, 1 route
-    GATEWAY             HOST        TUNNELS
-    chassis-az1-worker  az1-worker  geneve 192.168.71.41
-    PORT    ON  GATEWAY             KEY  ADDRESS
-    ts-az1  ts  chassis-az1-worker  1    02:00:00:00:00:01 169.254.100.41/24
+    GATEWAY      HOST  TUNNELS
+    chassis-gw1  gw1   geneve 192.168.71.41
+    PORT    ON  GATEWAY      KEY  ADDRESS
+    ts-az1  ts  chassis-gw1  1    0a:58:00:00:00:01 169.254.100.41/24
     ROUTE         OVER  NEXT HOP        ORIGIN
     10.16.0.1/16  ts    169.254.100.41  connected
   ! configured transit switches unknown: no reply

@@ -10,9 +10,9 @@ use test_harness::client::Client;
 use test_harness::cluster::status::error_in;
 use test_harness::daemon::Daemon;
 use test_harness::packets::Ovn;
+use test_harness::world::Side;
 use test_harness::world::database::{text, uuid};
 use test_harness::world::zone::Zone;
-use test_harness::world::Side;
 
 use super::hosts::{Hosts, ZONES, remotes};
 use super::setup::{Guard, Setup, Tls};

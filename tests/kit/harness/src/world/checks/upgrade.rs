@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::registration::converged;
 use super::routes::new_route;
+use crate::packets::Ovn;
 use crate::world::ctl::Ctl;
 use crate::world::database::{entry, uuid};
-use crate::packets::Ovn;
 use crate::world::{Report, Side, TwoZones, newer_ovn};
 
 /// The route that the second zone advertises with a tag.
