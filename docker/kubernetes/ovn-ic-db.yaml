@@ -110,6 +110,8 @@ spec:
           imagePullPolicy: IfNotPresent
           command: ["chown", "-R", "65534:65534", "/etc/ovn", "/var/run/ovn", "/var/log/ovn"]
           securityContext:
+            # Kube-OVN's Deployment says true, which would stay when the chart takes it over.
+            privileged: false
             runAsUser: 0
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -10,6 +10,9 @@ image: ovn-ic-db:latest
 # If empty: Always for the tag latest of a registry, else IfNotPresent.
 imagePullPolicy: ""
 
+# Secrets for a private registry, such as [{name: my-registry}].
+imagePullSecrets: []
+
 # Number of transit switches: ts, ts1, ts2, ...
 transitSwitches: 3
 

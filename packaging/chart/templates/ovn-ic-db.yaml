@@ -83,6 +83,10 @@ spec:
     spec:
       serviceAccountName: ovn-ic-server
       automountServiceAccountToken: true
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       priorityClassName: system-cluster-critical
       hostNetwork: true
       # A Service's variables could have the names of settings.
@@ -126,6 +130,8 @@ spec:
           imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . }}
           command: ["chown", "-R", "65534:65534", "/etc/ovn", "/var/run/ovn", "/var/log/ovn"]
           securityContext:
+            # Kube-OVN's Deployment says true, which would stay when the chart takes it over.
+            privileged: false
             runAsUser: 0
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

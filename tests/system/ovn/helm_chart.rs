@@ -83,6 +83,14 @@ fn chart_with_one_node_is_no_cluster() -> Result<()> {
 }
 
 #[test]
+fn pods_can_pull_from_a_private_registry() -> Result<()> {
+    let secrets = json!([{"name": "my-registry"}]);
+    let pods = template(&json!({"nodes": THREE, "imagePullSecrets": secrets}), 1)?;
+    ensure!(pods["spec"]["imagePullSecrets"] == secrets, "{pods}");
+    Ok(())
+}
+
+#[test]
 fn further_variables_are_texts_and_replace_defaults() -> Result<()> {
     let cases = [
         ("OVN_IC_DB_SCHEMA", json!(25.03), "25.03"),
