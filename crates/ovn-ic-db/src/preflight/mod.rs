@@ -1,6 +1,7 @@
 //! Finds out whether a server would start, without locking, creating or serving anything. Another server may run meanwhile.
 
 pub mod files;
+mod keys;
 mod ports;
 
 use ic_settings::config::has_databases;
@@ -39,6 +40,11 @@ pub fn check(
             .map(TlsSettings::load)
             .and_then(Result::err),
     );
+    // Kubernetes mounts a secret in memory, but does so again for each start.
+    if environment.get("KUBERNETES_SERVICE_HOST").is_none() {
+        let files = settings.tls.as_ref().map(|it| &it.files);
+        found.warnings.extend(files.and_then(keys::lost_at_reboot));
+    }
     found.errors.extend(
         Directories::check(&settings.directories)
             .err()

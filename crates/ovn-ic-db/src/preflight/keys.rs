@@ -1,0 +1,29 @@
+//! Finds TLS files that the next reboot deletes. Their default directory is Kube-OVN's, where a secret is mounted.
+
+use std::path::{Path, PathBuf};
+
+use ovsdb_net::tls::Files;
+
+/// The type of tmpfs, as in statfs(2).
+const TMPFS: u32 = 0x0102_1994;
+
+/// Returns a warning if one of the files is in the directory of run-time data.
+pub fn lost_at_reboot(files: &Files) -> Option<String> {
+    let paths: [&PathBuf; 3] = [&files.key, &files.certificate, &files.authorities];
+    let path: &PathBuf = paths.into_iter().find(|path| is_volatile(path))?;
+    Some(format!(
+        "{} is lost at a reboot, and the server cannot start without it; keep the keys in /etc/ovn/tls, and set \
+         OVN_IC_DB_PRIVATE_KEY, OVN_IC_DB_CERTIFICATE and OVN_IC_DB_CA_CERT",
+        path.display()
+    ))
+}
+
+/// Checks the file's directory, as a link in it vanishes too. A container may mount a directory of the host's disk there.
+fn is_volatile(path: &Path) -> bool {
+    let is_in_memory = |path: &Path| {
+        rustix::fs::statfs(path).is_ok_and(|it| u32::try_from(it.f_type) == Ok(TMPFS))
+    };
+    (path.starts_with("/run") || path.starts_with("/var/run"))
+        && path.exists()
+        && path.parent().is_some_and(is_in_memory)
+}
