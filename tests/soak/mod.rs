@@ -4,6 +4,7 @@ mod before_guard;
 mod catalogue;
 mod days;
 mod differential;
+mod engines;
 mod kubernetes;
 mod large_database;
 mod node_script;

@@ -51,6 +51,11 @@ impl Container {
         self.text("/Config/Labels/org.opencontainers.image.title") == "ovn-ic-db"
     }
 
+    /// Returns whether Podman has described it. Docker's description lacks this member.
+    pub fn is_podman(&self) -> bool {
+        self.get("/OCIRuntime").is_string()
+    }
+
     pub fn variables(&self) -> Values {
         let pairs = self
             .texts("/Config/Env")

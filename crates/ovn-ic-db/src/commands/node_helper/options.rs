@@ -35,7 +35,6 @@ const KEPT: &[(&str, &str)] = &[
     ("OomScoreAdj", "oom-score-adj"),
     ("PidsLimit", "pids-limit"),
     ("ReadonlyRootfs", "read-only"),
-    ("Runtime", "runtime"),
     ("SecurityOpt", "security-opt"),
     ("ShmSize", "shm-size"),
     ("StorageOpt", "storage-opt"),
@@ -107,8 +106,14 @@ pub fn of(container: Option<&Container>, default_log_driver: &str) -> Result<Vec
     let driver = container.map_or(default_log_driver, |it| {
         it.text("/HostConfig/LogConfig/Type")
     });
-    if driver == "json-file" && !words.iter().any(|it| it.starts_with("--log-opt=max-size=")) {
-        words.extend(["--log-opt=max-size=10m", "--log-opt=max-file=3"].map(str::to_owned));
+    if !words.iter().any(|it| it.starts_with("--log-opt=max-size=")) {
+        let limits: &[&str] = match driver {
+            "json-file" => &["--log-opt=max-size=10m", "--log-opt=max-file=3"],
+            // Podman keeps a single file.
+            "k8s-file" => &["--log-opt=max-size=30m"],
+            _ => &[],
+        };
+        words.extend(limits.iter().copied().map(str::to_owned));
     }
     ensure!(
         !words.iter().any(|it| it.contains('\n')),
@@ -150,6 +155,15 @@ fn kept(container: &Container) -> Result<Vec<String>> {
     for (member, option) in KEPT {
         add(option, values(of_host(member)));
     }
+    if container.is_podman() {
+        let size: &str = container.text("/HostConfig/LogConfig/Size");
+        if !["", "0B", "-1B"].contains(&size) {
+            add("log-opt", vec![format!("max-size={size}")]);
+        }
+    } else {
+        // Podman says "oci" here, which is no name of a runtime.
+        add("runtime", values(of_host("Runtime")));
+    }
     add("user", values(container.get("/Config/User")));
     add("stop-timeout", values(container.get("/Config/StopTimeout")));
     add(
@@ -166,12 +180,10 @@ fn kept(container: &Container) -> Result<Vec<String>> {
         Vec::from_iter(cpus.map(|it| (it / 1e9).to_string())),
     );
     let limit = |it: &Value| {
-        format!(
-            "{}={}:{}",
-            values(&it["Name"]).concat(),
-            it["Soft"],
-            it["Hard"]
-        )
+        // Podman describes nofile as RLIMIT_NOFILE.
+        let name: String = values(&it["Name"]).concat().to_lowercase();
+        let name: &str = name.trim_start_matches("rlimit_");
+        format!("{name}={}:{}", it["Soft"], it["Hard"])
     };
     add(
         "ulimit",
@@ -182,6 +194,9 @@ fn kept(container: &Container) -> Result<Vec<String>> {
         let mut others = container.variables();
         others
             .retain(|name, _| !variables::has_effect(name) && !["PATH", CONFIG].contains(&&**name));
+        if container.is_podman() {
+            others.retain(|name, _| !["container", "HOME", "HOSTNAME"].contains(&&**name));
+        }
         add(
             "env",
             others
@@ -263,6 +278,22 @@ mod tests {
     }
 
     #[test]
+    fn podmans_description_becomes_options_that_it_accepts() -> Result<()> {
+        let description = json!({
+            "OCIRuntime": "crun",
+            "Config": {"Env": ["container=podman", "MINE=kept"], "Labels": {"org.opencontainers.image.title": "ovn-ic-db"}},
+            "HostConfig": {
+                "NetworkMode": "host", "Runtime": "oci", "LogConfig": {"Type": "k8s-file", "Size": "10MB"},
+                "Ulimits": [{"Name": "RLIMIT_NOFILE", "Soft": 8, "Hard": 9}], "MemorySwappiness": -1,
+            },
+        });
+        let expected = "--network=host --log-driver=k8s-file --log-opt=max-size=10MB --ulimit=nofile=8:9 --env=MINE=kept -v ";
+        let options = options(&description)?;
+        assert!(options.starts_with(expected), "{options}");
+        Ok(())
+    }
+
+    #[test]
     fn what_would_be_lost_is_named() {
         let refused =
             options(&json!({"HostConfig": {"NetworkMode": "bridge", "AutoRemove": true}}));
@@ -272,6 +303,7 @@ mod tests {
     #[test]
     fn only_an_unbounded_log_gets_a_limit() -> Result<()> {
         assert!(of(None, "json-file")?.concat().contains("max-size"));
+        assert!(of(None, "k8s-file")?.concat().contains("max-size"));
         assert!(!of(None, "journald")?.concat().contains("max-size"));
         Ok(())
     }

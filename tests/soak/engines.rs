@@ -1,0 +1,34 @@
+//! The README and `ovn-ic-db-node` on a host of the test's own, whose containers really use that host's network.
+
+use anyhow::{Result, ensure};
+use test_harness::process;
+use test_harness::programs::{Program, executable, require};
+use test_harness::repository;
+
+fn follow(story: &str) -> Result<()> {
+    let mut command = process::command(&[], require("unshare", "util-linux")?);
+    command.args(["--net", "--mount", "--pid", "--fork", "--kill-child"]);
+    command.args(["--mount-proc", "bash"]);
+    command.arg(repository().join("tests/soak/engines.sh"));
+    command.arg(executable(Program::OvnIcDb)?);
+    let output = command.arg(story).output()?;
+    ensure!(
+        output.status.success(),
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Podman: make soak"]
+fn podman_runs_the_quick_start_and_starts_at_boot() -> Result<()> {
+    follow("podman")
+}
+
+#[test]
+#[ignore = "starts a Docker daemon: make soak"]
+fn docker_replaces_a_failing_container_and_a_lost_image() -> Result<()> {
+    follow("docker")
+}
