@@ -11,6 +11,10 @@ use crate::sessions::contests::Contest;
 
 /// Returns the finding that several clusters are registered under one name.
 pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
+    let zone: &Zone = &Zone {
+        platform: platform_of_twins(zone),
+        ..zone.clone()
+    };
     let name = &zone.name;
     let writers = &zone.writers;
     let number = match writers.len() {
@@ -44,6 +48,19 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
     issue.details = writers.iter().map(|writer| writer.host.clone()).collect();
     issue.since = Some(contest.since);
     issue
+}
+
+/// The rows show the ports of one cluster at a time. If only those of the other one are named as Kube-OVN does it, the
+/// remedy would change with each write.
+fn platform_of_twins(zone: &Zone) -> Platform {
+    let mut ports = zone.writers.iter().flat_map(|writer| &writer.ports);
+    let has_generated_name: bool =
+        ports.any(|it| it.name == format!("{}-{}", it.switch, zone.name));
+    if zone.platform == Platform::Ovn && has_generated_name {
+        Platform::Unknown
+    } else {
+        zone.platform
+    }
 }
 
 /// Returns how one cluster gets another name. The rows of the old name belong to the cluster that keeps it, and whatever

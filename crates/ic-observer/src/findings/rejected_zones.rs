@@ -9,7 +9,7 @@ use ic_rows::contents::Contents;
 use ic_rows::row::RowId;
 use ic_view::finding::{Issue, column_argument, key_of, shell_argument};
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, Connection, FindingKind, Subject, Timestamp, Zone};
+use ic_view::view::{Command, Connection, FindingKind, Platform, Subject, Timestamp, Zone};
 
 use super::disconnected_zones;
 use crate::reports::clients::{RejectedSession, Rejection};
@@ -203,10 +203,13 @@ fn explain(
         _ => (None, "Change one of the two conflicting rows."),
     };
     issue.details.push(duplicate.values.to_owned());
-    if let Some(zone) = zones.iter().find(|zone| zone.name == session.zone) {
+    // OVN 26.03 writes the zone's row with its gateway, so the zone may not be registered.
+    if !session.zone.is_empty() {
+        let zone: Option<&Zone> = zones.iter().find(|zone| zone.name == session.zone);
+        let platform: Platform = zone.map(|zone| zone.platform).unwrap_or_default();
         let commands = gateway_commands(duplicate.table, value).into_iter();
-        let commands = commands.map(|line| Command::new(&zone.name, line));
-        issue.commands.extend(zone.platform.commands([], commands));
+        let commands = commands.map(|line| Command::new(&session.zone, line));
+        issue.commands.extend(platform.commands([], commands));
     }
     if let Some(noun) = noun {
         let what = text!("{}{}{:name}", issue.what, noun, value);
