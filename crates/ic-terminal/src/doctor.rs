@@ -5,7 +5,7 @@ use ic_view::kube_ovn;
 use ic_view::view::{Check, Severity, View};
 
 use crate::acceptances::write_acceptances;
-use crate::findings::{write_findings, write_pending};
+use crate::findings::{write_findings, write_pending, write_tools_hint};
 use crate::names::sentence;
 use crate::style::{BOLD, DIM};
 use crate::trace::write_checks;
@@ -36,6 +36,8 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
     if let Some(note) = kube_ovn::note(view.findings.iter().chain(&view.pending)) {
         write_paragraph(&mut out, note, DIM);
     }
+    let findings = view.findings.iter().chain(&view.pending);
+    write_tools_hint(&mut out, findings.flat_map(|it| &it.commands));
     write_acceptances(&mut out, view, view.accepted.iter());
     if !view.accepted.is_empty() {
         let hint = "To revoke an acceptance: ovn-ic-db doctor revoke KEY";

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use ic_view::format::age;
-use ic_view::view::{Finding, Timestamp};
+use ic_view::view::{Command, Finding, Timestamp};
 use unicode_width::UnicodeWidthStr;
 
 use crate::names::{name, sentence};
@@ -53,6 +53,20 @@ pub fn write_pending(out: &mut String, pending: &[&Finding], now: Timestamp, com
         out.push('\n');
         write_paragraph(out, Finding::PENDING, DIM);
         write_list(out, pending, now, commands);
+    }
+}
+
+/// Appends where OVN's tools are, if a command for the nodes needs one. Unlike `ovn-ic-db`, they may not be on the host.
+pub fn write_tools_hint<'a>(out: &mut String, commands: impl IntoIterator<Item = &'a Command>) {
+    let tools: [&str; 3] = ["ovn-ic-nbctl ", "ovn-ic-sbctl ", "ovsdb-client "];
+    let needs_tool = |command: &Command| tools.iter().any(|it| command.line.contains(it));
+    if commands
+        .into_iter()
+        .any(|it| it.at.is_empty() && needs_tool(it))
+    {
+        let hint: &str = "Run OVN's tools on a node: in the full image (docker exec -it ovn-ic-db bash), \
+                          or after installing ovn-common.";
+        write_paragraph(out, hint, DIM);
     }
 }
 

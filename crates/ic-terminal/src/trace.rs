@@ -7,7 +7,7 @@ use ic_view::text::Text;
 use ic_view::view::{Answer, Check, Subject, Trace, Way};
 use unicode_width::UnicodeWidthStr;
 
-use crate::findings::write_command;
+use crate::findings::{write_command, write_tools_hint};
 use crate::names::{name, sentence};
 use crate::style::{BOLD, DIM, PLAIN, RED, YELLOW, paint};
 use crate::width;
@@ -62,6 +62,7 @@ pub fn trace(trace: &Trace) -> String {
     for command in &trace.commands {
         write_command(&mut out, 2, &command.at, &command.line);
     }
+    write_tools_hint(&mut out, &trace.commands);
     write_checks(&mut out, &trace.checks);
     out
 }
@@ -166,5 +167,12 @@ pub fn write_checks(out: &mut String, checks: &[Check]) {
                 ""
             );
         }
+    }
+    if checks.iter().any(|it| !it.at.is_empty()) {
+        write_paragraph(
+            out,
+            "Copy the ovn-ic-db binary to each host that lacks it.",
+            DIM,
+        );
     }
 }

@@ -189,7 +189,16 @@ pub fn update_command(table: &str, name: &str, column: &str, values: &[String]) 
         _ => json!(["set", values]),
     };
     let update: Value = json!({"op": "update", "table": table, "where": [["name", "==", name]], "row": {column: value}});
-    let transaction: String = shell_argument(&json!(["OVN_IC_Northbound", update]).to_string());
+    transact_command(&update)
+}
+
+/// Returns the command that adds a named row to the northbound database, for the same tables as [`update_command`].
+pub fn insert_command(table: &str, name: &str) -> Command {
+    transact_command(&json!({"op": "insert", "table": table, "row": {"name": name}}))
+}
+
+fn transact_command(operation: &Value) -> Command {
+    let transaction: String = shell_argument(&json!(["OVN_IC_Northbound", operation]).to_string());
     let socket: &str = "unix:${OVN_RUNDIR:-/var/run/ovn}/ovn_ic_nb_db.sock";
     let line: String = format!("ovsdb-client --no-leader-only transact {socket} {transaction}");
     Command::new("", line)

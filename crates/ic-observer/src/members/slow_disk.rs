@@ -69,6 +69,6 @@ pub(super) fn issue_of(
         );
         issue.details = vec!["falls behind".to_owned()];
     }
-    issue.commands = vec![Command::new(host, "iostat -x 5 2")];
+    issue.commands = vec![Command::new(host, "vmstat 5 2")];
     Some(issue)
 }

@@ -52,15 +52,12 @@ pub fn invalid_addresses(analysis: &Analysis) -> Vec<Issue> {
             "Port ",
             &port.name,
             value,
-            Command::new("", show),
+            vec![Command::new("", show)],
         ))
     });
     let gateways = topology.gateways.values().filter_map(|gateway| {
         let (_, value) = gateway.tunnels.iter().find(|(_, it)| it.ip().is_none())?;
-        let show = Command::new(
-            &gateway.host,
-            "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip",
-        );
+        let show = NamedZone::new(analysis, gateway.zone).show_tunnel_address(&gateway.host);
         Some((
             gateway.zone,
             "Gateway ",
@@ -72,21 +69,23 @@ pub fn invalid_addresses(analysis: &Analysis) -> Vec<Issue> {
     let mut found: Vec<_> = ports.chain(gateways).collect();
     found.sort_by_key(|(zone, ..)| *zone);
     found.dedup_by_key(|(zone, ..)| *zone);
-    let of_zones = found.into_iter().map(|(zone, noun, name, value, command)| {
-        let zone = NamedZone::new(analysis, zone);
-        let what = text!(
-            "{}{:name} of {:name} has \"{:name}\", which is not a valid address",
-            noun,
-            name,
-            zone.name,
-            value
-        );
-        let remedy = "Correct the address in that zone.".into();
-        let mut issue = zone.warning(FindingKind::InvalidRow, "invalid-address", what, remedy);
-        issue.commands = vec![command];
-        issue.grace = CONFLICT_GRACE;
-        issue
-    });
+    let of_zones = found
+        .into_iter()
+        .map(|(zone, noun, name, value, commands)| {
+            let zone = NamedZone::new(analysis, zone);
+            let what = text!(
+                "{}{:name} of {:name} has \"{:name}\", which is not a valid address",
+                noun,
+                name,
+                zone.name,
+                value
+            );
+            let remedy = "Correct the address in that zone.".into();
+            let mut issue = zone.warning(FindingKind::InvalidRow, "invalid-address", what, remedy);
+            issue.commands = commands;
+            issue.grace = CONFLICT_GRACE;
+            issue
+        });
     let of_switches = analysis
         .switches
         .wanted()

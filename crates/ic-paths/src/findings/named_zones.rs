@@ -51,6 +51,12 @@ impl NamedZone {
         self.platform.nbctl(&self.name, line)
     }
 
+    /// Returns the commands that show the tunnel address of one of the zone's hosts.
+    pub fn show_tunnel_address(&self, host: &str) -> Vec<Command> {
+        let words: &str = "get Open_vSwitch . external_ids:ovn-encap-ip";
+        self.platform.vsctl(&self.name, host, words)
+    }
+
     /// Returns a critical issue about the zone, whose key begins with `about`.
     pub fn critical(&self, kind: FindingKind, about: &str, what: Text, remedy: Text) -> Issue {
         let key = zones_key(about, std::slice::from_ref(self), "");

@@ -87,12 +87,6 @@ pub fn create_switch(name: &str, subnets: &str, is_marked: bool) -> Command {
     Command::new("", line)
 }
 
-/// Returns the command that creates a transit router.
-pub fn create_router(name: &str) -> Command {
-    let name = shell_word(name);
-    Command::new("", format!("{IC_NBCTL} -- --may-exist tr-add {name}"))
-}
-
 /// Returns an address as a member of a set for `ovn-nbctl`, which takes a colon for a separator.
 pub fn quoted(address: &IpNet) -> String {
     match address {

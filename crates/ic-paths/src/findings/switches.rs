@@ -1,7 +1,7 @@
 //! Transit switches on which the two databases disagree.
 
 use ic_rows::contents::zone_rows::uuid;
-use ic_view::finding::{Issue, column_argument, key};
+use ic_view::finding::{Issue, column_argument, insert_command, key};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
@@ -111,7 +111,7 @@ fn without_switch(analysis: &Analysis, name: &str, ports: usize) -> Issue {
 /// Returns the command that makes a switch again, as its remaining ports show it.
 pub fn recreate_switch(analysis: &Analysis, name: &str) -> Command {
     if analysis.switches.has_router_ports(name) {
-        return super::remedies::create_router(name);
+        return insert_command("Transit_Router", name);
     }
     let ports = analysis.topology.switches.get(name).into_iter();
     let ports = ports.flat_map(|it| it.routed.values()).flatten();

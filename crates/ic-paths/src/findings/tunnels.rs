@@ -90,10 +90,9 @@ pub fn tunnel_addresses_twice(analysis: &Analysis) -> Vec<Issue> {
         let gateways = analysis.topology.gateways.values();
         let gateways =
             gateways.filter(|it| it.tunnels.iter().any(|(_, address)| address == *first));
-        let show = "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip";
         issue.commands = gateways
             .take(2)
-            .map(|it| Command::new(&it.host, show))
+            .flat_map(|it| NamedZone::new(analysis, it.zone).show_tunnel_address(&it.host))
             .collect();
         issue.subjects = zones.iter().map(NamedZone::subject).collect();
         issue.grace = CONFLICT_GRACE;

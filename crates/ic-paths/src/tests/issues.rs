@@ -260,8 +260,8 @@ fn tunnel_keys_and_addresses_are_used_twice() {
           Give the nodes different addresses, or change ovn-encap-ip on one of them.
           Traffic to one gateway can arrive at the other.
           They share 192.168.71.41.
-          az1-worker$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
-          w$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
+          az1$ kubectl ko vsctl az1-worker get Open_vSwitch . external_ids:ovn-encap-ip
+          az2$ kubectl ko vsctl w get Open_vSwitch . external_ids:ovn-encap-ip
           about az1, az2";
     check(rows, expected);
 }

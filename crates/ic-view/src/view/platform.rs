@@ -1,5 +1,6 @@
 //! What manages a zone, which decides how it is mended.
 
+use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};
 
 use super::Command;
@@ -60,6 +61,15 @@ impl Platform {
     pub fn nbctl(self, at: &str, line: impl Fn(&str) -> String) -> Vec<Command> {
         let command = |nbctl| [Command::new(at, line(nbctl))];
         self.commands(command(kube_ovn::NBCTL), command("ovn-nbctl"))
+    }
+
+    /// Returns the commands that run `ovs-vsctl` for a host of a zone. With Kube-OVN, the tool is only in a pod.
+    pub fn vsctl(self, zone: &str, host: &str, words: &str) -> Vec<Command> {
+        let in_pod: String = format!("kubectl ko vsctl {} {words}", shell_word(host));
+        self.commands(
+            [Command::new(zone, in_pod)],
+            [Command::new(host, format!("ovs-vsctl {words}"))],
+        )
     }
 
     /// Returns the commands that run a line beside a zone's `ovn-ic`.
