@@ -3,7 +3,8 @@
 use ovsdb_util::text::shell_word;
 
 use crate::finding::shell_argument;
-use crate::view::{Check, View};
+use crate::kube_ovn;
+use crate::view::{Check, Platform, View};
 
 /// Maximum number of gateways on which `ping` is suggested. The last suggestion says that there are more.
 const MAX_PINGS: usize = 8;
@@ -47,6 +48,25 @@ pub fn look(command: &[&str]) -> Check {
         at: String::new(),
         line: format!("ovn-ic-db {} {}", words.join(" "), Check::ZONES),
         question: "learned routes, NAT, policies and ACLs in the zones".to_owned(),
+    }
+}
+
+/// Returns the check that repeats a command next to a zone's databases, where the `ovn-trace` of its release is.
+pub fn look_from_zone(zone: &str, platform: Platform, command: &[&str]) -> Check {
+    let words: Vec<String> = command.iter().map(shell_word).collect();
+    let arguments: String = format!(
+        "{} --host {} --zone-nb unix:/var/run/ovn/ovnnb_db.sock --zone-sb unix:/var/run/ovn/ovnsb_db.sock",
+        words.join(" "),
+        Check::SERVER
+    );
+    Check {
+        at: zone.to_owned(),
+        line: if platform == Platform::KubeOvn {
+            kube_ovn::run_in_central(&arguments)
+        } else {
+            format!("ovn-ic-db {arguments}")
+        },
+        question: "NAT, policies and ACLs, with the zone's own ovn-trace".to_owned(),
     }
 }
 

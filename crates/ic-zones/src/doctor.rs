@@ -10,7 +10,7 @@ use crate::fault::{Fault, Kind};
 use crate::journey::{Journey, Outcome};
 use crate::probe::Probe;
 use crate::report::Examination;
-use crate::sites::Site;
+use crate::sites::{Site, Subnet};
 use crate::tracer::{Runs, Tracer, push_new};
 use crate::zone::Zone;
 
@@ -37,6 +37,7 @@ pub fn examine<'t>(evidence: &Evidence, tracer: &'t mut Tracer<'t>) -> Examinati
     examination.add_losses(&echoes);
     examination.add_gaps(&echoes);
     examination.is_complete = runs.failures.is_empty();
+    examination.further = runs.checks_in_zones(evidence, &["doctor"]);
     examination
         .notes
         .extend([echoes.notes(), runs.notes, runs.failures].concat());
@@ -111,6 +112,13 @@ impl Examination {
                     .for_each(|it| push_new(&mut private, it));
             }
             all.extend(probe);
+            // A stateful ACL admits all replies, so the echoes from a zone that was not read count too.
+            if to.router.is_none() && count <= MAX_DIRECTIONS {
+                let advertised = pairs.iter().filter(|[own, _]| own.is_advertised);
+                let incoming: Vec<[Subnet; 2]> =
+                    advertised.map(|[own, far]| [*far, *own]).collect();
+                all.extend(evidence.probe(runs, &incoming));
+            }
         }
         self.reached_zones
             .retain(|it| !unproven.contains(it.as_str()));

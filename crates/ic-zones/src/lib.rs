@@ -20,6 +20,7 @@ mod southbound;
 pub mod tables;
 mod trace;
 mod tracer;
+mod ways_out;
 pub mod zone;
 
 pub use doctor::examine;

@@ -14,16 +14,19 @@ use crate::zone::{Router, RouterPort, Zone};
 impl Evidence {
     /// Returns why a router has no route to a host of another zone.
     pub(crate) fn missing_route(&self, zone: &Zone, router: &Router, to: &Host) -> Fault {
-        if let Some(cause) = [to.zone, &zone.name]
-            .into_iter()
-            .find_map(|it| self.missing_gateway(it))
-        {
-            return cause;
-        }
         let own: Vec<_> = self
             .attachments(zone)
             .filter(|(_, it, _)| std::ptr::eq(*it, router))
             .collect();
+        // Zones that a transit router joins need no transit switch.
+        let needs_switch: bool = !own.is_empty() || !self.has_transit_router(zone);
+        if needs_switch
+            && let Some(cause) = [to.zone, &zone.name]
+                .into_iter()
+                .find_map(|it| self.missing_gateway(it))
+        {
+            return cause;
+        }
         for attachment @ (transit, _, port) in own.iter().copied() {
             let mut offers = self.interconnection.offers.iter();
             if let Some(offer) = offers.find(|it| {
@@ -45,7 +48,9 @@ impl Evidence {
             router.name,
             to.address
         );
-        let remedy = if own.is_empty() {
+        let remedy = if !needs_switch {
+            "Add a static route. Zones exchange no routes over a transit router."
+        } else if own.is_empty() {
             what = text!("{}, and no port on a transit switch", what);
             "Add a route through a router that is on a transit switch, or connect this router to one."
         } else {

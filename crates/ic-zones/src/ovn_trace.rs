@@ -90,7 +90,7 @@ pub struct Course<'a> {
     pub last_entry: &'a str,
     /// Its source after SNAT, and the flow of the rule.
     pub snat: Option<(IpAddr, Flow<'a>)>,
-    /// Whether DNAT or a load balancer has changed its destination.
+    /// Whether DNAT or a load balancer has changed its destination, or an ACL has sent it to a network function.
     pub is_redirected: bool,
     /// The policy that has given it another next hop.
     pub reroute: Option<Flow<'a>>,
@@ -159,6 +159,9 @@ impl<'a> Course<'a> {
                 && (line.contains(".dst=") || line.contains("backends="))
             {
                 course.is_redirected = true;
+            } else if starts(&["outport = "]) {
+                course.is_redirected |=
+                    last.is_some_and(|it| it.stage.ends_with("_network_function"));
             } else if starts(&["reg0 = ", "xxreg0 = ", "reg8[16..31] = select"]) {
                 course.reroute = last
                     .filter(|it| it.stage == "lr_in_policy")

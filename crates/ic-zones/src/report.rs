@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use ic_view::acceptance::StoredAcceptance;
 use ic_view::text::{Text, text};
-use ic_view::view::{Finding, FindingKind, Severity, Subject, View};
+use ic_view::view::{Check, Finding, FindingKind, Severity, Subject, View};
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
@@ -14,6 +14,8 @@ use crate::fault::{Fault, Kind};
 pub struct Examination {
     /// Whether each database was read, and each run of `ovn-trace` has succeeded. The notes have the errors.
     pub is_complete: bool,
+    /// The commands that repeat the examination in the zones that need their own `ovn-trace`.
+    pub further: Vec<Check>,
     pub(crate) faults: Vec<Fault>,
     /// The zones that answer the echoes of all their neighbors.
     pub(crate) reached_zones: HashSet<String>,

@@ -57,7 +57,10 @@ impl Evidence {
                 }
                 for branch in self.route(zone, (router, port), None, offer.prefix) {
                     match branch.decision {
-                        Decision::Transit { .. } | Decision::Unknown | Decision::Connected => {}
+                        Decision::Transit { .. }
+                        | Decision::Unfollowed(_)
+                        | Decision::Unknown
+                        | Decision::Connected => {}
                         Decision::Elsewhere(router, route) if route.prefix == offer.prefix => {
                             let effect =
                                 text!("keeps the packets for {:name} in this zone", offer.zone);
@@ -140,7 +143,7 @@ impl Evidence {
         subnets
     }
 
-    /// Returns the networks of a router that are not those of transit switches.
+    /// Returns the networks of a router that are in this zone, and are not those of transit switches.
     pub(crate) fn inner_networks<'a>(
         &'a self,
         zone: &'a Zone,
@@ -149,6 +152,7 @@ impl Evidence {
         let ports = router.ports.iter().filter(|port| {
             let switch = port.switch.and_then(|it| zone.switches.get(it));
             !port.is_disabled
+                && !self.is_remote(zone, port)
                 && switch.is_none_or(|it| !self.interconnection.switch_keys.contains_key(it))
         });
         let networks =

@@ -10,6 +10,7 @@ use ipnet::IpNet;
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
 use crate::interconnection::{Offer, TransitPort};
+use crate::ways_out;
 use crate::zone::{Route, Router, RouterPort, Zone};
 
 /// Maximum number of routers that a packet is followed through in one zone. After that, its way is unknown.
@@ -52,6 +53,8 @@ pub enum Decision<'a> {
     /// This router has no route.
     Unrouted(&'a Router),
     Lost(Fault),
+    /// The packet takes one of the [`ways_out`]. The reason is the second half of a sentence.
+    Unfollowed(Text),
     Unknown,
 }
 
@@ -80,7 +83,11 @@ impl Router {
                     false => it.prefix.contains(&target),
                 }
         });
-        let rank = |it: &Route| (it.prefix.prefix_len(), !it.is_by_source);
+        let rank = |it: &Route| {
+            // Of two routes that override a network, the one by hand wins.
+            let precedence: Option<bool> = it.overrides_connected.then_some(!it.is_learned);
+            (it.prefix.prefix_len(), !it.is_by_source, precedence)
+        };
         let best = routes.clone().map(rank).max();
         let networks = self
             .ports
@@ -89,7 +96,7 @@ impl Router {
             .flat_map(|it| &it.networks);
         let connected = networks
             .filter(|it| it.contains(&target))
-            .map(|it| (it.prefix_len(), true))
+            .map(|it| (it.prefix_len(), true, None))
             .max();
         (connected.is_none() || connected < best)
             .then(|| routes.filter(|it| Some(rank(it)) == best).collect())
@@ -114,7 +121,17 @@ impl Evidence {
                 router.lookup(port.table(), source, target),
             ) {
                 (Some(fault), _) => Decision::Lost(fault),
-                (None, None) => Decision::Connected,
+                (None, None) => self.connected(zone, router, target),
+                (None, Some(equal))
+                    if let Some(why) = ways_out::by_dynamic_route(
+                        zone,
+                        router,
+                        equal.first().copied(),
+                        target,
+                    ) =>
+                {
+                    Decision::Unfollowed(why)
+                }
                 (None, Some(equal)) if equal.is_empty() => Decision::Unrouted(router),
                 (None, Some(equal))
                     if routes.len() >= MAX_ROUTERS || paths + equal.len() > MAX_PATHS =>
@@ -137,6 +154,16 @@ impl Evidence {
         branches
     }
 
+    /// Returns what a router does with a packet for one of its networks, which may be in another zone.
+    fn connected<'a>(&self, zone: &Zone, router: &Router, target: IpNet) -> Decision<'a> {
+        let mut ports = router.ports.iter();
+        if ports.any(|it| it.has_network_of(target.addr()) && self.is_remote(zone, it)) {
+            Decision::Unfollowed(ways_out::by_transit_router(zone, router))
+        } else {
+            Decision::Connected
+        }
+    }
+
     /// Returns where a route ends, or the zone's next router that it leads to.
     fn take_route<'a>(
         &'a self,
@@ -151,8 +178,18 @@ impl Evidence {
         {
             return Break(Decision::Lost(fault));
         }
+        let exit: Option<&RouterPort> = router.exit_of(route);
+        if exit.is_some_and(|it| self.is_remote(zone, it)) {
+            return Break(Decision::Unfollowed(ways_out::by_transit_router(
+                zone, router,
+            )));
+        }
+        let elsewhere = || {
+            let why: Option<Text> = exit.and_then(|it| ways_out::by_route(zone, route, it));
+            Break(why.map_or(Decision::Elsewhere(router, route), Decision::Unfollowed))
+        };
         let Some(hop) = route.next_hop else {
-            return Break(Decision::Elsewhere(router, route));
+            return elsewhere();
         };
         if let Some((from, exit)) = self.exit(zone, router, hop) {
             let to = self.interconnection.port_at(&from.switch, hop);
@@ -166,7 +203,7 @@ impl Evidence {
             .router_ports()
             .filter(|(it, _)| !std::ptr::eq(*it, router));
         let next = others.find(|(_, it)| it.networks.iter().any(|it| it.addr() == hop));
-        next.map_or(Break(Decision::Elsewhere(router, route)), Continue)
+        next.map_or_else(elsewhere, Continue)
     }
 
     /// Returns the port on a transit switch by which a router reaches a next hop.

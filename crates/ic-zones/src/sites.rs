@@ -43,6 +43,10 @@ impl<'a> Site<'a> {
         self.ports.iter().any(|it| it.switch == switch)
     }
 
+    pub fn is_on_a_switch(&self) -> bool {
+        !self.ports.is_empty()
+    }
+
     /// Returns whether the two are in different zones, and share a transit switch.
     pub fn is_neighbor_of(&self, other: &Site) -> bool {
         self.zone != other.zone && self.ports.iter().any(|it| other.is_on(&it.switch))

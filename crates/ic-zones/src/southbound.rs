@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
-use ic_addresses::{Mac, parse_mac, parse_subnet};
+use ic_addresses::{Mac, parse_mac, parse_subnet, route_prefix};
 use ic_view::text::text;
 use ipnet::IpNet;
 use ovsdb::json::{Document, Json};
@@ -19,6 +19,8 @@ pub struct Southbound {
     /// The rows of `Port_Binding`, by the port's name.
     bindings: HashMap<String, Binding>,
     pub backlog: BTreeSet<Untranslated>,
+    /// The prefixes that the zone's routers have learned by dynamic routing.
+    pub dynamic_routes: HashSet<IpNet>,
 }
 
 #[derive(Debug)]
@@ -146,6 +148,10 @@ impl Zone {
                 .bindings
                 .insert(string(row, "logical_port"), binding);
         }
+        let dynamic_routes = SOUTHBOUND.optional_rows(reply.root());
+        self.southbound.dynamic_routes = dynamic_routes
+            .filter_map(|row| route_prefix(&string(row, "ip_prefix")))
+            .collect();
         let mut backlog = self.untranslated_ports();
         backlog.extend(self.untranslated_routes(route_flows));
         backlog.extend(self.untranslated_policy(policy_flows));

@@ -1,4 +1,5 @@
-//! Which columns are read from a zone's databases, and their values in a reply. OVN has all of them since 22.03.
+//! Which columns are read from a zone's databases, and their values in a reply. OVN has all of them since 22.03,
+//! except for the optional ones.
 
 use std::collections::BTreeMap;
 
@@ -46,6 +47,8 @@ pub struct Database {
     /// The port that it is usually served at.
     pub port: u16,
     selections: &'static [Selection],
+    /// A selection from a table that older releases lack. It comes last, as its error ends the transaction.
+    optional: Option<Selection>,
 }
 
 pub const NORTHBOUND: Database = Database {
@@ -79,10 +82,12 @@ pub const NORTHBOUND: Database = Database {
                 "policy",
                 "route_table",
                 "bfd",
+                "output_port",
+                "options",
                 "external_ids",
             ],
         ),
-        all("Logical_Switch", &["name", "ports"]),
+        all("Logical_Switch", &["name", "ports", "other_config"]),
         all(
             "Logical_Switch_Port",
             &[
@@ -104,6 +109,7 @@ pub const NORTHBOUND: Database = Database {
         all("Port_Group", &["ports", "acls"]),
         all("Load_Balancer", &["name", "vips"]),
     ],
+    optional: None,
 };
 
 pub const SOUTHBOUND: Database = Database {
@@ -119,12 +125,13 @@ pub const SOUTHBOUND: Database = Database {
         flows("lr_in_ip_routing"),
         flows("lr_in_policy"),
     ],
+    optional: Some(all("Learned_Route", &["ip_prefix"])),
 };
 
 impl Database {
     /// Returns the parameters of the transaction that reads it. It has no other operation than `select`.
     pub fn request(&self) -> String {
-        let operations = self.selections.iter().map(|it| {
+        let operations = self.selections.iter().chain(&self.optional).map(|it| {
             let conditions = match it.rows {
                 Rows::All => json!([]),
                 Rows::OfType(kind) => json!([["type", "==", kind]]),
@@ -168,6 +175,16 @@ impl Database {
         let rows = rows.collect::<Result<Vec<_>, _>>()?;
         rows.try_into()
             .map_err(|_| "unexpected number of results".to_owned())
+    }
+
+    /// Returns the rows of the optional selection, or none if the release lacks its table.
+    pub(crate) fn optional_rows<'a>(
+        &self,
+        reply: Json<'a>,
+    ) -> impl Iterator<Item = Json<'a>> + use<'a> {
+        let result: Option<Json> = reply.element(self.selections.len());
+        let rows: Option<Json> = result.and_then(|it| it.member("rows"));
+        rows.into_iter().flat_map(Json::elements)
     }
 }
 

@@ -42,6 +42,10 @@ pub fn refine_trace<'t>(trace: &mut Trace, evidence: &Evidence, tracer: &'t mut 
             None => evidence.follow(trace, &mut runs),
         }
     }
+    let command: [&str; 3] = ["trace", &trace.from, &trace.to];
+    trace
+        .checks
+        .extend(runs.checks_in_zones(evidence, &command));
     trace.notes.extend([runs.notes, runs.failures].concat());
 }
 
@@ -53,6 +57,13 @@ fn conclude_unknown(trace: &mut Trace, why: &Text) {
         why
     );
     trace.conclude(Answer::Unknown, text);
+}
+
+/// Concludes that the zones do not show the whole path. The server's advice to look into them no longer applies.
+fn conclude_unfollowed(trace: &mut Trace, journey: &Journey, why: &Text) {
+    conclude_unknown(trace, why);
+    trace.ways.clone_from(&journey.ways);
+    (trace.finding, trace.remedy, trace.commands) = Default::default();
 }
 
 impl Evidence {
@@ -87,7 +98,8 @@ impl Evidence {
             _ if has_failed && has_finding => {}
             _ if has_failed => conclude_unknown(trace, &"a check inside the zones failed".into()),
             Some((journey, Outcome::Arrived)) if trace.has_path || (journey.is_read && is_reliable) => conclude_path(trace, &probe, journey, are_zones),
-            Some((_, Outcome::Unknown(why))) if trace.has_path => conclude_unknown(trace, why),
+            // The zones' own routes outweigh the interconnection's, which lack those of transit routers.
+            Some((journey, Outcome::Unknown(why))) if trace.has_path || (journey.is_read && is_reliable) => conclude_unfollowed(trace, journey, why),
             None if trace.has_path => trace.notes.push("No packet was traced inside the zones, because the endpoints are not on subnets attached to routers in two different zones.".into()),
             _ => {}
         }
@@ -185,7 +197,9 @@ impl Evidence {
         let Some(shown) = probe.worst() else {
             return Vec::new();
         };
+        // Routers that are on no transit switch are not meant to advertise.
         let pairs = pairs.iter().take(MAX_ROUTER_PAIRS);
+        let pairs = pairs.filter(|(from, to)| from.is_on_a_switch() || to.is_on_a_switch());
         let private = pairs.flat_map(|(from, to)| {
             self.private_subnets(to, from)
                 .chain(self.private_subnets(from, to))

@@ -4,6 +4,8 @@ use std::collections::HashSet;
 use std::io;
 
 use ic_view::text::{Text, text};
+use ic_view::unseen;
+use ic_view::view::Check;
 
 use crate::Evidence;
 use crate::ovn_trace::{Course, End, Packet};
@@ -29,6 +31,8 @@ pub struct Runs<'t> {
     count: usize,
     /// The zones that are not tried again.
     failed_zones: HashSet<String>,
+    /// The zones for which the `ovn-trace` of this host is missing or does not work.
+    zones_without_tool: Vec<String>,
     /// A sentence for each look that has failed, including the databases that could not be read.
     pub failures: Vec<Text>,
     /// Sentences about warnings that do not change the result.
@@ -41,6 +45,7 @@ impl<'t> Runs<'t> {
             tracer,
             count: 0,
             failed_zones: HashSet::new(),
+            zones_without_tool: Vec::new(),
             failures: evidence.failures.clone(),
             notes: Vec::new(),
         }
@@ -48,6 +53,12 @@ impl<'t> Runs<'t> {
 
     pub fn is_exhausted(&self) -> bool {
         self.count >= MAX_RUNS
+    }
+
+    /// Returns the commands that repeat `command` in each zone that needs its own `ovn-trace`.
+    pub fn checks_in_zones(&self, evidence: &Evidence, command: &[&str]) -> Vec<Check> {
+        let check = |zone: &String| unseen::look_from_zone(zone, evidence.platform(zone), command);
+        self.zones_without_tool.iter().map(check).collect()
     }
 
     /// Returns the output for each equal-cost path. `None` if a run has failed, with the reason among the failures.
@@ -66,6 +77,9 @@ impl<'t> Runs<'t> {
                 Err(error) => {
                     self.failed_zones.insert(zone.name.clone());
                     push_new(&mut self.failures, failure(&zone.name, &error));
+                    if error.kind() != io::ErrorKind::InvalidData {
+                        self.zones_without_tool.push(zone.name.clone());
+                    }
                     return None;
                 }
             }
@@ -73,25 +87,11 @@ impl<'t> Runs<'t> {
         Some(outputs)
     }
 
-    /// Returns the output for one path, and the number of paths that it shows.
+    /// Returns the output for one path, and the number of paths that it shows. The error is
+    /// [`io::ErrorKind::InvalidData`] if another `ovn-trace` would do no better.
     fn run(&mut self, zone: &str, packet: &Packet) -> io::Result<(String, usize)> {
         self.count += 1;
         let TraceOutput { output, errors } = (self.tracer)(zone, packet)?;
-        let Course { end, paths, .. } = Course::parse(&output);
-        // It exits with 0 also if it does not know the port.
-        if !output.starts_with("# ") || end == End::Unreadable {
-            let why = output
-                .lines()
-                .next()
-                .or(errors.lines().last())
-                .unwrap_or("no output");
-            return Err(io::Error::other(format!("{why:.300}")));
-        }
-        if paths > MAX_PATHS {
-            return Err(io::Error::other(format!(
-                "there are more than {MAX_PATHS} equal-cost paths"
-            )));
-        }
         // A skipped flow can show a drop that does not happen, or hide one. But `ovn-controller` also skips a flow that
         // names a missing set, so the trace is right then.
         let (dangling, unread): (Vec<_>, Vec<_>) = errors
@@ -110,6 +110,22 @@ impl<'t> Runs<'t> {
             };
             return Err(io::Error::other(format!(
                 "{flow:.200}: parsing {why:.200}; {cause}"
+            )));
+        }
+        let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
+        let Course { end, paths, .. } = Course::parse(&output);
+        // It exits with 0 also if it does not know the port.
+        if !output.starts_with("# ") || end == End::Unreadable {
+            let why = output
+                .lines()
+                .next()
+                .or(errors.lines().last())
+                .unwrap_or("no output");
+            return Err(invalid(format!("{why:.300}")));
+        }
+        if paths > MAX_PATHS {
+            return Err(invalid(format!(
+                "there are more than {MAX_PATHS} equal-cost paths"
             )));
         }
         if let Some((_, why)) = dangling.into_iter().min() {
@@ -134,17 +150,19 @@ fn skipped_flow(line: &str) -> Option<(&str, &str)> {
 
 fn failure(zone: &str, error: &io::Error) -> Text {
     let unseen = "so NAT, policies and ACLs were not checked";
+    let remedy: Text = text!(
+        "To use a zone's own `ovn-trace`, run `ovn-ic-db` on the host or in the pod that serves the zone's databases."
+    );
+    let failure: Text = text!(
+        "`ovn-trace` failed for {:name}, {} there: {}.",
+        zone,
+        unseen,
+        error.to_string()
+    );
     match error.kind() {
-        io::ErrorKind::NotFound => text!(
-            "`ovn-trace` is not installed, {}. The full image and Debian's ovn-common package include it.",
-            unseen
-        ),
-        _ => text!(
-            "`ovn-trace` failed for {:name}, {} there: {}.",
-            zone,
-            unseen,
-            error.to_string()
-        ),
+        io::ErrorKind::NotFound => text!("`ovn-trace` is not installed, {}. {}", unseen, remedy),
+        io::ErrorKind::InvalidData => failure,
+        _ => text!("{} {}", failure, remedy),
     }
 }
 

@@ -1,6 +1,6 @@
 //! A zone, and what its northbound database contains.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ic_addresses::{Mac, parse_mac, parse_prefix};
@@ -9,7 +9,9 @@ use ipnet::IpNet;
 use ovsdb::json::{Document, Json};
 
 use crate::southbound::Southbound;
-use crate::tables::{NORTHBOUND, Options, atoms, boolean, integer, options, string, strings};
+use crate::tables::{
+    NORTHBOUND, Options, atoms, boolean, integer, is_on, options, string, strings,
+};
 
 /// A zone.
 #[derive(Debug, Default)]
@@ -20,6 +22,8 @@ pub struct Zone {
     pub(crate) routers: Vec<Router>,
     /// The names of the switches.
     pub(crate) switches: Vec<String>,
+    /// The switches that extend to another switch, another zone or an EVPN, as places in [`Zone::switches`].
+    pub(crate) linked_switches: HashSet<usize>,
     /// The ports of all switches, by name.
     pub(crate) ports: BTreeMap<String, SwitchPort>,
     /// The name of a load balancer for each virtual address.
@@ -61,7 +65,11 @@ pub(crate) struct Route {
     pub prefix: IpNet,
     /// `None` for a route that discards packets, or that has only an output port.
     pub next_hop: Option<IpAddr>,
+    /// Empty if the next hop selects the port.
+    pub output_port: String,
     pub is_discard: bool,
+    /// Whether it beats a network of the router that has the same length.
+    pub overrides_connected: bool,
     /// Whether the prefix is compared with the source of a packet.
     pub is_by_source: bool,
     pub is_learned: bool,
@@ -84,6 +92,21 @@ pub(crate) struct SwitchPort {
     pub acl_groups: usize,
     /// The router's port that it is connected to.
     pub router_port: Option<String>,
+    /// Whether it stands for one zone's router, unlike a link to a switch, or a router's port from `tsp-add`.
+    pub is_routed: bool,
+}
+
+impl Router {
+    /// Returns the port by which a route leaves.
+    pub fn exit_of(&self, route: &Route) -> Option<&RouterPort> {
+        self.ports.iter().find(|port| {
+            if route.output_port.is_empty() {
+                route.next_hop.is_some_and(|hop| port.has_network_of(hop))
+            } else {
+                port.name == route.output_port
+            }
+        })
+    }
 }
 
 impl RouterPort {
@@ -141,7 +164,13 @@ impl Zone {
         let mut ports = by_uuid(ports);
         for (switch, row) in switches.elements().enumerate() {
             zone.switches.push(string(row, "name"));
+            if options(row, "other_config").contains_key("dynamic-routing-vni") {
+                zone.linked_switches.insert(switch);
+            }
             for row in strings(row, "ports").filter_map(|id| ports.remove(&id)) {
+                if matches!(string(row, "type").as_str(), "switch" | "remote") {
+                    zone.linked_switches.insert(switch);
+                }
                 let groups = acl_groups.remove(&string(row, "_uuid")).unwrap_or(0);
                 zone.ports
                     .insert(string(row, "name"), switch_port(row, switch, groups));
@@ -150,7 +179,9 @@ impl Zone {
         let mut switch_of = HashMap::new();
         for row in peers.elements() {
             if let Some(port) = zone.ports.get_mut(&string(row, "name")) {
-                port.router_port = options(row, "options").remove("router-port");
+                let mut options: Options = options(row, "options");
+                port.is_routed &= !options.contains_key("interconn-tsp");
+                port.router_port = options.remove("router-port");
                 switch_of.extend(port.router_port.clone().map(|name| (name, port.switch)));
             }
         }
@@ -249,8 +280,12 @@ fn switch_port(row: Json<'_>, switch: usize, acl_groups: usize) -> SwitchPort {
     let mac = |entry: &str| entry.split_whitespace().next().and_then(parse_mac);
     let entry = entries.find(|it| mac(it).is_some()).unwrap_or_default();
     let networks = entry.split_whitespace().skip(1).filter_map(parse_prefix);
+    let kind: String = string(row, "type");
     SwitchPort {
-        kind: string(row, "type"),
+        // `ovn-ic` gives the copy of another zone's link to a switch the address `unknown`.
+        is_routed: kind == "router"
+            || (kind == "remote" && strings(row, "addresses").all(|it| it != "unknown")),
+        kind,
         switch,
         mac: mac(&entry),
         addresses: networks.map(|it| it.addr()).collect(),
@@ -279,7 +314,9 @@ fn route(row: Json<'_>) -> Option<Route> {
     Some(Route {
         prefix: parse_prefix(&string(row, "ip_prefix"))?.trunc(),
         next_hop: next_hop.parse().ok(),
+        output_port: string(row, "output_port"),
         is_discard: next_hop == "discard",
+        overrides_connected: is_on(&options(row, "options"), "override-connected"),
         is_by_source: string(row, "policy") == "src-ip",
         is_learned: options(row, "external_ids").contains_key("ic-learned-route"),
         has_bfd: atoms(row, "bfd").next().is_some(),

@@ -1,12 +1,14 @@
 //! Turns the course that `ovn-trace` shows in one zone into the next step of a journey, or into a fault.
 
-use ic_view::text::text;
+use ic_view::text::{Text, text};
 use ic_view::view::LinkKind;
 
 use super::{Exit, Outcome, Position, Walk};
 use crate::fault::{Fault, Kind, Scope};
 use crate::ovn_trace::{Course, End};
 use crate::routing::{Branch, Decision};
+use crate::ways_out;
+use crate::zone::Zone;
 
 impl<'a> Walk<'a, '_, '_> {
     /// Returns what `ovn-trace` has shown. `None` if the routes have to tell.
@@ -73,6 +75,9 @@ impl<'a> Walk<'a, '_, '_> {
                 return Some(crossing.ok_or(Outcome::Arrived));
             }
         }
+        if let Some(why) = self.way_out(zone, course) {
+            return Some(Err(Outcome::Unknown(why)));
+        }
         let is_routed = matches!(
             branch.decision,
             Decision::Transit { .. } | Decision::Connected
@@ -125,5 +130,23 @@ impl<'a> Walk<'a, '_, '_> {
             _ => return None,
         };
         Some(Err(Outcome::lost(fault)))
+    }
+
+    /// Returns why the path is unknown, if the trace leaves the zone other than from router to router. A policy can
+    /// send a packet there against the routes.
+    fn way_out(&self, zone: &str, course: &Course) -> Option<Text> {
+        let zone: &Zone = self.evidence.zone(zone)?;
+        match course.end {
+            End::Output(port) if zone.ports.get(port).is_some_and(|it| it.kind == "remote") => {
+                Some(ways_out::by_port(port))
+            }
+            End::Output(_) | End::Unresolved => {
+                let mut ports = zone.router_ports();
+                let (router, _) = ports.find(|(_, it)| it.name == course.last_entry)?;
+                let is_transit: bool = self.evidence.is_transit_router(zone, router);
+                is_transit.then(|| ways_out::by_transit_router(zone, router))
+            }
+            End::Dropped(_) | End::Unreadable => None,
+        }
     }
 }

@@ -20,6 +20,7 @@ use crate::fault::{Fault, Kind, PathCount};
 use crate::interconnection::TransitPort;
 use crate::routing::MAX_PATHS;
 use crate::tracer::{Runs, push_new};
+use crate::ways_out;
 use crate::zone::{Router, RouterPort};
 
 /// Maximum number of zones that a packet is followed through. After that, its way is unknown.
@@ -288,6 +289,12 @@ impl<'a> Walk<'a, '_, '_> {
                 to.name
             ),
         );
+        // Other ports need no gateway.
+        let copy = |port: &TransitPort| evidence.zone(at.zone)?.ports.get(&port.name);
+        let mut ports = [from, to].into_iter();
+        if let Some(port) = ports.find(|it| copy(it).is_some_and(|it| !it.is_routed)) {
+            return Err(Outcome::Unknown(ways_out::by_port(&port.name)));
+        }
         let gateway = |port| evidence.gateway_of(port).map_err(Outcome::Lost);
         let (near, far) = (gateway(from)?, gateway(to)?);
         for zone in [to, from]

@@ -41,7 +41,7 @@ impl<'a> Walk<'a, '_, '_> {
             let mut at = own.map_or_else(|| start.clone(), |it| start.along(it));
             let exit = self.judge(&mut at, course, branch).unwrap_or_else(|| {
                 let exit = self.by_routes(zone, branch);
-                if !matches!(exit, Err(Outcome::Lost(_))) {
+                if matches!(exit, Ok(_) | Err(Outcome::Arrived)) {
                     self.untraced(zone, text!("`ovn-trace` does not reach the next port"));
                 }
                 exit
@@ -163,6 +163,7 @@ impl<'a> Walk<'a, '_, '_> {
             Decision::Connected if is_here => Outcome::Arrived,
             _ if is_here && self.to.gateway.is_none() => Outcome::Arrived,
             Decision::Lost(ref fault) => Outcome::lost(fault.clone()),
+            Decision::Unfollowed(ref why) => Outcome::Unknown(why.clone()),
             Decision::Unrouted(router) => missing(router),
             // A shorter route, such as the default route, only takes the packet because the right one is missing.
             Decision::Elsewhere(router, route)

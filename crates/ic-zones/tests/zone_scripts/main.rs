@@ -1,6 +1,7 @@
 //! Runs the scripts in `testdata/scripts`: rows and recorded traces go in, findings and answers come out.
 //!
-//! `testdata/traces` has outputs of the real `ovn-trace`: `ecmp-*` of OVN 25.03, the others of 23.03.
+//! `testdata/traces` has outputs of the real `ovn-trace`: `ecmp-*` and `newer-flows` of OVN 25.03, `transit-*` and
+//! `network-function` of 26.03, the others of 23.03.
 //!
 //! | Line | Meaning |
 //! |---|---|
@@ -18,7 +19,7 @@ use std::collections::HashMap;
 use std::{fs, io};
 
 use ic_paths::analysis::Analysis;
-use ic_view::view::{Command, View};
+use ic_view::view::{Check, Command, View};
 use ic_zones::{Evidence, Packet, TraceOutput};
 use ovsdb_testkit::{Line, check_directory};
 
@@ -37,6 +38,10 @@ fn read(file: &str) -> String {
 
 fn command(command: &Command) -> String {
     format!("  {}$ {}", command.at, command.line)
+}
+
+fn check(check: &Check) -> String {
+    format!("{}$ {}", check.at, check.line)
 }
 
 impl Script {
@@ -121,6 +126,7 @@ impl Script {
         let examination =
             ic_zones::examine(&evidence, &mut |zone, it| self.ovn_trace(line, zone, it));
         let mut out = Vec::from_iter((!examination.is_complete).then(|| "incomplete".to_owned()));
+        let further = examination.further.clone();
         examination.add_to(&mut view, &evidence);
         for finding in &view.findings {
             out.extend([
@@ -133,6 +139,7 @@ impl Script {
         let checks = view.checks.iter().map(|it| format!("ok: {it}"));
         out.extend(checks.filter(|it| !it.contains("match the interconnection")));
         out.extend(view.notes.iter().map(|it| format!("note: {it}")));
+        out.extend(further.iter().filter(|_| !line.has("no-tool")).map(check));
         out
     }
 
@@ -152,12 +159,9 @@ impl Script {
             out.extend(
                 links.map(|it| format!("{} {}", if it.is_missing { '!' } else { ' ' }, it.text)),
             );
-            out.extend(
-                trace
-                    .checks
-                    .iter()
-                    .map(|it| format!("{}$ {}", it.at, it.line)),
-            );
+        }
+        if line.has("links") || (!trace.has_path && !line.has("no-tool")) {
+            out.extend(trace.checks.iter().map(check));
         }
         out.extend(trace.notes.iter().map(|it| format!("note: {it}")));
         match &trace.finding {

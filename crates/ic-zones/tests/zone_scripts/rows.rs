@@ -145,7 +145,7 @@ impl Rows {
                     table: String::new(),
                     prefix: name,
                     next_hop: get("via"),
-                    origin: "connected".into(),
+                    origin: row.get("origin").map_or("connected", |it| it).into(),
                     names_router: Some(true),
                 },
                 _ => panic!("{table}"),

@@ -34,11 +34,11 @@ pub fn main(flags: &DoctorFlags) -> Result<ExitCode, ExitCode> {
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
 fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(&flags.query)?;
-    let (view, is_complete) = zones::view(&query, &flags.zones)?;
+    let (view, is_complete, mut further) = zones::view(&query, &flags.zones)?;
     match flags.query.format {
         OutputFormat::Text => {
             let answers = roll_call.map(RollCall::text).unwrap_or_default();
-            let mut further = ic_view::unseen::checks(&view);
+            further.extend(ic_view::unseen::checks(&view));
             let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
             further.retain(|it| !(has_zones && it.is_about_zones()));
             flags.query.servers.fill_in(&mut further, &view.members);

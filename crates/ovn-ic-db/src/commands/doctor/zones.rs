@@ -5,21 +5,22 @@ use std::process::ExitCode;
 use ic_client::flags::ZoneFlags;
 use ic_client::view_query::ViewQuery;
 use ic_client::zones::ZoneQuery;
-use ic_view::view::View;
+use ic_view::view::{Check, View};
 
-/// Returns the view with what the zones of the flags show, and whether each look into them has succeeded. Prints an
-/// error and returns the exit status if there is no view.
-pub fn view(query: &ViewQuery, flags: &ZoneFlags) -> Result<(View, bool), ExitCode> {
+/// Returns the view with what the zones of the flags show, whether each look into them has succeeded, and the commands
+/// that make up for a failed one. Prints an error and returns the exit status if there is no view.
+pub fn view(query: &ViewQuery, flags: &ZoneFlags) -> Result<(View, bool, Vec<Check>), ExitCode> {
     let zones = ZoneQuery::from_flags(flags)?;
     let mut view = query.run(None)?.view;
     let Some(zones) = zones else {
-        return Ok((view, true));
+        return Ok((view, true, Vec::new()));
     };
     let mut reading = zones.read(query);
     let examination = ic_zones::examine(&reading.evidence, &mut |zone, packet| {
         reading.tracer.trace(zone, packet)
     });
-    let is_complete = examination.is_complete;
+    let (is_complete, further): (bool, Vec<Check>) =
+        (examination.is_complete, examination.further.clone());
     examination.add_to(&mut view, &reading.evidence);
-    Ok((view, is_complete))
+    Ok((view, is_complete, further))
 }
