@@ -5,7 +5,7 @@ use test_harness::packets::Ovn;
 
 use crate::root::packets::hosts::{grow_from_one_node, move_to_new_hosts, replace_dead_node};
 use crate::root::packets::traffic::Guard;
-use crate::root::packets::{guard, hand_over};
+use crate::root::packets::{guard, hand_over, zones};
 
 #[test]
 #[ignore = "takes minutes: make soak"]
@@ -17,6 +17,12 @@ fn accidents_cost_no_ping_with_any_release_and_number_of_nodes() -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[test]
+#[ignore = "needs Debian's unstable suite: make soak"]
+fn losses_are_named_with_ovn_26_03() -> Result<()> {
+    zones::play(Ovn::Current)
 }
 
 #[test]

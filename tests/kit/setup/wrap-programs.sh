@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2034 # The scripts that include this file use `packages`.
 # For the scripts that unpack the Open vSwitch and OVN of another Debian release.
 
 packages="openvswitch-switch ovn-central ovn-host ovn-ic ovn-ic-db"

@@ -190,7 +190,7 @@ impl Script {
             "unknown" => (true, &[Answer::Unknown]),
             "untraced" => (true, &[Answer::Path, Answer::NoPath, Answer::Unknown]),
             "lost" | "unrouted" => (false, &[Answer::NoPath]),
-            "lost-unknown" => (false, &[Answer::Unknown]),
+            "lost-unknown" | "unseen-unknown" => (false, &[Answer::Unknown]),
             "lost-unseen" => (false, &[Answer::Path, Answer::NoPath, Answer::Unknown]),
             "flaps" => (false, &[Answer::NoPath, Answer::Unknown]),
             "unseen" => (false, &[Answer::Path]),

@@ -69,10 +69,12 @@ fn check_healthy(world: &World, script: &Script) -> Result<()> {
         let trace = world.json("db1", &trace(probe))?;
         ensure!(trace["answer"] != "no_path", "the pings pass:\n{trace:#}");
     }
-    // A port without addresses cannot be tried.
+    // Neither a port without addresses nor a transit router can be tried.
     let ping = world.output("az1", PING)?;
     ensure!(
-        ping.is_success() || ping.stdout.contains("could not be tried"),
+        ping.is_success()
+            || ping.stdout.contains("could not be tried")
+            || ping.stderr.contains("shares no transit switch"),
         "the pings pass:\n{ping}"
     );
     Ok(())

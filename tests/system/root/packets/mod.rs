@@ -13,4 +13,4 @@ mod production;
 mod sessions;
 mod stories;
 pub mod traffic;
-mod zones;
+pub mod zones;

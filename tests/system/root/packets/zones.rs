@@ -1,6 +1,6 @@
 //! Losses that the interconnection databases cannot show: `ping` or `--zone` must name the zone and the cause.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use test_harness::packets::{Options, Ovn, World};
 use test_harness::wait::eventually;
 
@@ -96,6 +96,35 @@ fn zones_show_losses(world: &World) -> Result<()> {
     )
 }
 
+/// With the `ovn-trace` of an older release, `doctor` and `trace` print commands that use the zone's own one.
+fn zone_has_its_own_ovn_trace(world: &World, older: Ovn) -> Result<()> {
+    let older = older.program("ovn-trace", "ovn-common")?;
+    let with_older = format!("PATH={}:$PATH", older.with_file_name("").display());
+    // The printed commands name the usual sockets. Each command runs in its host's folder.
+    world.run("az2", "ln -s /proc/self/cwd /run/ovn")?;
+    let acls = "acl-add net-pod2 from-lport 100 ip4 allow-related -- acl-add net-pod2 to-lport 100 ip4 drop";
+    world.run("az2", &format!("ovn-nbctl {acls}"))?;
+    let zone = "--zone-nb unix:../az2/ovnnb_db.sock --zone-sb unix:../az2/ovnsb_db.sock";
+    for (vendor, start) in [("kube-ovn", "kubectl "), ("other", "ovn-ic-db ")] {
+        let mark = format!("ovn-nbctl set Logical_Router router external_ids:vendor={vendor}");
+        world.run("az2", &mark)?;
+        for command in ["doctor", "trace 10.16.0.2 10.17.0.2"] {
+            let line = format!("{with_older} ovn-ic-db {command} --host 198.51.100.101 {zone}");
+            let printed = eventually(|| {
+                let output = world.output("az1", &line)?;
+                ensure!(output.status == Some(3), "{line}:\n{output}");
+                let mut lines = output.stdout.lines();
+                let printed = lines.find_map(|it| it.trim().strip_prefix("az2$ "));
+                let printed = printed.filter(|it| it.starts_with(start));
+                Ok(printed.with_context(|| output.to_string())?.to_owned())
+            })?;
+            let typed = format!("on az2 bash -ec '{}'", printed.replace('\'', r"'\''"));
+            expect(world, &typed, 1, "ACL of priority 100")?;
+        }
+    }
+    world.run("az2", "ovn-nbctl acl-del net-pod2").map(drop)
+}
+
 /// A zone is read at its usual ports, plain and with TLS, and a finding from it can be accepted.
 fn zone_is_read_over_the_network(world: &World) -> Result<()> {
     let listen = "ovs-pki --dir=ca --log=pki.log init; ovs-pki --dir=ca --log=pki.log --batch req+sign az2 switch
@@ -136,15 +165,12 @@ fn ping_uses_vxlan(world: &World) -> Result<()> {
         "ovn-ic-nbctl set IC_NB_Global . options:vxlan_mode=true",
     )?;
     for zone in ["az1", "az2", "az3"] {
-        world.run(
-            zone,
-            "ovs-vsctl set Open_vSwitch . external_ids:ovn-encap-type=vxlan",
-        )?;
+        world.run(zone, "use_vxlan")?;
     }
     expect(world, PING, 0, "1450")
 }
 
-fn play(ovn: Ovn) -> Result<()> {
+pub fn play(ovn: Ovn) -> Result<()> {
     let world = World::start(&Options {
         ovn,
         ..Options::default()
@@ -152,6 +178,11 @@ fn play(ovn: Ovn) -> Result<()> {
     world.with_logs(|world| {
         ping_finds_losses(world)?;
         zones_show_losses(world)?;
+        match ovn {
+            Ovn::Installed => {}
+            Ovn::Newer => zone_has_its_own_ovn_trace(world, Ovn::Installed)?,
+            Ovn::Current => zone_has_its_own_ovn_trace(world, Ovn::Newer)?,
+        }
         zone_is_read_over_the_network(world)?;
         ping_uses_ipv6(world)
     })

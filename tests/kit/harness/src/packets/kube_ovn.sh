@@ -11,7 +11,8 @@ start_kube_ovn() {
     echo 100.64.0.0/16 >private
     configure enable-ic=true az-name="$(ovn-nbctl get NB_Global . name | xargs)" gw-nodes="$HOST-gw" auto-route=true \
         ic-db-host="$(tr , '\n' <<<"$NB_REMOTES" | cut -d: -f2 | paste -sd,)"
-    stop ovn-ic
+    # The ovn-ic of OVN 25.03.0 may have crashed, if its zone has a twin.
+    stop ovn-ic || not is_running ovn-ic
     start_pod
     await test -e settled
 }
@@ -60,6 +61,7 @@ kubectl() {
     *" rollout restart deploy/ovn-ic-controller") stop_pod && start_pod ;;
     *" logs --tail=20 deploy/ovn-ic-controller") tail -20 controller.log ;;
     *" exec deploy/ovn-ic-controller -- "*) "${@:6}" ;;
+    *" exec -i deploy/ovn-central -c ovn-central -- "*) TMPDIR=$HOME "${@:9}" ;;
     *" edit cm ovn-ic-config")
         [[ $comment == *:* ]] || comment+=": $EDITED"
         configure "${comment%%:*}=$(xargs <<<"${comment#*:}")"

@@ -82,6 +82,24 @@ isolate() {
         -- acl-add "$group" to-lport 2001 "outport == @$group && $1" allow
 }
 
+# add_checked_service ZONE: the load balancer 10.96.0.5:80 for the pods pod2 and web, which that zone is asked to check.
+add_checked_service() {
+    ovn-nbctl lb-add service 10.96.0.5:80 10.17.0.2:80,10.17.0.4:80 tcp -- ls-lb-add pods service
+    ovn-nbctl --id=@check create Load_Balancer_Health_Check 'vip="10.96.0.5:80"' \
+        options:{interval=1,timeout=2,success_count=1,failure_count=2} -- set Load_Balancer service health_check=@check
+    map_backends "$1"
+}
+
+# map_backends ZONE
+map_backends() {
+    ovn-nbctl set Load_Balancer service ip_port_mappings:{10.17.0.2=pod2,10.17.0.4=web}":10.17.0.250:$1"
+}
+
+# await_health POD online|offline: waits until this zone knows the result of the pod's health check.
+await_health() {
+    await eval "ovn-sbctl find Service_Monitor logical_port=$1 status=$2 | grep ."
+}
+
 # drop MATCH: at `internet`, drops the packets between hosts that match, until `nft flush ruleset`.
 drop() {
     nft "add table bridge faults; add chain bridge faults links { type filter hook forward priority 0; }

@@ -291,3 +291,77 @@ route_by_hand() {
         ovn-nbctl lr-route-add router "10.$((15 + number)).0.0/16" "169.254.100.$number"
     done
 }
+
+### Features of newer releases
+
+# use_vxlan: changes the tunnel type of this gateway.
+use_vxlan() {
+    ovs-vsctl set Open_vSwitch . external_ids:ovn-encap-type=vxlan
+}
+
+# await_vxlan: waits until this gateway has its tunnels to both other zones.
+await_vxlan() {
+    await eval 'ovs-vsctl --bare --columns=type list Interface | grep -c vxlan | grep -x 2'
+}
+
+# add_transit_port NAME ADDRESS/LENGTH [CHASSIS]: a port of the transit router `tr`, by default on this gateway.
+add_transit_port() {
+    ovn-ic-nbctl --may-exist tr-add tr
+    ovn-ic-nbctl trp-add tr "$1" "$(mac "$1")" "$2" chassis="${3:-gw-$HOST}"
+}
+
+# add_transit_subnet POD ROUTER_ADDRESS/LENGTH POD_ADDRESS [CHASSIS]: as add_subnet, but on a port of the transit router.
+add_transit_subnet() {
+    add_transit_port "to-$1" "$2" "${4-}"
+    ovn-nbctl ls-add "net-$1" -- lsp-add "net-$1" "$1" -- lsp-set-addresses "$1" "$(mac "$1") $3" \
+        -- lsp-add-router-port "net-$1" "from-$1" "to-$1"
+    plug_pod "${@:1:3}"
+}
+
+# join_transit_router: connects $ROUTER, at 100.65.N.2, to the transit router, at 100.65.N.1.
+join_transit_router() {
+    add_transit_port "tr-$HOST" "100.65.$NUMBER.1/30"
+    ovn-nbctl wait-until Logical_Router_Port "tr-$HOST"
+    ovn-nbctl lrp-add "${ROUTER:-router}" "$HOST-tr" "$(mac "$HOST-tr")" "100.65.$NUMBER.2/30" peer="tr-$HOST" \
+        -- set Logical_Router_Port "tr-$HOST" peer="$HOST-tr"
+}
+
+# route_transit NUMBER=PREFIX...: in this zone's copy of the transit router, routes prefixes to these zones' routers.
+route_transit() {
+    local route
+    for route; do
+        ovn-nbctl lr-route-add tr "${route#*=}" "100.65.${route%=*}.2"
+    done
+}
+
+# add_far_subnet: the pod farN with 10.40.N.2, behind a router that only the transit router connects to other zones.
+add_far_subnet() {
+    ovn-nbctl lr-add far
+    ROUTER=far add_subnet "far$NUMBER" "10.40.$NUMBER.1/24" "10.40.$NUMBER.2"
+    ROUTER=far join_transit_router
+    ovn-nbctl lr-route-add far 10.40.0.0/16 "100.65.$NUMBER.1"
+}
+
+# join_spine: links a new switch `leaf` to the transit switch `spine`.
+join_spine() {
+    add_switch spine
+    ovn-nbctl wait-until Logical_Switch spine
+    ovn-nbctl ls-add leaf -- lsp-add leaf leaf-spine -- lsp-add spine "spine-$HOST" \
+        -- lsp-set-type leaf-spine switch peer="spine-$HOST" -- lsp-set-type "spine-$HOST" switch peer=leaf-spine \
+        -- lsp-set-options "spine-$HOST" requested-chassis="gw-$HOST"
+}
+
+# add_network_function SWITCH: the group `inspect`, whose only function is a cable between two ports of the switch.
+add_network_function() {
+    local port other=nf-out
+    ip link add nf-in type veth peer name nf-out
+    for port in nf-in nf-out; do
+        ip link set "$port" up
+        ovs-vsctl add-port br-int "$port" -- set Interface "$port" external_ids:iface-id="$port"
+        ovn-nbctl lsp-add "$1" "$port" -- set Logical_Switch_Port "$port" options:{is-nf=true,nf-linked-port="$other"} \
+            options:{receive_multicast,lsp_learn_fdb}=false
+        other=$port
+    done
+    ovn-nbctl nf-add cable 1 nf-in nf-out
+    ovn-nbctl nfg-add inspect 1 inline cable
+}
