@@ -96,7 +96,7 @@ SOAK_SEED ?= $(TARGET)/soak-seed
 # ten minutes of random faults in a cluster with writers and monitors, a large snapshot, pairs of the catalogue, and ten
 # days in operation. The first failure ends it. The next soak begins with the round that failed or was stopped.
 soak: kubernetes-test upgrade-test package-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
-	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|catalogue|days)::/))
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|catalogue|days)::/))
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) days
@@ -191,11 +191,11 @@ upgrade-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) 
 		$(call system_tests,soak::upgrade::)
 	EARLIER_OVN_IC_DB="$(abspath $(WITHOUT_GUARD))" $(call system_tests,soak::before_guard::)
 
-package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Debian package: lintian, the upgrade from EARLIER, and back
+package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the archive, and the Debian package: lintian, the upgrade from EARLIER, and back
 	$(SETUP)/install-packages.sh lintian
 	package=$$(VERSION=0.0.1 DPKG_DEB_COMPRESSOR_TYPE=none \
 		$(EARLIER_SOURCE)/packaging/make-deb.sh "$(abspath $(EARLIER_OVN_IC_DB))" "$(abspath $(EARLIER_SOURCE))") && \
-		EARLIER_PACKAGE="$$package" $(call system_tests,soak::package::)
+		EARLIER_PACKAGE="$$package" $(call system_tests,soak::(package|archive)::)
 
 # A part of the names of the stories to run.
 STORIES ?=

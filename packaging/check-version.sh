@@ -104,8 +104,13 @@ check_release() {
         check_program "$package" "$work/usr/bin/ovn-ic-db"
     done
 
+    tar --extract --file "$prefix-$(uname -m).tar.gz" --directory "$work"
+    check_program "$prefix-$(uname -m).tar.gz" "$work/ovn-ic-db-$version/usr/bin/ovn-ic-db"
+
     for kind in '' -minimal; do
         archive=$prefix-image$kind.tar
+        # Only a tagged release must have images.
+        [ -e "$archive" ] || [ -n "${RELEASE_TAG:-}" ] || continue
         manifest=$(tar -xOf "$archive" manifest.json)
         tags=$(echo "$manifest" | jq -r '[.[].RepoTags[] | sub(".*:"; "")] | sort | join(" and ")')
         check "$archive: the tag" "$tags" "$version$kind and latest$kind"

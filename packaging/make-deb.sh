@@ -21,19 +21,11 @@ trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
 root=$work/root
 
-# Lines of the source stay, for reports of a failure.
-install -d "$root/usr/bin"
-objcopy --strip-debug "$program" "$root/usr/bin/ovn-ic-db"
-chmod 755 "$root/usr/bin/ovn-ic-db"
-install -D -m 755 -t "$root/usr/sbin" "$here/ovn-ic-db-node"
-install -D -m 644 -t "$root/usr/lib/systemd/system" "$here"/*.service "$here"/*.timer
-install -D -m 644 "$here/sysusers.conf" "$root/usr/lib/sysusers.d/ovn-ic-db.conf"
+"$here/make-tree.sh" "$program" "$root"
 install -D -m 644 "$here/default" "$root/etc/default/ovn-ic-db"
-install -D -m 644 "$here/logrotate" "$root/usr/share/ovn-ic-db/logrotate"
 install -D -m 644 "$here/deb/lintian-overrides" "$root/usr/share/lintian/overrides/ovn-ic-db-server"
 documents=$root/usr/share/doc/ovn-ic-db-server
 install -D -m 644 "$here/deb/copyright" "$documents/copyright"
-"$here/make-notices.sh" >"$documents/NOTICES"
 # Debian's name for the changelog depends on whether the version has a revision.
 case $version in
 *-*) changelog=changelog.Debian ;;
@@ -46,19 +38,7 @@ ovn-ic-db-server ($version) unstable; urgency=medium
 
  -- $maintainer  $(date --rfc-email --utc --date="@${SOURCE_DATE_EPOCH:-$(date +%s)}")
 END
-gzip -9n "$documents/NOTICES" "$documents/$changelog"
-if "$program" --help | grep -q completions; then
-    mkdir -p "$root/usr/share/man/man1"
-    "$program" man "$root/usr/share/man/man1"
-    gzip -9n "$root"/usr/share/man/man1/*
-    completions() {
-        mkdir -p "$root/usr/share/$2"
-        "$program" completions "$1" >"$root/usr/share/$2/$3"
-    }
-    completions bash bash-completion/completions ovn-ic-db
-    completions zsh zsh/vendor-completions _ovn-ic-db
-    completions fish fish/vendor_completions.d ovn-ic-db.fish
-fi
+gzip -9n "$documents/$changelog"
 
 control=$root/DEBIAN
 mkdir "$control"

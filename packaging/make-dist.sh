@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds a release into dist/: programs, Debian package, images, Helm chart, list of components, checksums.
+# Builds a release into dist/: programs, archive, Debian package, images, Helm chart, list of components, checksums.
 #
 #   PROGRAM      a built ovn-ic-db to use instead of a new release build
 #   IMAGE        name of the images, without a tag [ovn-ic-db]
@@ -19,14 +19,21 @@ version=$(packaging/check-version.sh) || fail "the versions disagree: correct th
 
 # All that is missing is named before the build, which takes minutes.
 missing=
-for need in cc:build-essential objcopy:binutils dpkg-deb:dpkg docker:docker.io jq:jq; do
+for need in cc:build-essential objcopy:binutils dpkg-deb:dpkg jq:jq; do
     command -v "${need%:*}" >/dev/null || missing="$missing ${need#*:}"
 done
 [ -z "$missing" ] || fail "programs are missing: apt-get install$missing"
 command -v rustc >/dev/null || fail "Rust is missing: install it with rustup"
-docker version >/dev/null 2>&1 || fail "cannot reach the Docker daemon: start it, or join the group docker"
-BASE=$(docker/find-base.sh)
-export BASE
+if docker version >/dev/null 2>&1; then
+    BASE=$(docker/find-base.sh)
+    export BASE
+    has_docker=yes
+elif [ -n "${RELEASE_TAG:-}" ]; then
+    fail "a release needs images, but Docker cannot be reached: start it, or join the group docker"
+else
+    echo "No images, as Docker cannot be reached." >&2
+    has_docker=
+fi
 
 build=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 machine=$(rustc -vV | sed -n 's/^host: //p')
@@ -51,10 +58,12 @@ elif [ "$machine" != $common ]; then
     echo "No program for x86-64. It needs: rustup target add $common; apt-get install gcc-x86-64-linux-gnu" >&2
 fi
 
+packaging/make-archive.sh "$PROGRAM" dist
 packaging/make-deb.sh "$PROGRAM" dist
 
 image=${IMAGE:-ovn-ic-db}
 for kind in '' -minimal; do
+    [ -n "$has_docker" ] || break
     docker/make-image.sh ${kind:+-$kind} "$PROGRAM" "$image:$version$kind" "$image:latest$kind"
     # containerd takes no compressed archive.
     docker save "$image:$version$kind" "$image:latest$kind" >"$name-image$kind.tar"

@@ -70,6 +70,7 @@ fn scripts_pass_shellcheck() -> Result<()> {
     let mut command = Command::new(require("shellcheck", "shellcheck")?);
     command.current_dir(repository());
     command.args(["--external-sources", ".ci/run", "packaging/ovn-ic-db-node"]);
+    command.args(["packaging/archive/install", "packaging/archive/uninstall"]);
     let of_harness = [
         "manual/stand-ins/docker",
         "manual/stand-ins/ssh",
