@@ -121,6 +121,9 @@ spec:
           volumeMounts:
             - name: host-config-ovn
               mountPath: /etc/ovn
+            - name: host-config-ovn
+              mountPath: /var/backups
+              subPath: backups
             - name: host-run-ovn
               mountPath: /var/run/ovn
             - name: host-log-ovn
@@ -202,6 +205,9 @@ spec:
           volumeMounts:
             - name: host-config-ovn
               mountPath: /etc/ovn
+            - name: host-config-ovn
+              mountPath: /var/backups
+              subPath: backups
             - name: host-run-ovn
               mountPath: /var/run/ovn
             - name: host-log-ovn

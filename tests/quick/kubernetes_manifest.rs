@@ -144,7 +144,7 @@ fn mounts_have_volumes() -> Result<()> {
             .iter()
             .map(|mount| mount.mount_path.as_str())
             .collect();
-        for path in ["/etc/ovn", "/var/run/ovn", "/var/log/ovn"] {
+        for path in ["/etc/ovn", "/var/run/ovn", "/var/log/ovn", "/var/backups"] {
             ensure!(paths.contains(&path), "{}: {paths:?}", container.name);
         }
         for mount in mounts {

@@ -77,7 +77,8 @@ fn pages_that_messages_alerts_and_comments_name_exist() -> Result<()> {
 
 #[test]
 fn each_procedure_is_followed_by_a_test() -> Result<()> {
-    let tests = texts(Path::new("tests/system"), true)?;
+    let mut tests = texts(Path::new("tests/system"), true)?;
+    tests.extend(texts(Path::new("tests/soak/kubernetes"), false)?);
     for (page, _) in texts(Path::new("docs/user"), false)? {
         let name = page.file_name().and_then(|name| name.to_str());
         for section in sections(name.context("UTF-8")?)? {

@@ -2,6 +2,7 @@
 
 mod control_plane;
 mod kubelet;
+mod manual;
 mod release;
 mod stories;
 

@@ -135,6 +135,10 @@ impl Release {
         self.nbctl(hosts, &["ts-add", "kept"]).map(drop)
     }
 
+    pub fn delete_row(&self, hosts: &[usize]) -> Result<()> {
+        self.nbctl(hosts, &["ts-del", "kept"]).map(drop)
+    }
+
     pub fn check_row(&self, hosts: &[usize]) -> Result<()> {
         for host in hosts {
             let switches = self.nbctl(&[*host], &["--no-leader-only", "ts-list"])?;
