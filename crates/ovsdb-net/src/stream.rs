@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::tls::TlsSocket;
+use crate::tls::certificate::Certificate;
 
 /// An accepted connection.
 #[derive(Debug)]
@@ -73,8 +74,13 @@ impl Stream {
 
     /// Returns the common name of the peer's certificate, or `None` without TLS.
     pub fn peer_name(&self) -> Option<String> {
+        self.peer_certificate()?.common_name
+    }
+
+    /// Returns the peer's own certificate, or `None` without TLS.
+    pub fn peer_certificate(&self) -> Option<Certificate> {
         match self {
-            Stream::Tls(stream) => stream.peer_common_name(),
+            Stream::Tls(stream) => stream.peer_certificate(),
             _ => None,
         }
     }

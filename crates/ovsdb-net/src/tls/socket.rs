@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::TcpStream;
 use tokio_rustls::{client, server};
 
-use crate::tls::certificate::common_name_of;
+use crate::tls::certificate::Certificate;
 use crate::tls::endpoint::classify_error;
 
 /// A TLS connection after its handshake.
@@ -140,10 +140,11 @@ impl TlsSocket {
         version.map(|version| format!("{version:?}"))
     }
 
-    /// Returns the common name in the peer's certificate; `None` if it has none.
-    pub fn peer_common_name(&self) -> Option<String> {
+    /// Returns the peer's own certificate, or `None` if it has shown none.
+    pub fn peer_certificate(&self) -> Option<Certificate> {
         let state = self.state.lock();
-        common_name_of(state.connection.peer_certificates())
+        let first = state.connection.peer_certificates()?.first()?;
+        Certificate::parse(first.clone().into_owned()).ok()
     }
 
     /// Waits until an operation of `interest` may succeed.

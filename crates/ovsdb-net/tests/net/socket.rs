@@ -34,8 +34,20 @@ async fn written_data_arrives_and_buffers_are_limited() {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut client, server) = pair(&tls(dir.path())).await;
     assert_eq!(server.version().as_deref(), Some("TLSv1_3"));
-    assert_eq!(server.peer_common_name().as_deref(), Some("chassis 1"));
-    assert_eq!(client.peer_common_name().as_deref(), Some("chassis 1"));
+    assert_eq!(
+        server
+            .peer_certificate()
+            .and_then(|it| it.common_name)
+            .as_deref(),
+        Some("chassis 1")
+    );
+    assert_eq!(
+        client
+            .peer_certificate()
+            .and_then(|it| it.common_name)
+            .as_deref(),
+        Some("chassis 1")
+    );
     let all: Vec<u8> = (0..20_000_000u32).map(|n| (n % 251) as u8).collect();
     // The peer does not read, so the caller must keep the bytes.
     let mut sent = 0;

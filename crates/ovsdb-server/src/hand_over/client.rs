@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::policy::Peer;
 use crate::remote_context::SessionOptions;
+use crate::report::CertificateReport;
 
 /// A client as the follower sees it. Unknown members are ignored, so a new one that limits a client needs a feature.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +20,8 @@ pub struct VouchedClient {
     tls: bool,
     /// The common name of its certificate.
     pub(crate) certificate: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) certificate_report: Option<CertificateReport>,
     /// The options of the remote that it has connected to, as in [`SessionOptions`].
     read_only: bool,
     role: Option<String>,
@@ -46,6 +49,7 @@ impl VouchedClient {
             address,
             tls: matches!(stream, Stream::Tls(_)),
             certificate: stream.peer_name(),
+            certificate_report: CertificateReport::of(stream),
             read_only: options.read_only,
             role: options.role.clone(),
             probe_interval_ms: options.probe_interval.map(milliseconds),

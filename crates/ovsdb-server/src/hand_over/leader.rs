@@ -124,6 +124,7 @@ impl HandOver {
         let introduction = Introduction {
             peer: client.peer(),
             certificate: client.certificate,
+            certificate_report: client.certificate_report,
             via: Some(client_host(&member)),
             link: Some(link),
         };

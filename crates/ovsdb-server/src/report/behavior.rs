@@ -5,6 +5,8 @@ use std::time::Instant;
 
 use ovsdb::json::{Document, Json};
 
+use super::CertificateReport;
+
 /// Maximum length of a comment or an error's text that is kept, in bytes. The rest is cut off.
 const MAX_TEXT: usize = 2048;
 /// Maximum number of [`Behavior::comments`], and their length together in bytes. The oldest ones are dropped.
@@ -18,6 +20,7 @@ pub struct Behavior {
     pub via: Option<String>,
     /// The common name of its certificate. `None` if it has shown none.
     pub certificate: Option<String>,
+    pub certificate_report: Option<CertificateReport>,
     /// The last monitor of each database that was requested as Open vSwitch's client library does it.
     pub monitors: Vec<LibraryMonitor>,
     /// Whether the client has enabled `set_db_change_aware`, as daemons do and commands do not.

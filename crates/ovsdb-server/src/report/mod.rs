@@ -10,6 +10,7 @@ mod registry;
 
 use std::collections::BTreeMap;
 
+use ovsdb_net::stream::Stream;
 use ovsdb_raft::status::MemberStatus;
 use serde::{Deserialize, Serialize};
 
@@ -134,6 +135,28 @@ pub struct SessionReport {
     pub tables: Vec<String>,
     /// Bytes waiting to be sent to the client.
     pub backlog: u64,
+    /// `None` without TLS, and if a follower of an earlier version has handed the client over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<CertificateReport>,
+}
+
+/// What an operator needs to know of a client's certificate when replacing it or its CA.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateReport {
+    pub subject: String,
+    pub issuer: String,
+    /// The last second of its validity, in seconds since 1970.
+    pub not_after: i64,
+}
+
+impl CertificateReport {
+    pub(crate) fn of(stream: &Stream) -> Option<CertificateReport> {
+        stream.peer_certificate().map(|it| CertificateReport {
+            subject: it.subject,
+            issuer: it.issuer,
+            not_after: it.not_after,
+        })
+    }
 }
 
 /// Information for a report that only the process has, not the service.

@@ -46,6 +46,10 @@ impl SessionStats {
         }
     }
 
+    pub(super) fn certificate(&self) -> Option<super::CertificateReport> {
+        self.behavior.lock().certificate_report.clone()
+    }
+
     /// Returns the number of bytes waiting to be sent.
     pub(super) fn backlog(&self) -> usize {
         self.backlog.load(Ordering::Relaxed)

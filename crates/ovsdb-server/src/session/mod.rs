@@ -48,7 +48,7 @@ use crate::message_log;
 use crate::outbox::Outbox;
 use crate::policy::Peer;
 use crate::remote_context::RemoteContext;
-use crate::report::SessionRegistration;
+use crate::report::{CertificateReport, SessionRegistration};
 use crate::service::Service;
 use access::Supervised;
 use exit::SessionExit;
@@ -86,6 +86,7 @@ pub(crate) struct Introduction {
     pub(crate) peer: Option<Peer>,
     /// The common name of its certificate.
     pub(crate) certificate: Option<String>,
+    pub(crate) certificate_report: Option<CertificateReport>,
     /// The host of that member, or `None` if the client has connected to this server.
     pub(crate) via: Option<String>,
     /// The link with that member.
@@ -97,6 +98,7 @@ impl Introduction {
         Introduction {
             peer: Peer::of(connection),
             certificate: connection.stream.peer_name(),
+            certificate_report: CertificateReport::of(&connection.stream),
             via: None,
             link: None,
         }
@@ -247,6 +249,7 @@ pub(crate) async fn run(
     };
     session.registration.record(|it| {
         (it.via, it.certificate) = (introduction.via, introduction.certificate);
+        it.certificate_report = introduction.certificate_report;
     });
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
     let _guard = SessionGuard { service, id };

@@ -6,7 +6,7 @@ use ic_client::server_status::summary::{Load, Rates, ServerLine, Summary};
 use ic_terminal::style::{BOLD, GREEN, PLAIN, RED, YELLOW};
 use ic_terminal::table::{Cell, Table};
 use ic_terminal::write_styled_item;
-use ic_view::format::{duration, quantity, size};
+use ic_view::format::{duration, quantity, size, utc};
 use ic_view::view::Role;
 use ovsdb_raft::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};
@@ -30,6 +30,7 @@ const SERVERS: [&str; 13] = [
     "PROGRAM",
 ];
 const CLIENTS: [&str; 5] = ["CLIENT", "SINCE", "MONITORS", "BACKLOG", "AT"];
+const CERTIFICATES: [&str; 4] = ["CLIENT", "EXPIRES", "ISSUER", "SUBJECT"];
 
 /// Returns the status of a database as text with colours.
 pub fn screen(summary: &Summary) -> String {
@@ -157,8 +158,13 @@ fn write_clients(out: &mut String, summary: &Summary) {
         unlisted = unlisted.saturating_add(status.sessions_left_out);
     }
     clients.sort_by_key(|(_, session)| std::cmp::Reverse(session.backlog));
-    let lines = clients.into_iter().map(|(at, session)| client(at, session));
+    let lines = clients.iter().map(|(at, session)| client(at, session));
     Table::of(&CLIENTS, lines).write_uncut(out, INDENT);
+    clients.retain(|(_, session)| session.peer.starts_with("ssl:"));
+    if !clients.is_empty() {
+        let lines = clients.iter().map(|(_, session)| certificate(session));
+        Table::of(&CERTIFICATES, lines).write_uncut(out, INDENT);
+    }
     if unlisted > 0 {
         let _ = writeln!(out, "  and {unlisted} more clients");
     }
@@ -183,6 +189,19 @@ fn client(at: &str, session: &SessionReport) -> Vec<Cell> {
     ]
 }
 
+fn certificate(session: &SessionReport) -> Vec<Cell> {
+    let [expires, issuer, subject]: [String; 3] = match &session.certificate {
+        Some(it) => {
+            let seconds: u64 = u64::try_from(it.not_after).unwrap_or(0);
+            let day: String = utc(seconds.saturating_mul(1000)).date().to_string();
+            [day, it.issuer.clone(), it.subject.clone()]
+        }
+        None => ["unknown"; 3].map(str::to_owned),
+    };
+    let texts: [&str; 4] = [&session.peer, &expires, &issuer, &subject];
+    texts.map(Cell::escaped).into()
+}
+
 #[cfg(test)]
 mod tests {
     use ic_client::server_status::examples::{member, report};
@@ -204,6 +223,7 @@ mod tests {
             monitors: 1,
             tables: vec!["T".to_owned(); usize::try_from(n).unwrap_or(0)],
             backlog: if n == 21 { 5000 } else { 0 },
+            certificate: None,
         });
         let mut status = report(1);
         status.member = Some(member(1, 9));

@@ -237,6 +237,15 @@ fn certificate_of_a_client_reaches_the_leader_but_cannot_vouch() -> Result<()> {
             let refusal = add("az2")?;
             ensure!(refusal.contains("(zone az1) may not"), "{refusal}");
 
+            // The leader lists the certificate of a client that stays connected to the follower.
+            let mut waiting = process::command(&[], require("ovn-ic-sbctl", "ovn-common")?);
+            waiting
+                .arg(format!("--db={remote},{remote}"))
+                .args(of_zone.options());
+            waiting.args(["wait-until", "Availability_Zone", "never"]);
+            let _waiting = Process::spawn(waiting)?;
+            cluster.wait_shown(leader, "status --all", "CN=az1")?;
+
             assert_eq!(answer_to_tls(cluster, [leader, follower], &of_zone)?, "");
             let of_members = authority.keys("node");
             ensure!(answer_to_tls(cluster, [leader, follower], &of_members)?.contains("accepted"));
