@@ -26,6 +26,10 @@ impl Day {
         let others = [1, 2].map(|offset| (survivor + offset) % 3);
         others.into_iter().try_for_each(|node| self.kill(node))?;
         self.recover_alone(survivor)?;
+        // keepalived would not leave the address at a node that fails its health check.
+        if self.hosts.address_holder.is_some_and(|it| it != survivor) {
+            self.hosts.move_address(survivor)?;
+        }
         self.launch_the_others()?;
         for node in others {
             let cli = self.nodes.all[node].container_cli();
