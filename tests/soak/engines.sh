@@ -40,7 +40,8 @@ make_image() {
     ldd "$program" | grep -o '/[^ ]* (' | tr -d '(' | xargs cp -L --parents -t $work/image
     echo x >>$work/image/build
     tar -C $work/image -c . | "$engine" import -c 'LABEL org.opencontainers.image.title=ovn-ic-db' \
-        -c 'CMD ["ovn-ic-db","run"]' -c 'ENV PATH=/usr/bin' - ovn-ic-db:latest
+        -c 'CMD ["ovn-ic-db","run"]' -c 'ENV PATH=/usr/bin' -c 'ENV OVN_IC_DB_HTTP=127.0.0.1:6649' \
+        - ovn-ic-db:latest
     cp $work/image/usr/*bin/* /usr/local/sbin/
 }
 
