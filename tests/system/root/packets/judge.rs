@@ -89,8 +89,8 @@ fn judge(world: &World, script: &Script) -> Result<Vec<Finding>> {
     world.skip_time(NODE, Duration::from_secs(1))?;
     world.skip_time(NODE, GRACE)?;
     eventually(|| {
-        // Only small steps from here on: writes that go on, such as rejected ones, would seem to have paused.
-        world.skip_time(NODE, Duration::from_secs(2))?;
+        // A longer step would leave a second without writes, and twins are found by writing in most seconds.
+        world.skip_time(NODE, Duration::from_secs(1))?;
         let found = findings(world)?;
         check_findings(script, &found)?;
         check_pings(world, &script.probes)?;
