@@ -59,8 +59,8 @@ fn three_nodes(hosts: [&DebianHost; 3]) -> Result<()> {
         zone.attach()?;
         zones.push(zone);
     }
-    zones[0].wait_learned("192.168.2.0/24", true)?;
-    zones[1].wait_learned("192.168.1.0/24", true)?;
+    zones[0].wait_learned("192.168.2.1/24", true)?;
+    zones[1].wait_learned("192.168.1.1/24", true)?;
 
     for (number, host) in hosts.iter().enumerate() {
         host.reboot()?;
@@ -76,7 +76,7 @@ fn three_nodes(hosts: [&DebianHost; 3]) -> Result<()> {
             zone.wait_switch(&format!("new{number}"), true)?;
         }
     }
-    zones[0].wait_learned("192.168.2.0/24", true)
+    zones[0].wait_learned("192.168.2.1/24", true)
 }
 
 #[test]
