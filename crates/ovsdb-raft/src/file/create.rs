@@ -66,13 +66,14 @@ impl Position {
     /// The position of the initial snapshot of a cluster that replaces no other.
     pub const FIRST: Position = Position { term: 1, index: 1 };
 
-    /// Returns a position after the log of any cluster that ended before `date`, in milliseconds since the epoch: no
-    /// log grows by an entry per millisecond. It is for a cluster that is created from a backup, as the last index that
-    /// clients have seen is unknown then.
+    /// Returns a position after the log of any cluster that ended before `date`, in milliseconds since the epoch. It
+    /// is for a cluster that is created from a backup, as the last index that clients have seen is unknown then.
+    ///
+    /// The index counts microseconds, so the clock makes up for the million indexes that a recovery skips within a second.
     pub fn by_clock(date: u64) -> Position {
         Position {
             term: 0,
-            index: date,
+            index: date.saturating_mul(1000),
         }
     }
 }

@@ -167,7 +167,7 @@ fn standalone_database_becomes_a_cluster_with_backup() -> Result<()> {
         anyhow::bail!("no contents");
     };
     // The index is higher than that of any cluster of which the database may be a backup.
-    assert_eq!((meta.term, meta.index), (1, 1_785_060_672_001));
+    assert_eq!((meta.term, meta.index), (1, 1_785_060_672_000_001));
     let document = Document::parse(data.clone())?;
     let schema = Schema::parse(document.root().element(0).context("a schema")?)?;
     let newest = Schema::from_text(DATABASE.schema().as_bytes())?;
