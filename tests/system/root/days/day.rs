@@ -18,8 +18,9 @@ use super::setup::Setup;
 use super::writers::Writers;
 use super::zones::Zones;
 
-/// Time after which a client gives up a write at a node without a quorum.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time beyond the election timer after which a client gives up a write at a node without a quorum. The members cannot
+/// notice a shorter outage, so a forwarded write may outlive it.
+const CLIENT_PATIENCE: Duration = Duration::from_secs(2);
 /// Interval at which the view is polled. It changes about once a second.
 const VIEW_INTERVAL: Duration = Duration::from_millis(700);
 
@@ -139,7 +140,7 @@ impl Day {
     /// Checks what must hold while all steps of a round are under way.
     fn check_meanwhile(&mut self, round: &Round, silenced: Option<usize>) -> Result<()> {
         let (setup, sent) = (self.nodes.setup, self.send_writes());
-        let timeout = Instant::now() + CLIENT_TIMEOUT;
+        let timeout = Instant::now() + Duration::from_millis(setup.timer.into()) + CLIENT_PATIENCE;
         self.send_outsiders(
             self.impaired
                 .first()

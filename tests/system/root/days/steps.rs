@@ -72,9 +72,11 @@ impl Day {
                 self.nodes
                     .ctl(sound, Side::Northbound, &["--may-exist", "ts-add", "spare"])?
             }
-            ChangeRules => self
-                .nodes
-                .run(sound, "guard zone az2 --add-from 10.99.0.0/24")?,
+            ChangeRules => {
+                // While the node starts, the command would turn to another one, whose guard refuses this host.
+                self.nodes.run(sound, "health")?;
+                (self.nodes).run(sound, "guard zone az2 --add-from 10.99.0.0/24")?
+            }
             SuspendGuard => self.nodes.run(sound, "guard off")?,
             RenewCertificates => self.hosts.pki("--renew")?,
             MoveAddress => {
