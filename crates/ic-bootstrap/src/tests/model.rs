@@ -55,7 +55,7 @@ pub(super) enum Step {
     Deliver {
         to: usize,
         process: u64,
-        event: BootstrapEvent,
+        event: Box<BootstrapEvent>,
     },
     Timeout(usize, u64),
     /// The new cluster's file has been written.
@@ -163,7 +163,7 @@ impl Model {
             Step::Stop(node) => self.stop(node),
             Step::Connect(node, process, other) => self.connect(node, process, other),
             Step::Deliver { to, process, event } if self.nodes[to].start_number == process => {
-                self.handle(to, event);
+                self.handle(to, *event);
             }
             Step::Timeout(node, process) if self.nodes[node].start_number == process => {
                 self.handle(node, BootstrapEvent::Tick);
@@ -286,6 +286,7 @@ impl Model {
         }
         let at = self.arrival(from, to);
         let process = self.nodes[to].start_number;
+        let event = Box::new(event);
         self.plan(at, Step::Deliver { to, process, event });
     }
 
