@@ -50,6 +50,8 @@ pub(crate) struct HoldWatch {
     pub(crate) watched_since: Option<Timestamp>,
     /// Since when nothing has been missing.
     pub(crate) complete_since: Option<Timestamp>,
+    /// Since when this server has had the southbound rows, which show the missing switches.
+    pub(crate) southbound_since: Option<Timestamp>,
     /// The last tick during the hold, or 0 before the first one.
     pub(crate) last_tick: Timestamp,
 }

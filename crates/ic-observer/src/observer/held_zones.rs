@@ -38,7 +38,8 @@ impl Observer {
         if self.lacks_switch() {
             return None;
         }
-        if has_lasted(last_addition, FILL_TIME) {
+        let has_looked: bool = has_lasted(self.hold.southbound_since, SETTLE_TIME);
+        if has_looked && has_lasted(last_addition, FILL_TIME) {
             return Some(HoldEnd::Filled);
         }
         has_lasted(self.hold.complete_since, SETTLE_TIME).then_some(HoldEnd::NothingMissing)
@@ -66,6 +67,9 @@ impl Observer {
             return self.after_hold(now);
         }
         self.hold.hosts = self.held_hosts(now);
+        let is_served: bool = (self.members.databases(now).iter())
+            .any(|it| Side::Southbound.is_named(&it.name) && it.served);
+        self.hold.southbound_since = is_served.then(|| self.hold.southbound_since.unwrap_or(now));
         // A member that was away has not seen the rows that showed them.
         let reported = self.peers.clients().flat_map(|it| &it.missing_switches);
         self.hold.add_missing(reported.cloned());
