@@ -302,7 +302,7 @@ fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 switch: (*switch).to_owned(),
                 kind: (*kind != "port").then(|| (*kind).to_owned()),
                 gateway: Some(chassis(gateway)),
-                address: format!("0a:58:00:00:00:01 {address}/24"),
+                address: format!("0a:58:c1:a7:00:01 {address}/24"),
                 key: (ic_rows::testing::rows::id(&format!("{zone} {address}")) as u32).into(),
                 router: String::new(),
             };

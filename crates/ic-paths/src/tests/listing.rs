@@ -56,7 +56,7 @@ fn json_has_the_values_as_they_were_written() {
             }],
             "ports": [{
                 "name": "ts-az1", "switch": "ts", "type": null, "gateway": chassis("az1-worker"),
-                "chassis": "gw9", "tunnel_key": 1, "address": "0a:58:00:00:00:01 169.254.100.41/24"
+                "chassis": "gw9", "tunnel_key": 1, "address": "0a:58:c1:a7:00:01 169.254.100.41/24"
             }],
             "routes": [route("10.2.0.1/16"), route("10.11.0.1/16"), route("fd00::/64")]
         }],
@@ -123,7 +123,7 @@ Interconnection  1 zone, 1 gateway, 1 port, 1 route
     GATEWAY      HOST  TUNNELS
     chassis-gw1  gw1   geneve 192.168.71.41
     PORT    ON  GATEWAY      KEY  ADDRESS
-    ts-az1  ts  chassis-gw1  1    0a:58:00:00:00:01 169.254.100.41/24
+    ts-az1  ts  chassis-gw1  1    0a:58:c1:a7:00:01 169.254.100.41/24
     ROUTE         OVER  NEXT HOP        ORIGIN
     10.16.0.1/16  ts    169.254.100.41  connected
   ! configured transit switches unknown: no reply

@@ -68,9 +68,12 @@ impl Contents {
 /// releases. People fill an address up with one byte, as in `02:00:00:00:00:01`.
 fn has_random_mac(address: &str) -> bool {
     match PortAddresses::new(address).mac {
-        Some([0, 0, 0, fourth, ..]) => fourth != 0,
-        Some([_, 0, 0, ..]) | None => false,
-        Some([_, second, third, fourth, ..]) => second != third || third != fourth,
+        Some([0, 0, 0, rest @ ..]) => !rest.contains(&0),
+        Some([_, rest @ ..]) => {
+            let is_repeated: bool = rest[0] == rest[1] && rest[1] == rest[2];
+            !is_repeated && rest.iter().filter(|byte| **byte == 0).count() < 2
+        }
+        None => false,
     }
 }
 
@@ -105,6 +108,8 @@ mod tests {
             "02:00:00:00:00:01",
             "00:00:00:00:ff:01",
             "aa:aa:aa:aa:aa:01",
+            "00:00:00:01:00:01",
+            "52:54:00:00:00:01",
         ] {
             assert_eq!(platform("worker", mac), Platform::Unknown, "{mac}");
         }

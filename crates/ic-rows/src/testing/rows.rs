@@ -53,7 +53,10 @@ pub fn changes(text: &str) -> Vec<RowChange> {
 }
 
 fn port_address(number: u32, addresses: &str) -> String {
-    let mac = number.to_be_bytes().map(|byte| format!("{byte:02x}"));
+    // Like a MAC address of Kube-OVN, it must not look hand-written.
+    let mac = (0xc1a7_0000 ^ number)
+        .to_be_bytes()
+        .map(|byte| format!("{byte:02x}"));
     let addresses = addresses
         .split(',')
         .map(|address| match address.contains('/') {
