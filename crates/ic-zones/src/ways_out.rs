@@ -76,7 +76,12 @@ pub fn by_dynamic_route(
     best: Option<&Route>,
     target: IpNet,
 ) -> Option<Text> {
-    let is_unread: bool = !zone.southbound.is_read && is_on(&router.options, "dynamic-routing");
+    let is_dynamic = |router: &Router| is_on(&router.options, "dynamic-routing");
+    // The learned routes do not name their router here, so they count for each one that may have learned them.
+    if !is_dynamic(router) && zone.routers.iter().any(is_dynamic) {
+        return None;
+    }
+    let is_unread: bool = !zone.southbound.is_read && is_dynamic(router);
     let mut longer = std::iter::successors(Some(target.trunc()), IpNet::supernet)
         .take_while(|it| best.is_none_or(|best| it.prefix_len() > best.prefix.prefix_len()));
     let prefix: IpNet =
