@@ -18,12 +18,21 @@ pub fn lost_at_reboot(files: &Files) -> Option<String> {
     ))
 }
 
-/// Checks the file's directory, as a link in it vanishes too. A container may mount a directory of the host's disk there.
+/// Checks the file's directory, as a link in it vanishes too, and the file that it leads to.
 fn is_volatile(path: &Path) -> bool {
-    let is_in_memory = |path: &Path| {
-        rustix::fs::statfs(path).is_ok_and(|it| u32::try_from(it.f_type) == Ok(TMPFS))
+    let Ok(target) = path.canonicalize() else {
+        return false;
     };
-    (path.starts_with("/run") || path.starts_with("/var/run"))
-        && path.exists()
-        && path.parent().is_some_and(is_in_memory)
+    path.parent().is_some_and(is_run_time_data) || is_run_time_data(&target)
+}
+
+/// A container may mount a directory of the host's disk below `/run`.
+fn is_run_time_data(path: &Path) -> bool {
+    let Ok(inner) = (path.strip_prefix("/run")).or_else(|_| path.strip_prefix("/var/run")) else {
+        return false;
+    };
+    // Docker and systemd fill these two again for each start.
+    !inner.starts_with("secrets")
+        && !inner.starts_with("credentials")
+        && rustix::fs::statfs(path).is_ok_and(|it| u32::try_from(it.f_type) == Ok(TMPFS))
 }
