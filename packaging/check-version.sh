@@ -99,6 +99,8 @@ check_release() {
     prefix=$1/ovn-ic-db-$version
 
     for package in "$1"/*.deb; do
+        # Only a tagged release must have the package and the images.
+        [ -e "$package" ] || [ -n "${RELEASE_TAG:-}" ] || continue
         check_debian_version "$package: Version" "$(dpkg-deb --field "$package" Version)"
         dpkg-deb --extract "$package" "$work"
         check_program "$package" "$work/usr/bin/ovn-ic-db"
@@ -109,7 +111,6 @@ check_release() {
 
     for kind in '' -minimal; do
         archive=$prefix-image$kind.tar
-        # Only a tagged release must have images.
         [ -e "$archive" ] || [ -n "${RELEASE_TAG:-}" ] || continue
         manifest=$(tar -xOf "$archive" manifest.json)
         tags=$(echo "$manifest" | jq -r '[.[].RepoTags[] | sub(".*:"; "")] | sort | join(" and ")')

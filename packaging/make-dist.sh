@@ -19,10 +19,10 @@ version=$(packaging/check-version.sh) || fail "the versions disagree: correct th
 
 # All that is missing is named before the build, which takes minutes.
 missing=
-for need in cc:build-essential objcopy:binutils dpkg-deb:dpkg jq:jq; do
+for need in cc:build-essential objcopy:binutils jq:jq; do
     command -v "${need%:*}" >/dev/null || missing="$missing ${need#*:}"
 done
-[ -z "$missing" ] || fail "programs are missing: apt-get install$missing"
+[ -z "$missing" ] || fail "programs are missing; their Debian packages are$missing"
 command -v rustc >/dev/null || fail "Rust is missing: install it with rustup"
 if docker version >/dev/null 2>&1; then
     BASE=$(docker/find-base.sh)
@@ -59,7 +59,11 @@ elif [ "$machine" != $common ]; then
 fi
 
 packaging/make-archive.sh "$PROGRAM" dist
-packaging/make-deb.sh "$PROGRAM" dist
+if command -v dpkg-deb >/dev/null; then
+    packaging/make-deb.sh "$PROGRAM" dist
+else
+    echo "No Debian package, as dpkg-deb is missing." >&2
+fi
 
 image=${IMAGE:-ovn-ic-db}
 for kind in '' -minimal; do
