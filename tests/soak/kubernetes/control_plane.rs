@@ -45,7 +45,7 @@ const SERVERS: [&str; 3] = [
      --tls-cert-file=api.crt --tls-private-key-file=api.key --token-auth-file=tokens.csv --authorization-mode=RBAC \
      --service-cluster-ip-range=10.96.0.0/24 --service-account-issuer=https://kubernetes.default.svc \
      --service-account-key-file=tokens.pub --service-account-signing-key-file=tokens.key \
-     --disable-admission-plugins=TaintNodesByCondition",
+     --disable-admission-plugins=TaintNodesByCondition --allow-privileged=true",
     "kubectl proxy --unix-socket=api.sock",
 ];
 /// These exit if the API server is not ready soon enough.
