@@ -22,6 +22,7 @@ fn old_deployment() -> Value {
         json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": labels}});
     let pod = json!({
         "serviceAccountName": "ovn",
+        "priorityClassName": "system-cluster-critical",
         "hostNetwork": true,
         "nodeSelector": {"kube-ovn/role": "master"},
         "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}},
