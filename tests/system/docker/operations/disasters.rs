@@ -1,6 +1,6 @@
 //! Nodes that are lost: one, most, all.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use test_harness::container::writers::{Writers, wait_for_names};
 use test_harness::manual::Site;
 use test_harness::wait::wait_for;
@@ -84,7 +84,14 @@ fn most_nodes_and_then_all_are_lost_and_a_zone_goes_on() -> Result<()> {
     }
     site.follow("lost-majority.md#all-nodes-are-lost")?;
     wait_for_members(&site, "ABC")?;
-    // The zone has seen a later state of a cluster that is no more, and follows this one.
+    // The zone has a switch that the backup lacks, and follows this cluster only once it is released.
+    wait_for("the zone to be held", || {
+        let (_, said) = site.run('A', "ovn-ic-db zone release --dry-run")?;
+        Ok(said.contains("switch later is missing").then_some(()))
+    })?;
+    zone.wait_switch("later", true)?;
+    let (status, said) = site.run('A', "ovn-ic-db zone release")?;
+    ensure!(status == Some(0), "{said}");
     zone.wait_switch("later", false)?;
     add_switch(&site, 'B', "four")?;
     zone.wait_switch("four", true)?;
