@@ -92,8 +92,12 @@ fn standalone_server_at_the_address_of_a_member_is_named() -> Result<()> {
         stray.set_variable(name, value);
     }
     stray.start()?;
-    let said = cluster.wait_shown(0, "doctor", "Node @2 runs a standalone server")?;
-    ensure!(!said.contains("firewall"), "{said}");
+    // A member may have yet to repeat a connection that was refused while the cluster started.
+    eventually(|| {
+        let said = cluster.wait_shown(0, "doctor", "Node @2 runs a standalone server")?;
+        ensure!(!said.contains("firewall"), "{said}");
+        Ok(())
+    })?;
     // The only server that still accepts writes must not speak for the cluster.
     cluster.node_mut(1).stop()?;
     cluster
