@@ -12,7 +12,8 @@ export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
 .PHONY: run demo build release image dist clean help check test doctests soak lint advisories packages current-ovn base-images test-runner \
-	simulate catalogue days endurance upgrade-test package-test kubernetes-test from-nothing-test fuzz bench faults world instructions
+	simulate catalogue days endurance upgrade-test package-test kubernetes-test arm64-test from-nothing-test \
+	fuzz bench faults world instructions
 
 ## Build and run
 
@@ -95,7 +96,8 @@ SOAK_SEED ?= $(TARGET)/soak-seed
 # Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters,
 # ten minutes of random faults in a cluster with writers and monitors, a large snapshot, pairs of the catalogue, and ten
 # days in operation. The first failure ends it. The next soak begins with the round that failed or was stopped.
-soak: kubernetes-test upgrade-test package-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
+soak: kubernetes-test upgrade-test package-test arm64-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
+	$(SETUP)/install-packages.sh docker-registry
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|catalogue|days)::/))
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
@@ -204,6 +206,15 @@ STORIES ?=
 kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Helm chart on a real control plane, whose programs are in PATH (STORIES)
 	$(WITH_EARLIER) EARLIER_CHART="$(abspath $(EARLIER_SOURCE))/packaging/chart" \
 		$(call system_tests,soak::kubernetes::) --test-threads 1 $(STORIES)
+
+# Further flags of the cross build.
+ARM64_FLAGS ?=
+
+# The native program plays the earlier release, so the files of each member move to arm64 and back.
+arm64-test: packages test-runner build ## an arm64 build under QEMU: a node and a cluster with real zones (ARM64_FLAGS)
+	program=$$($(SETUP)/build-arm64.sh $(ARM64_FLAGS)) && \
+		OVN_IC_DB_BIN="$$program" EARLIER_OVN_IC_DB="$(abspath $(TARGET))/debug/ovn-ic-db" \
+		$(call system_tests,(ovn::world::zones_converge|soak::upgrade::(cluster|zones)_)) --test-threads 1
 
 PARTS ?= docker path git
 

@@ -35,7 +35,10 @@ jobs:
 
   dist:
     if: github.ref_type == 'tag'
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
@@ -46,23 +49,36 @@ jobs:
           MAINTAINER: ${{ vars.MAINTAINER }}
       - uses: actions/upload-artifact@v6
         with:
-          name: dist
+          name: dist-${{ runner.arch }}
           path: dist/
           if-no-files-found: error
 
-  # Only this job may write, and it runs no code of the repository or of its dependencies.
+  # Only this job may write, and it runs no code but the scripts in .github.
   publish:
     needs: [test, dist]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
       contents: write
+      packages: write
     steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+          sparse-checkout: .github
       - uses: actions/download-artifact@v7
         with:
-          name: dist
-      - run: sha256sum --check SHA256SUMS
-      - run: gh release create "$RELEASE_TAG" --verify-tag --generate-notes ./*
+          pattern: dist-*
+      - run: .github/merge-dist.sh dist-X64 dist-ARM64
+      - name: push the images
+        if: vars.REGISTRY != ''
+        run: |
+          printf %s "$TOKEN" | docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin
+          .github/push-images.sh dist-X64 "$REGISTRY/$GITHUB_REPOSITORY" "${RELEASE_TAG#v}"
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
+          TOKEN: ${{ github.token }}
+      - run: gh release create "$RELEASE_TAG" --verify-tag --generate-notes dist-X64/*
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

@@ -1,17 +1,17 @@
-//! The README and `ovn-ic-db-node` on a host of the test's own, whose containers really use that host's network.
+//! Docker and Podman on a host of the test's own, whose containers really use that host's network.
 
 use anyhow::{Result, ensure};
 use test_harness::process;
 use test_harness::programs::{Program, executable, require};
 use test_harness::repository;
 
-fn follow(story: &str) -> Result<()> {
+fn follow(script: &str, engine: &str) -> Result<()> {
     let mut command = process::command(&[], require("unshare", "util-linux")?);
     command.args(["--net", "--mount", "--pid", "--fork", "--kill-child"]);
     command.args(["--mount-proc", "bash"]);
-    command.arg(repository().join("tests/soak/engines.sh"));
+    command.arg(repository().join("tests/soak").join(script));
     command.arg(executable(Program::OvnIcDb)?);
-    let output = command.arg(story).output()?;
+    let output = command.arg(engine).output()?;
     ensure!(
         output.status.success(),
         "{}{}",
@@ -24,11 +24,18 @@ fn follow(story: &str) -> Result<()> {
 #[test]
 #[ignore = "needs Podman: make soak"]
 fn podman_runs_the_quick_start_and_starts_at_boot() -> Result<()> {
-    follow("podman")
+    follow("engines.sh", "podman")
 }
 
 #[test]
 #[ignore = "starts a Docker daemon: make soak"]
 fn docker_replaces_a_failing_container_and_a_lost_image() -> Result<()> {
-    follow("docker")
+    follow("engines.sh", "docker")
+}
+
+#[test]
+#[ignore = "starts a Docker daemon and a registry: make soak"]
+fn release_is_pushed_for_both_architectures() -> Result<()> {
+    require("docker-registry", "docker-registry")?;
+    follow("publish.sh", "docker")
 }

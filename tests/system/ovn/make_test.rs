@@ -78,7 +78,13 @@ fn scripts_pass_shellcheck() -> Result<()> {
     ];
     command.args(of_harness.map(|it| format!("tests/kit/harness/src/{it}")));
     command.arg("tests/system/namespaces/daemons/no-time-limits.sh");
-    for directory in ["benches", "packaging", "tests/kit/setup", "tests/soak"] {
+    for directory in [
+        ".github",
+        "benches",
+        "packaging",
+        "tests/kit/setup",
+        "tests/soak",
+    ] {
         for entry in fs::read_dir(repository().join(directory))? {
             let path = entry?.path();
             if path.extension().is_some_and(|extension| extension == "sh") {

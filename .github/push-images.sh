@@ -1,0 +1,27 @@
+#!/bin/sh
+# Pushes the images of a release, each for both architectures under one tag: .github/push-images.sh DIRECTORY NAME VERSION
+#
+# DIRECTORY is the result of merge-dist.sh. NAME includes the registry, to which Docker must be logged in.
+set -eu
+directory=$1 version=$3
+# Unlike the name of a GitHub repository, that of an image cannot have capitals.
+name=$(printf %s "$2" | tr '[:upper:]' '[:lower:]')
+
+# Takes ARCHIVE, the architecture that it must have, and the tag to push it as.
+push() {
+    loaded=$(docker load --input "$1" | sed -n 's/^Loaded image: //p' | head -n 1)
+    found=$(docker image inspect --format '{{.Architecture}}' "$loaded")
+    [ "$found" = "$2" ] || { echo "$0: $1 is for $found, not for $2" >&2 && exit 1; }
+    docker tag "$loaded" "$3"
+    docker push --quiet "$3"
+}
+
+for kind in '' -minimal; do
+    archive=$directory/ovn-ic-db-$version-image$kind image=$name:$version$kind
+    push "$archive.tar" amd64 "$image-amd64"
+    push "$archive-aarch64.tar" arm64 "$image-arm64"
+    for tag in "$image" "$name:latest$kind"; do
+        docker manifest create --amend "$tag" "$image-amd64" "$image-arm64"
+        docker manifest push --purge "$tag"
+    done
+done
