@@ -17,14 +17,15 @@ endif
 
 ## Build and run
 
+# With `--workspace`, the dependencies have the features of `make test`, which then does not compile them again.
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run: ## build the program and serve
+	$(CARGO) build $(LOCKED) --workspace --bin ovn-ic-db
 	@if [ -d /etc/ovn ] && ! [ -w /etc/ovn ]; then \
 		state=$${XDG_STATE_HOME:-$$HOME/.local/state}/ovn-ic-db; \
 		export OVN_DBDIR=$${OVN_DBDIR:-$$state/db} OVN_RUNDIR=$${OVN_RUNDIR:-$$state/run} OVN_LOGDIR=$${OVN_LOGDIR:-$$state/log}; \
 	fi; \
-	echo "$(CARGO) run --profile quick"; \
-	exec $(CARGO) run --profile quick
+	exec $(TARGET)/debug/ovn-ic-db
 
 # The program says which package is missing.
 demo: ## three zones whose pods ping each other, until Ctrl-C; as root (OVN=25.03, NODES=3)
