@@ -1,8 +1,8 @@
 //! Appends to a log file so that it stays valid after any failure.
 //!
-//! After a failed sync the kernel may mark pages as clean that it has not written. A later sync
-//! would then succeed without writing them. So everything since the last successful sync, from the
-//! beginning of its last block, is kept in memory, and written again before the next append.
+//! After a failed sync the kernel may mark pages as clean that it has not written. A later sync would then succeed
+//! without writing them. So the unsynced bytes stay in memory, along with the synced bytes in the same block. After a
+//! failure, they are written again before the next append.
 
 mod placement_check;
 
@@ -17,7 +17,7 @@ use crate::placement::Placement;
 use crate::record::MAX_RETAINED_CAPACITY;
 use crate::{Access, Counters, FileSystem, Lock, LogEnd, LogError, LogFile, Magic, RecordBuffer};
 
-/// The size of a page, which a failed write can damage as a whole, in bytes.
+/// The page size in bytes. A failed write can damage a whole page.
 const BLOCK_SIZE: u64 = 4096;
 
 /// A valid, locked file that is open for appending.
@@ -42,14 +42,15 @@ pub struct Appender {
     needs_restore: bool,
     /// Whether the directory must be synced after a rename.
     dir_unsynced: bool,
-    /// The file with the records. `None` before the log has started, or if it could not be opened for reading.
+    /// The name and identity of the file in use. `None` before the log has started, or if the file could not be opened
+    /// for reading.
     placement: Option<Placement>,
-    /// Whether the last check has found no name for the file. Nothing is appended then.
+    /// Whether the last check found that the records are in no named file. Appends fail while that is the case.
     is_lost: bool,
     /// Whether the lock file was deleted and could not be locked again.
     lacks_lock: bool,
     pub(crate) counters: Arc<Counters>,
-    /// The span of log lines about this file.
+    /// The tracing span for messages about this file.
     span: Span,
 }
 
@@ -164,8 +165,7 @@ impl Appender {
         self.records
     }
 
-    /// Returns whether an earlier failure still has to be repaired. The next append tries that
-    /// first.
+    /// Returns whether an earlier failure still has to be repaired. The next append attempts the repair first.
     pub fn needs_repair(&self) -> bool {
         self.needs_restore || self.dir_unsynced
     }
@@ -212,9 +212,9 @@ impl Appender {
         Ok(())
     }
 
-    /// Makes everything durable that was appended. fdatasync suffices: it covers the length, and
-    /// nothing reads the file's times. After an error, the caller can discard records that it has not
-    /// acknowledged with [`roll_back`](Self::roll_back).
+    /// Makes all appended records durable. fdatasync suffices: it covers the length, and nothing reads the file's
+    /// times. After an error, the caller can discard records that it has not acknowledged with
+    /// [`roll_back`](Self::roll_back).
     pub fn sync(&mut self) -> Result<(), LogError> {
         if self.needs_repair() {
             return self.repair();
@@ -291,7 +291,7 @@ impl Appender {
         self.counters.sync(|| self.file.sync_data())
     }
 
-    /// Checks the offsets. A tail that is out of place would make a repair overwrite acknowledged records.
+    /// Asserts that the offsets are consistent. With a wrong `tail_at`, a repair would overwrite acknowledged records.
     fn debug_check(&self) {
         debug_assert!(
             self.tail_at <= self.synced,
@@ -334,7 +334,8 @@ impl Appender {
     }
 }
 
-/// Opens a locked file for writing, and checks that it is as long as it was when it was read. Returns its path too.
+/// Opens a locked file for writing, and checks that its length has not changed since it was read. Returns the path and
+/// the file.
 fn open_at_end(
     fs: &dyn FileSystem,
     lock: &Lock,
@@ -377,8 +378,7 @@ pub fn parent_dir(path: &Path) -> PathBuf {
         .to_path_buf()
 }
 
-/// Returns the path of the temporary file that is to replace the database, with the same name as in
-/// `ovsdb-server`.
+/// Returns the path of the temporary file that will replace the database. `ovsdb-server` uses the same name.
 pub(crate) fn temporary_path(path: &Path) -> PathBuf {
     with_suffix(path, ".tmp")
 }

@@ -5,8 +5,8 @@
 //! there are several writers, the batches that arrive during one commit are committed together by
 //! the log's thread.
 //!
-//! This second way to sync is worth its code: without it, one durable client has 0.7 times the rate
-//! that it has with `ovsdb-server`, which syncs on its only thread.
+//! This fast path is worth the extra code. Without it, a single client with durable commits gets only 0.7 times the
+//! throughput of `ovsdb-server`, which syncs on its only thread.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! Commits all batches of a round with one write and one sync.
 //!
-//! A round is all that was queued during the last one, so the slower the disk, the more batches share a sync.
+//! A round consists of everything that was queued during the previous round, so the slower the disk, the more batches
+//! share a sync.
 //!
 //! # Why sharing a sync is safe
 //!
@@ -13,11 +14,12 @@
 //! # Failures
 //!
 //! A batch may build on any earlier one, so the file must never have a batch without those before it. When a write or a
-//! sync fails, the file is cut back to the last acknowledged batch. The rest of the round fails, then all that is
-//! queued, and the queue rejects new batches until the caller has returned to its last good state and resumes it.
+//! sync fails, the file is truncated to the last acknowledged batch. The rest of the round fails, and so does
+//! everything in the queue. The queue then rejects new batches until the caller has returned to its last good state and
+//! resumes it.
 //!
-//! If the disk refuses to cut the file, too, a crash can leave records whose callbacks reported an error. They are
-//! still in order, and nothing is appended after them before the repair has succeeded.
+//! If the truncation fails too, a crash can leave records whose callbacks reported an error. They are still in order,
+//! and nothing is appended after them before the repair has succeeded.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -34,10 +36,10 @@ use crate::{Appender, Batch, LogError, RecordBuffer, SyncPolicy};
 
 /// The maximum time between a write and its sync.
 const MAX_SYNC_DELAY: Duration = Duration::from_millis(10);
-/// The interval of attempts to repair the file after a failure.
+/// The interval between attempts to repair the file after a failure.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The sizes of a log, which can be read without the committer.
+/// A log's sizes and record count, which other threads can read without the committer.
 #[derive(Default)]
 pub(crate) struct LogStats {
     pub(crate) size: AtomicU64,
@@ -61,8 +63,7 @@ pub(crate) struct Committer {
     queue: Arc<Queue<Committer>>,
     stats: Arc<LogStats>,
     compacting: Arc<AtomicBool>,
-    /// The time of the oldest write that needs a sync in the background, or `None` if there is
-    /// none.
+    /// The time of the oldest write that still needs a background sync, or `None` if there is none.
     unsynced_since: Option<Instant>,
     /// Whether the last background sync failed. It is retried every second, but logged only once.
     is_sync_failing: bool,
@@ -136,8 +137,7 @@ impl Committer {
 
     /// Syncs the file and cancels a compaction in progress. Blocks until its thread has ended.
     pub(crate) fn finish(&mut self) -> Result<(), LogError> {
-        // The thread of the compaction removes its temporary file, so it must end before the lock
-        // is released.
+        // The compaction thread removes its temporary file, so it must exit before the lock is released.
         if let Some(compactor) = self.compactor.take() {
             compactor.join();
         }
@@ -150,7 +150,7 @@ impl Committer {
         synced.and(placed)
     }
 
-    /// Returns the span of log lines about the file, whichever thread commits.
+    /// Returns the tracing span for messages about the file. It is the same for every thread that commits.
     pub(crate) fn span(&self) -> &Span {
         self.appender.span()
     }
@@ -184,8 +184,7 @@ impl Committer {
             match item {
                 QueueItem::Batch(batch) => batches.push(batch),
                 QueueItem::Check => self.check_placement(),
-                // Both kinds of items separate the batches that were submitted before and after
-                // them.
+                // `Compact` and `Compacted` are barriers: earlier batches are committed first.
                 QueueItem::Compact(compaction) => match self.commit(std::mem::take(&mut batches)) {
                     Ok(()) => {
                         self.check_placement();
@@ -230,7 +229,7 @@ impl Committer {
         let mut waiting = VecDeque::with_capacity(batches.len());
         let mut panicked = false;
         self.buffer.follows_sync = self.appender.synced() == start;
-        // Under `DurableOnly`, nobody relies on the records without a sync, so they may be dropped after a power cut.
+        // Under `DurableOnly`, nobody relies on unsynced records, so they may be dropped after a power cut.
         self.buffer.is_acknowledged_early = self.policy == SyncPolicy::OnRequest;
         for Batch {
             encode,

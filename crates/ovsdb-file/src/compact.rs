@@ -1,4 +1,4 @@
-//! Replaces the file by a shorter one while the log is running.
+//! Replaces the file with a shorter one while the log is running.
 //!
 //! Another thread writes the snapshot to `FILE.tmp` while the log continues to append to the old
 //! file. Then the log's thread copies the records that the old file has received since, syncs,
@@ -12,9 +12,10 @@
 //! includes those before it, and those after it are copied. The copy runs between two commits on the only thread that
 //! appends, so no record can arrive between the copy and the rename.
 //!
-//! The new file is synced before the rename, or a power cut could leave the name on incomplete data. The rename is
-//! durable only after the sync of the directory. Until then a power cut can bring back either file. Both have all
-//! records, and to keep it so, nothing is appended and the compaction is not reported before that sync has succeeded.
+//! The new file is synced before the rename, or a power cut could leave an incomplete file under the database's name.
+//! The rename is durable only after the sync of the directory. Until then a power cut can bring back either file. Both
+//! must contain all records, so nothing is appended, and the compaction is not reported as done, until that sync
+//! succeeds.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,8 +43,7 @@ impl Compactor {
     }
 }
 
-/// Starts to write the snapshot on a thread of its own. It includes everything that is in the file
-/// so far.
+/// Starts a thread that writes the snapshot. The snapshot covers all records that are in the file so far.
 pub(crate) fn start<C: Committing + Send + 'static>(
     compaction: Compaction,
     appender: &Appender,
@@ -100,7 +100,7 @@ pub(crate) fn start<C: Committing + Send + 'static>(
     if let Some(scheduler) = scheduler {
         let work = DeferredTask::new(Box::new(work));
         let scheduled = work.clone();
-        // A simulated disk hangs by not running the task.
+        // On a simulated disk, a stall delays the task, so the delay counts as a disk wait.
         let wait = appender.counters.waits.begin();
         scheduler.spawn(Box::new(move || {
             drop(wait);
@@ -149,7 +149,7 @@ pub(crate) fn complete(
     let result = file.and_then(|(writer, file)| {
         let temporary = writer.path.clone();
         replace_file(writer, file, since, appender).inspect_err(|_| {
-            // The file is missing if it was renamed.
+            // The temporary file no longer exists if the rename succeeded.
             let _ = appender.fs.remove(&temporary);
         })
     });
@@ -166,7 +166,7 @@ pub(crate) fn complete(
     None
 }
 
-/// Copies the latest records to the new file and puts it into use.
+/// Copies the records that were appended during the compaction to the new file, and switches to that file.
 fn replace_file(
     mut writer: RecordWriter,
     file: Arc<dyn LogFile>,

@@ -1,7 +1,7 @@
 //! Decides when to compact, by the rules of `ovsdb-server`, as a pure function of time and sizes:
 //!
-//! * No compaction in the first 10 to 20 minutes after the start and after each compaction. The
-//!   exact time is random, so that servers and databases do not all compact at once.
+//! * No compaction in the first 10 to 20 minutes after startup and after each compaction. The exact time is random, so
+//!   that servers and databases do not all compact at once.
 //! * Then a compaction is due if there are at least 100 records and the file is larger than 10 MiB
 //!   and more than twice its size after the last compaction.
 //! * A compaction is due after a day in any case.
@@ -20,12 +20,11 @@ const MIN_SIZE: u64 = 10 * 1024 * 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Model {
     Standalone,
-    /// A member of a cluster.
     Clustered,
 }
 
-/// The time range of the next compaction. `now` is always the time since some fixed moment on a
-/// monotonic clock, and `random` a uniformly distributed number.
+/// The time window for the next compaction. In all methods, `now` is the monotonic time since an arbitrary origin, and
+/// `random` is a uniformly distributed number.
 #[derive(Clone, Debug)]
 pub struct CompactionSchedule {
     model: Model,
@@ -44,8 +43,8 @@ impl CompactionSchedule {
         }
     }
 
-    /// Returns whether to compact now. This is cheap; call it every few seconds.
-    /// [`Status`](crate::Status) has the arguments:
+    /// Returns whether to compact now. This is cheap; call it every few seconds. [`Status`](crate::Status) provides
+    /// these arguments:
     ///
     /// * `records`: the number of records read and written since the database was opened. As in
     ///   `ovsdb-server`, a compaction does not reset it.

@@ -1,4 +1,4 @@
-//! Statistics of a log, and what else other threads and later logs need to know of its file.
+//! A log's statistics, and the file state that it shares with other threads and with a log that reopens the file.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,11 +25,11 @@ pub struct Counters {
     /// Number of failed replacements, after which the old file stayed in use.
     pub failed_rewritings: Counter,
     rewriting_failure: Mutex<Option<String>>,
-    /// Number of times that the deleted file or its lock file was written again.
+    /// Number of times that the file or its lock file was recreated after being deleted.
     pub restorations: Counter,
     pub(crate) waits: DiskWaits,
     placement: Mutex<Option<Placement>>,
-    /// Why no file with a name has the records. `None` if one has.
+    /// Set while the records are in no named file, and would therefore be lost at a restart.
     loss: Mutex<Option<Arc<LogError>>>,
 }
 
@@ -38,17 +38,18 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Counters {
-    /// Returns for how long the oldest call of the file system has been running, or zero if none is.
+    /// Returns how long the oldest pending file system call has been running, or zero if there is none.
     pub fn disk_wait(&self) -> Duration {
         self.waits.longest()
     }
 
-    /// Returns whether the disk hangs.
+    /// Returns whether a file system call has been blocked for at least `STALL_TIME`.
     pub fn is_stalled(&self) -> bool {
         self.disk_wait() >= STALL_TIME
     }
 
-    /// Returns why the file at `path` cannot be written although no write has failed: its disk hangs, or it is lost.
+    /// Returns an error if the file at `path` is unwritable even though no write has failed: the disk has stalled, or
+    /// the records are in no named file.
     pub(crate) fn obstacle(&self, path: &Path) -> Option<Arc<LogError>> {
         let wait = self.disk_wait();
         if wait < STALL_TIME {
@@ -58,7 +59,7 @@ impl Counters {
         Some(Arc::new(LogError::Stalled { file, seconds }))
     }
 
-    /// Returns an error if the records of the database at `path` are in a file of another name.
+    /// Returns an error if the records of the database at `path` are stored under a different file name.
     pub fn displacement(&self, path: &Path) -> Option<LogError> {
         let kept = lock(&self.placement).as_ref()?.name.clone();
         let file = path.to_owned();
@@ -69,14 +70,14 @@ impl Counters {
         lock(&self.placement).clone()
     }
 
-    /// Records which file has the records of the database at `path`, and logs how it got there.
+    /// Records which file now stores the database at `path`, and logs if that file had to be renamed or copied.
     pub(crate) fn note_placement(
         &self,
         path: &Path,
         placement: Option<&Placement>,
         relocation: &Relocation,
     ) {
-        // The previous file is closed outside of the lock, as that can wait for the disk.
+        // Closing the previous file can block on the disk, so it is dropped after the mutex is released.
         let _previous = std::mem::replace(&mut *lock(&self.placement), placement.cloned());
         *lock(&self.loss) = None;
         match (relocation, self.displacement(path)) {
@@ -90,7 +91,7 @@ impl Counters {
         }
     }
 
-    /// Records that no file with a name has the records, and logs it once.
+    /// Notes that the records are in no named file. Logs the error only when that condition begins.
     pub(crate) fn note_loss(&self, placement: &Placement, error: LogError) {
         let _previous = lock(&self.placement).replace(placement.clone());
         let error = Arc::new(error);
@@ -99,12 +100,12 @@ impl Counters {
         }
     }
 
-    /// Returns why the last replacement of the file has failed, or `None` if it has succeeded or there was none.
+    /// Returns the error from the last attempt to replace the file, or `None` if it succeeded or there was no attempt.
     pub fn rewriting_failure(&self) -> Option<String> {
         lock(&self.rewriting_failure).clone()
     }
 
-    /// Runs a sync and counts its duration if it succeeds.
+    /// Runs a sync, and records its duration if it succeeds.
     pub(crate) fn sync(&self, sync: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
         let began = Instant::now();
         let result = sync();

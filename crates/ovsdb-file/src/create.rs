@@ -15,10 +15,10 @@ const FLUSH_SIZE: usize = 1 << 20;
 /// The number of bytes after which the new file is synced. Without it, syncs of a running log would
 /// have to wait until a whole snapshot is written to the disk.
 const SYNC_SIZE: u64 = 8 << 20;
-/// The same at first, and after a slow sync. A sync shows no progress while it runs, so a large one on a slow disk
-/// would look like a disk that hangs.
+/// Used instead of `SYNC_SIZE` for the first sync, and after a slow one. A sync reports no progress, so a large sync on
+/// a slow disk would look like a stall.
 const SMALL_SYNC_SIZE: u64 = 1 << 20;
-/// The duration from which a sync is slow.
+/// A sync that takes at least this long counts as slow.
 const SLOW_SYNC: Duration = Duration::from_millis(500);
 
 /// Writes the records of a new file.
@@ -30,7 +30,7 @@ pub struct RecordWriter {
     written: u64,
     synced: u64,
     sync_size: u64,
-    /// The length of the file when it was last finished, or `None` if it never was.
+    /// The file's length at the last call to `finish`, or `None` before the first call.
     finished_at: Option<u64>,
     records: u64,
 }
@@ -133,8 +133,8 @@ impl RecordWriter {
 }
 
 impl Appender {
-    /// Creates a file with the records that `write` adds, a schema or a cluster header first. The
-    /// final path never has an incomplete file, and an existing file is not overwritten.
+    /// Creates a file with the records that `write` adds, starting with a schema or a cluster header. An incomplete
+    /// file never appears at the final path, and an existing file is not overwritten.
     pub fn create(
         fs: Arc<dyn FileSystem>,
         lock: Lock,
@@ -159,9 +159,9 @@ impl Appender {
     }
 }
 
-/// Atomically replaces a locked file by a new one with the records that `write` adds. There must be
-/// no [`Appender`] for the file. After an error the old file is unchanged. If only the sync of the
-/// directory fails, [`Appender::open`] repeats it.
+/// Atomically replaces a locked file with a new one that contains the records that `write` adds. There must be no
+/// [`Appender`] for the file. After an error the old file is unchanged. If only the sync of the directory fails,
+/// [`Appender::open`] repeats it.
 pub fn replace(
     fs: &dyn FileSystem,
     lock: &Lock,

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 type Task = Box<dyn FnOnce() + Send>;
 
-/// A shared task of which the first call of [`run`](Self::run) does the work.
+/// A shared task that the first call to [`run`](Self::run) executes. Later calls do nothing.
 #[derive(Clone)]
 pub(crate) struct DeferredTask(Arc<Mutex<Option<Task>>>);
 

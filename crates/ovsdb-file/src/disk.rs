@@ -15,7 +15,6 @@ use rustix::io::Errno;
 use crate::append::parent_dir;
 use crate::{Access, FileId, FileSystem, LogFile, Replace};
 
-/// The real file system of this host.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Disk;
 
@@ -132,7 +131,7 @@ fn copy(file: &Path, name: &Path) -> io::Result<()> {
     let mut to = File::create_new(name)?;
     let copied = io::copy(&mut from, &mut to).and_then(|_| to.sync_all());
     if copied.is_err() {
-        // The first error is the one to report.
+        // Ignore a failed cleanup, so that the caller sees the original error.
         let _ = std::fs::remove_file(name);
     }
     copied
@@ -161,8 +160,7 @@ pub fn sync_parent_dir(file: &Path) -> io::Result<()> {
 /// The time to wait for a file that another server has locked, as that server may be about to exit.
 const FILE_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const FILE_LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// The types of file systems on which a lock also blocks readers (statfs(2)): SMB, with its two
-/// magic numbers.
+/// The statfs(2) types of file systems on which a lock also blocks readers. Both values are SMB.
 const FILE_SYSTEMS_WITH_MANDATORY_LOCKS: [FsWord; 2] = [0xFF53_4D42, 0xFE53_4D42];
 
 /// Locks the file itself, until it is closed. The database's lock file does not protect a file that
@@ -197,7 +195,8 @@ fn copy_ownership(file: &File, path: &Path, like: &Path) {
         let (old, new) = (std::fs::metadata(like)?, file.metadata()?);
         if (old.uid(), old.gid()) != (new.uid(), new.gid()) {
             match std::os::unix::fs::fchown(file, Some(old.uid()), Some(old.gid())) {
-                // Only root gives files away. `ovn-ctl` takes those of other users with `chown -R`, so this is usual.
+                // Only root may give a file to another user. A different owner is common, because `ovn-ctl` runs
+                // `chown -R` on the directory, so this error is not logged.
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
                 changed => changed?,
             }
@@ -267,7 +266,7 @@ mod tests {
 
     #[test]
     fn unsupported_directory_sync_is_ignored() {
-        // Linux returns EINVAL for the sync of any directory there.
+        // Linux returns EINVAL for an fsync of any directory in `/proc`.
         let dir = Path::new("/proc/self");
         let open = File::open(dir).unwrap();
         assert_eq!(rustix::fs::fsync(&open), Err(Errno::INVAL));

@@ -28,7 +28,7 @@ impl std::fmt::Display for Holder {
 /// The error type of this crate.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// An operation of the operating system failed.
+    /// A system call failed.
     #[error("{}: {action}: {error}", file.display())]
     Io {
         /// The file or directory.
@@ -54,7 +54,7 @@ pub enum LogError {
     #[error("{}: not an OVSDB file ({reason})", file.display())]
     NotOvsdb {
         file: PathBuf,
-        /// The kind of file that it seems to be.
+        /// What the file appears to be instead.
         reason: String,
     },
     /// The file is standalone where a clustered one was expected, or the other way round.
@@ -85,7 +85,7 @@ pub enum LogError {
         /// Its length now, in bytes.
         found: u64,
     },
-    /// A call of the file system has not returned for [`STALL_TIME`](crate::STALL_TIME).
+    /// A file system call has been blocked for at least [`STALL_TIME`](crate::STALL_TIME).
     #[error("{}: the disk hangs: a write or sync has made no progress for {seconds} s", file.display())]
     Stalled { file: PathBuf, seconds: u64 },
     /// Another file has taken the name of the file in use.
@@ -96,7 +96,7 @@ pub enum LogError {
     )]
     Displaced {
         file: PathBuf,
-        /// The file in which the log continues.
+        /// The file that the log now writes to.
         kept: PathBuf,
     },
     /// Another program has written into the file in use.
@@ -106,17 +106,16 @@ pub enum LogError {
         file.display()
     )]
     Overwritten { file: PathBuf },
-    /// An encoder of a caller panicked. No record of that commit was written.
+    /// A caller's encoder panicked. None of the records in that commit were written.
     #[error("{}: encoding a record panicked", file.display())]
     Encoder { file: PathBuf },
-    /// A thread of the log cannot be started.
+    /// One of the log's threads could not be started.
     #[error("{}: cannot start a thread: {error}", file.display())]
     Thread {
         file: PathBuf,
         /// The system's error, which is part of the message.
         error: io::Error,
     },
-    /// A compaction is already in progress.
     #[error("{}: a compaction is already in progress", file.display())]
     CompactionRunning { file: PathBuf },
     /// The compaction was cancelled because the log was closed.
@@ -135,7 +134,7 @@ impl LogError {
         }
     }
 
-    /// Creates a [`LogError::Damaged`], for callers that cannot use a record although it is intact.
+    /// Creates a [`LogError::Damaged`], for a caller that finds an intact record with unusable content.
     pub fn damaged(file: &Path, offset: u64, reason: impl Into<String>) -> LogError {
         LogError::Damaged {
             file: file.to_path_buf(),

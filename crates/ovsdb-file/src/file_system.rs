@@ -54,7 +54,7 @@ pub trait FileSystem: Debug + Send + Sync {
     /// Returns whether a file of any type exists at the path.
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
-    /// Returns which file has this name now. Follows symbolic links.
+    /// Returns the ID of the file that is currently at `path`. Follows symbolic links.
     fn id(&self, path: &Path) -> io::Result<FileId>;
 
     /// Syncs a directory, so that the creations, renames and removals in it are durable.
@@ -84,8 +84,7 @@ pub trait LogFile: Debug + Send + Sync {
     /// Reads at most `buf.len()` bytes. Returns 0 at the end of the file.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
 
-    /// Writes some of `bytes` and returns their number, which is at least one unless `bytes` is
-    /// empty.
+    /// Writes a prefix of `bytes` and returns its length, which is at least 1 unless `bytes` is empty.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
 
     fn truncate(&self, len: u64) -> io::Result<()>;
@@ -126,7 +125,7 @@ pub(crate) fn write_all_at(
     Ok(())
 }
 
-/// Fills `buf` as far as the file reaches. Fewer bytes than `buf.len()` mean the end of the file.
+/// Reads until `buf` is full or the file ends, and returns the number of bytes read.
 pub(crate) fn read_full_at(file: &dyn LogFile, buf: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut done = 0;
     while done < buf.len() {

@@ -1,19 +1,20 @@
-//! Recognizes zeros that a power cut has left before intact records, of which none was acknowledged.
+//! Recognizes a hole: zeros that a power cut left in front of intact records that were never acknowledged.
 //!
 //! A disk may write the sectors of unsynced data in any order. Those that it had not written read as zeros afterwards.
 //! A failing disk or a repair of the file system can also turn sectors into zeros, in the middle of acknowledged
 //! records. So zeros alone prove nothing. The records after them are only dropped if both of these hold:
 //!
-//! 1. **The zeros begin where a record should, inside a sector, and end with a sector.** Damage hits whole sectors. A
-//!    sector with intact records up to the end of one, and zeros from exactly there, is the sector as it was written
-//!    when the file ended there. The next append changed this sector, and any later sync would have written it. So no
+//! 1. **The zeros begin at a record boundary in the middle of a sector, and end at a sector boundary.** Damage affects
+//!    whole sectors. If a sector is intact up to a record boundary and zero from there on, it was last written when the
+//!    file ended at that boundary. The next append changed this sector, and any later sync would have written it. So no
 //!    sync has completed since, and nothing that follows was acknowledged as durable.
-//! 2. **No record after the zeros has the [`MARK`].** A writer marks each record that it acknowledges to a client without
-//!    a sync, as the first rule says nothing about those. It also marks the first record after each sync. Such a
-//!    record shows that the zeros were synced after all, so that the disk has lost a write that it had confirmed.
+//! 2. **No record after the zeros has the [`MARK`].** A writer marks each record that it acknowledges to a client
+//!    without a sync, as the first rule says nothing about those. It also marks the first record after each sync. Such
+//!    a record shows that the zeroed range was synced after all, which means that the disk lost a confirmed write.
 //!
-//! Any other zeros are damage, even those of a power cut: whole sectors in the middle of the last write look the same
-//! whether or not that write was synced. Files of other writers have no marks, so only the first rule applies to them.
+//! Any other zeros count as damage, even if a power cut caused them: zeroed sectors in the middle of the last write
+//! look the same whether or not that write was synced. Files written by other programs have no marks, so only the first
+//! rule applies to them.
 
 use std::io;
 
@@ -22,7 +23,7 @@ use memchr::memmem;
 use crate::LogFile;
 use crate::file_system::read_full_at;
 
-/// The end of a marked record. White space after a JSON text means nothing to other readers of the format.
+/// The suffix of a marked record. Other readers of the format ignore white space after the JSON text.
 pub(crate) const MARK: &[u8] = b" \n";
 
 /// The smallest unit that a disk writes, in bytes.
@@ -30,7 +31,8 @@ const SECTOR_SIZE: u64 = 512;
 /// The number of bytes that are read at a time.
 const READ_SIZE: usize = 1 << 16;
 
-/// Returns whether the invalid record at offset `at` is such a hole. `intact` is the offset of the next intact record.
+/// Returns whether the invalid record at offset `at` is a hole by the rules above. `intact` is the offset of the next
+/// intact record.
 pub(crate) fn is_unsynced(file: &dyn LogFile, at: u64, intact: u64) -> io::Result<bool> {
     let data = find(file, at, |bytes| bytes.iter().position(|&byte| byte != 0))?;
     let has_old_sector = !at.is_multiple_of(SECTOR_SIZE)
@@ -38,7 +40,7 @@ pub(crate) fn is_unsynced(file: &dyn LogFile, at: u64, intact: u64) -> io::Resul
     Ok(has_old_sector && find(file, intact, |bytes| memmem::find(bytes, MARK))?.is_none())
 }
 
-/// Returns the first offset from `at` on where `search` finds something, or `None` if the file ends before.
+/// Returns the offset of the first match of `search` at or after `at`, or `None` if there is no match.
 fn find(
     file: &dyn LogFile,
     mut at: u64,

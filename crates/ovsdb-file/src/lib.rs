@@ -10,17 +10,17 @@
 //!
 //! The steps of using a file:
 //!
-//! 1. [`Lock::acquire`] takes the lock of `ovsdb-server`, so that no other server uses the file.
+//! 1. [`Lock::acquire`] takes the same lock as `ovsdb-server`, so that no other server uses the file.
 //! 2. [`Reader::open_durable`] and [`Reader::next_record`] replay the file. [`Reader::finish`]
 //!    returns where the records end, and the incomplete last record if there is one.
 //!    [`Appender::create`] creates a new file instead, and [`replace`] replaces a file that is not
 //!    in use yet.
 //! 3. [`Appender::open`] removes the incomplete last record and opens the file for appending.
-//! 4. [`Log::start`] starts a thread that commits [`Batch`]es in groups. A thread that submits
-//!    alone may commit them itself ([`CommitPermit`]).
+//! 4. [`Log::start`] starts a thread that commits [`Batch`]es in groups. A sole writer may commit them on its own
+//!    thread ([`CommitPermit`]).
 //! 5. [`Log::begin_compaction`] replaces the file while the log is running. [`CompactionSchedule`]
 //!    decides when.
-//! 6. [`Log::check`], called every second, writes a deleted file again and logs a disk that hangs.
+//! 6. [`Log::check`], called every second, restores a deleted file and logs disk stalls.
 //!
 //! All I/O goes through [`FileSystem`]. [`Disk`] is the real file system. A simulated one can
 //! provide a [`LogScheduler`], which then runs the logs in place of their threads.

@@ -1,5 +1,5 @@
-//! The lock of `ovsdb-server` and `ovsdb-tool`: a POSIX write lock on `.FILE.~lock~` in the
-//! database's directory. So none of these programs uses a database that another one has open.
+//! The database lock that `ovsdb-server` and `ovsdb-tool` also use: a POSIX write lock on `.FILE.~lock~` in the
+//! database's directory. It keeps each of these programs from using a database that another one has open.
 
 use std::fmt::Debug;
 use std::fs::File;
@@ -46,8 +46,8 @@ struct LockFile {
 }
 
 impl Lock {
-    /// Creates the lock of a [`FileSystem`](crate::FileSystem) with its own locks. Dropping `guard`
-    /// releases it.
+    /// Creates a lock for a [`FileSystem`](crate::FileSystem) that does its own locking. Dropping `guard` releases the
+    /// lock.
     pub fn new(file: PathBuf, guard: impl Debug + Send + Sync + 'static) -> Lock {
         Lock {
             file,
@@ -108,8 +108,8 @@ impl Lock {
         }
     }
 
-    /// Creates again what another program has deleted: the directory, the lock file, and a symbolic link by which the
-    /// database was opened. Returns whether there was anything to do.
+    /// Recreates the directory, the lock file and the symbolic link through which the database was opened, if another
+    /// program has deleted them. Returns whether anything was recreated.
     pub(crate) fn renew(&mut self) -> Result<bool, LogError> {
         let Some((path, id)) = self.origin.clone() else {
             return Ok(false);

@@ -1,5 +1,5 @@
-//! A running log. One thread, or a writer with a [`CommitPermit`], commits all batches that were
-//! submitted meanwhile with one write and one sync.
+//! A running log. Its thread, or a writer with a [`CommitPermit`], commits all queued batches with one write and one
+//! sync.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ pub enum SyncPolicy {
     /// only wait for the write. They are synced at most 10 ms after the write.
     OnRequest,
     /// As [`OnRequest`](Self::OnRequest), but the other batches are synced only with the next durable one. This is for
-    /// records that nobody relies on: a sync of their own would delay the next durable batch.
+    /// records that nobody relies on: syncing them separately would delay the next durable batch.
     DurableOnly,
 }
 
@@ -35,9 +35,9 @@ pub enum SyncPolicy {
 pub struct Options {
     /// When batches are acknowledged.
     pub sync: SyncPolicy,
-    /// Maximum size of the queued batches in bytes, by their own estimates. A batch is rejected as
-    /// [`SubmitError::Full`] beyond it. While a round is being committed, the queue can fill again,
-    /// so memory can hold twice as much.
+    /// Maximum total `size_hint` of the queued batches, in bytes. A batch that would exceed it is rejected with
+    /// [`SubmitError::Full`]. The queue can fill again while a round is being committed, so memory use can reach twice
+    /// this limit.
     pub max_bytes: usize,
     /// Maximum number of queued batches.
     pub max_batches: usize,
@@ -63,15 +63,14 @@ pub struct Status {
     /// The number of records read and written since the file was opened.
     pub records: u64,
     pub compacting: bool,
-    /// Why nothing is written: the disk hangs, the file is lost, or a batch has failed and [`Log::resume`] has not been
-    /// called since. `None` if batches are written.
+    /// The reason why writes are blocked: the disk has stalled, the records are in no named file, or a batch has failed
+    /// and [`Log::resume`] has not been called since. `None` if the log is healthy.
     pub failed: Option<Arc<LogError>>,
-    /// [`LogError::Displaced`] while batches are written to a file of another name.
+    /// Set to [`LogError::Displaced`] while the log writes to a different file name.
     pub displaced: Option<Arc<LogError>>,
 }
 
-/// The time that a batch without `durable` waits for others, unless every batch is synced, so
-/// that they are written together.
+/// How long a non-durable batch waits for more batches to share its write. Not used with `SyncPolicy::Always`.
 const BATCHING_DELAY: Duration = Duration::from_micros(200);
 
 /// A running log. Dropping it commits and syncs the queued batches and releases the lock.
@@ -82,7 +81,7 @@ pub struct Log {
     stats: Arc<LogStats>,
     compacting: Arc<AtomicBool>,
     counters: Arc<Counters>,
-    /// Whether the last check has found that the disk hangs.
+    /// Whether the disk was stalled at the last check.
     was_stalled: AtomicBool,
     thread: Mutex<Option<JoinHandle<Result<(), LogError>>>>,
     span: Span,
@@ -233,15 +232,15 @@ impl Log {
             })
     }
 
-    /// Returns the error for which batches are rejected until [`Log::resume`], or `None` if they are accepted.
+    /// Returns the failure that blocks new batches until [`Log::resume`] is called, or `None` if there is none.
     pub fn failure(&self) -> Option<Arc<LogError>> {
         self.queue.failed()
     }
 
-    /// Lets the log's thread check that its file was not deleted or replaced, and logs when the disk begins or ceases to
-    /// hang. Should be called about once a second. Does not block.
+    /// Asks the log's thread to check whether the file was deleted or replaced, and logs the start and end of a disk
+    /// stall. Call it about once a second. Does not block.
     pub fn check(&self) {
-        // Nothing is deleted on a simulated disk, and each round takes time there.
+        // Skip the check on a simulated disk: nothing deletes files there, and each extra round takes time.
         if !self.queue.is_scheduled() {
             self.queue.push_check();
         }
@@ -289,7 +288,7 @@ impl Log {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         match thread {
-            // The same case on the log's own thread.
+            // The log's own thread cannot join itself either.
             Some(thread) if thread.thread().id() == std::thread::current().id() => Ok(()),
             Some(thread) => thread.join().unwrap_or_else(|_| {
                 Err(LogError::Closed {

@@ -1,15 +1,15 @@
-//! Keeps the records of a log in a file that has a name, whatever other programs do to its directory.
+//! Keeps a log's records in a named file, even if another program deletes, replaces or overwrites the file.
 //!
 //! Writes to a deleted file succeed, and are lost when it is closed. So a log checks its file regularly:
 //!
-//! | At the database's path is | The log |
+//! | File at the database's path | What the log does |
 //! |---|---|
 //! | its own file | continues |
-//! | nothing | copies its open file there, or moves `FILE.displaced-N` back |
-//! | another file | leaves that alone, and continues in a copy, `FILE.displaced-N` |
-//! | its own file with another content, as `cp` leaves it | rejects writes, until a compaction has written `FILE.displaced-N` |
+//! | none | copies its open file there, or moves `FILE.displaced-N` back |
+//! | another file | leaves that file alone, and continues in a copy, `FILE.displaced-N` |
+//! | its own file, overwritten (as by `cp`) | rejects writes until a compaction has written `FILE.displaced-N` |
 //!
-//! While no file with a name has its records, a log rejects writes.
+//! A log rejects writes while its records are in no named file.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,13 +20,13 @@ use crate::create::RecordWriter;
 use crate::lock::create_directory_of;
 use crate::{Access, Counters, FileId, FileSystem, Lock, LogError, LogFile, Magic, Replace};
 
-/// The file that has the records of a log.
+/// The name and identity of the file that stores a log's records.
 #[derive(Clone, Debug)]
 pub(crate) struct Placement {
     /// Its last known name.
     pub(crate) name: PathBuf,
     id: FileId,
-    /// A descriptor for reading. It keeps the content of a deleted file, also while a failed log is closed.
+    /// A read-only descriptor. It keeps a deleted file readable, even after a failed log has been closed.
     content: Arc<dyn LogFile>,
     /// Whether another program has written into the file.
     pub(crate) is_overwritten: bool,
@@ -41,7 +41,7 @@ pub(crate) enum Relocation {
 }
 
 impl Placement {
-    /// Returns the placement of the file that has this name now.
+    /// Returns the placement of the file that is currently at `name`.
     pub(crate) fn of(fs: &dyn FileSystem, name: &Path) -> io::Result<Placement> {
         Ok(Placement {
             name: name.to_owned(),
@@ -51,8 +51,8 @@ impl Placement {
         })
     }
 
-    /// Returns whether the records are in the file of this name. An error that does not disprove it, such as a directory
-    /// that this user may not search any more, changes nothing.
+    /// Returns whether the records are in the file at `name`. After an inconclusive error, such as a permission error
+    /// on the directory, the file is assumed to have its last known name.
     fn is_at(&self, fs: &dyn FileSystem, name: &Path) -> bool {
         let is_same = match fs.id(name).map_err(|error| error.kind()) {
             Ok(id) => id == self.id,
@@ -62,8 +62,8 @@ impl Placement {
         is_same && !self.is_overwritten
     }
 
-    /// Returns the name that the records should have, and whether their file has it already. Otherwise the name is
-    /// free. Without the lock, a free `path` is left to the server that has it.
+    /// Returns the name that the file should have, with `Replace::Yes` if it already has that name, or `Replace::No` if
+    /// the name is unused. Without `has_lock`, an unused `path` is left to the server that holds the lock.
     pub(crate) fn target(
         &self,
         fs: &dyn FileSystem,
@@ -89,8 +89,8 @@ impl Placement {
         }
     }
 
-    /// Gives the first `length` bytes of the file the name of [`target`](Self::target). The caller must sync the
-    /// directory unless nothing was done.
+    /// Makes sure that the records are stored under the name that [`target`](Self::target) returns, by renaming the
+    /// file or copying its first `length` bytes. In both cases, the caller must then sync the directory.
     pub(crate) fn secure(
         &mut self,
         fs: &dyn FileSystem,
@@ -134,7 +134,7 @@ impl Placement {
     ) -> Result<Arc<dyn LogFile>, LogError> {
         let file = fs.create_new(to, self.content.descriptor_path().as_deref());
         let file = file.map_err(|e| LogError::io(to, "cannot write the deleted file again", e))?;
-        // The kind of the records does not matter for a copy.
+        // The magic is irrelevant, because the records are copied as raw bytes.
         let mut writer = RecordWriter::new(to.to_owned(), file.clone(), Magic::Json);
         writer.copy(&*self.content, &self.name, 0..length)?;
         writer.finish()?;
@@ -142,11 +142,11 @@ impl Placement {
     }
 }
 
-/// Locks the file of a log that was closed after a failure, to open it again. `counters` are those of that log. The file
-/// is written again if it was deleted meanwhile.
+/// Locks the file of a log that was closed after a failure, so that it can be reopened. `counters` must come from that
+/// log. Restores the file if it was deleted in the meantime.
 ///
 /// # Errors
-/// Also if another file is in its place: that one is neither read nor changed.
+/// If locking or restoring fails, or if another file has taken the path. That file is neither read nor changed.
 pub fn reclaim(fs: &dyn FileSystem, path: &Path, counters: &Counters) -> Result<Lock, LogError> {
     let lock = match fs.lock(path) {
         Err(error) if error.io_error().map(io::Error::kind) == Some(io::ErrorKind::NotFound) => {

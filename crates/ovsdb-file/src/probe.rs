@@ -15,7 +15,7 @@ impl Log {
     /// database and removing it. Blocks.
     ///
     /// # Errors
-    /// Returns the system's error if it does not.
+    /// Returns the system's error if the write fails.
     pub fn probe(&self, offsets: Range<u64>) -> Result<(), LogError> {
         let (fs, path) = (self.file_system(), probe_path(self.path()));
         remove_probe(fs, self.path());
@@ -38,7 +38,7 @@ fn write_zeros(probe: &dyn LogFile, mut offsets: Range<u64>) -> std::io::Result<
     Ok(())
 }
 
-/// Removes the file of a probe that was interrupted.
+/// Removes the probe file, which an interrupted probe may have left behind.
 pub(crate) fn remove_probe(fs: &dyn FileSystem, path: &Path) {
     // Usually there is no such file, and a remaining one does no harm.
     let _ = fs.remove(&probe_path(path));

@@ -9,13 +9,12 @@ use crate::LogError;
 use crate::queue_item::{Batch, QueueItem, SubmitError};
 use crate::scheduler::WakeCallback;
 
-/// The number of consecutive rounds with one batch each after which there seems to be only one
-/// writer.
+/// After this many consecutive rounds with a single batch, the queue assumes that there is only one writer.
 const LONE_WRITER_ROUNDS: u32 = 4;
 
-/// What commits the items of a queue. The queue keeps it while there is nothing to commit.
+/// A committer, as the queue sees it. The queue holds the committer while there is nothing to commit.
 pub(crate) trait Committing {
-    /// Returns how long it may wait for items before it does a round without any, or `None` for no limit.
+    /// Returns how long to wait for items before running an empty round, or `None` to wait indefinitely.
     fn idle_timeout(&self) -> Option<Duration>;
 }
 
@@ -27,15 +26,15 @@ struct State<C> {
     bytes: usize,
     failed: Option<Arc<LogError>>,
     closed: bool,
-    /// The committer, while the log's thread waits and no other thread commits.
+    /// The committer, while no thread is using it.
     idle_committer: Option<Box<C>>,
     /// Whether the log's thread waits for the committer to be returned.
     is_committer_wanted: bool,
-    /// The thread that commits with a permit.
+    /// The thread that is currently committing with a permit, if any.
     permit_thread: Option<ThreadId>,
     /// The number of consecutive rounds with only one batch.
     lone_rounds: u32,
-    /// Whether the log's thread waits for more batches before it writes those that are not urgent.
+    /// Whether the log's thread is delaying non-urgent batches to collect more of them.
     is_delaying: bool,
     waiting_for_space: Vec<Box<dyn FnOnce() + Send>>,
 }
@@ -131,7 +130,8 @@ impl<C: Committing> Queue<C> {
         Ok(state)
     }
 
-    /// Adds an item without a limit. Returns it if the log is closed or has failed.
+    /// Adds an item, ignoring the size limits. Returns the item if the log is closed, or if it has failed and
+    /// `even_if_failed` is false.
     pub(crate) fn push(&self, item: QueueItem, even_if_failed: bool) -> Result<(), Box<Returned>> {
         let mut state = self.state();
         if state.closed || (state.failed.is_some() && !even_if_failed) {
@@ -143,7 +143,7 @@ impl<C: Committing> Queue<C> {
         Ok(())
     }
 
-    /// Adds a check of the file, unless one is still waiting.
+    /// Queues a file check, unless one is already queued.
     pub(crate) fn push_check(&self) {
         let mut state = self.state();
         if !state.closed && !state.items.iter().any(|it| matches!(it, QueueItem::Check)) {
@@ -152,7 +152,7 @@ impl<C: Committing> Queue<C> {
         }
     }
 
-    /// Wakes the log's thread if it waits and the last item requires it.
+    /// Wakes the log's thread if it is waiting and the newest item cannot be left for later.
     fn wake(&self, state: MutexGuard<'_, State<C>>) {
         // Only the first item has to wake an idle thread.
         let is_first = state.items.len() == 1 && state.idle_committer.is_some();
@@ -282,7 +282,7 @@ impl<C: Committing> Queue<C> {
         true
     }
 
-    /// Returns the committer after a permit or a round of a scheduler.
+    /// Puts the committer back after a permit holder or a scheduler has used it.
     pub(crate) fn give_back(&self, committer: Box<C>) {
         let mut state = self.state();
         state.permit_thread = None;

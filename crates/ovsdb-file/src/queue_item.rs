@@ -1,4 +1,4 @@
-//! What callers and compactions submit to a log's queue.
+//! The items that callers and compactions submit to a log's queue.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ pub struct Batch {
     /// Adds the records to the buffer. Runs once, on the thread that commits. A batch without
     /// records is allowed, and serves as a barrier.
     pub encode: Box<dyn FnOnce(&mut RecordBuffer) + Send>,
-    /// The approximate size of the records in bytes. Only the limit of the queue depends on it.
+    /// The approximate size of the records in bytes. Used only for the queue's size limit.
     pub size_hint: usize,
     /// Whether `done` waits for the sync under
     /// [`SyncPolicy::OnRequest`](crate::SyncPolicy::OnRequest).
@@ -48,7 +48,7 @@ pub(crate) enum QueueItem {
     Batch(Batch),
     Compact(Compaction),
     Compacted(CompactedFile),
-    /// A request to check that the file still has its name.
+    /// A request to check whether the file was deleted or replaced.
     Check,
 }
 
@@ -73,7 +73,7 @@ pub(crate) struct Compaction {
     pub(crate) done: CompactionDone,
 }
 
-/// The file that a compaction has written. The log's thread puts it into use.
+/// The file that a compaction has written. The log's thread switches to it.
 pub(crate) struct CompactedFile {
     pub(crate) file: Result<(RecordWriter, Arc<dyn LogFile>), LogError>,
     /// The old file's length when the snapshot was taken.

@@ -17,8 +17,8 @@ use crate::{Access, FileSystem, Lock, LogError, LogFile, Magic, TornRecord};
 pub struct Record {
     /// The offset of its header line in the file, in bytes.
     pub offset: u64,
-    /// Its JSON text, without the newline at its end. Its hash was verified, but not that it is
-    /// JSON. It shares its memory with the records around it.
+    /// Its JSON text, without the trailing newline. The hash has been verified, but the JSON syntax has not. The text
+    /// shares a buffer with neighboring records.
     pub json: Bytes,
 }
 
@@ -246,8 +246,7 @@ impl Reader {
             )));
         }
         let header_len = newline + 1;
-        // The length can be any number, so it is compared with the file's size before memory is
-        // allocated.
+        // The length is untrusted, so check it against the file's size before allocating memory.
         let left = self.end.file_len - at - header_len as u64;
         if header.length > left {
             return Ok(Err(format!(
@@ -292,7 +291,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Records an incomplete end of the file, or returns an error if the file is damaged.
+    /// Classifies the invalid record at `at`: notes it as a torn write, or returns an error if the file is damaged.
     fn classify_invalid(&mut self, at: u64, reason: String) -> Result<(), LogError> {
         if at == 0 {
             return Err(LogError::damaged(&self.path, 0, reason));

@@ -5,8 +5,8 @@ use sha1::{Digest, Sha1};
 
 use crate::hole::MARK;
 
-/// The maximum length of a header line, in bytes with its newline. `ovsdb-server` reads lines of at
-/// most 127 bytes; real ones have about 60.
+/// The maximum length of a header line, in bytes, including the newline. `ovsdb-server` reads lines of at most 127
+/// bytes; real ones have about 60.
 pub const MAX_HEADER_LENGTH: usize = 127;
 
 /// The beginning of every header line.
@@ -22,7 +22,7 @@ pub enum Magic {
 }
 
 impl Magic {
-    /// Returns the word in the header line.
+    /// Returns the keyword that header lines use for this kind of file.
     pub fn keyword(self) -> &'static str {
         match self {
             Magic::Json => "JSON",
@@ -44,7 +44,7 @@ impl Magic {
 pub struct Header {
     /// The kind of file.
     pub magic: Magic,
-    /// The length of the data after the header line, in bytes with its newline. Never 0.
+    /// The length of the data after the header line, in bytes, including the trailing newline. Never 0.
     pub length: u64,
     /// The SHA-1 of the data.
     pub hash: [u8; 20],
@@ -128,8 +128,8 @@ pub struct RecordBuffer {
     pub(crate) is_acknowledged_early: bool,
 }
 
-/// The memory that a cleared buffer keeps per vector, in bytes. Without a limit, one huge record
-/// would occupy its memory indefinitely.
+/// The capacity that each vector of a cleared buffer keeps, in bytes. Without a limit, the memory for one huge record
+/// would never be freed.
 pub(crate) const MAX_RETAINED_CAPACITY: usize = 32 << 10;
 
 impl RecordBuffer {

@@ -1,4 +1,4 @@
-//! How a log runs without a thread, for simulations: a scheduler decides when each log does its work.
+//! Lets simulations run logs without threads: a scheduler decides when each log does its work.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,7 +11,7 @@ pub trait LogScheduler: fmt::Debug + Send + Sync {
     /// Accepts a new log. Returns a callback that the log calls when it has work to do.
     fn start(&self, log: Box<dyn ScheduledLog>) -> WakeCallback;
 
-    /// Runs a task concurrently with the logs, such as writing the file of a compaction.
+    /// Runs a task concurrently with the logs, such as writing a compacted file.
     fn spawn(&self, task: Box<dyn FnOnce() + Send>);
 }
 

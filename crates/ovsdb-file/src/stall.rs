@@ -1,7 +1,8 @@
 //! Measures how long a log has been waiting for its disk.
 //!
 //! A disk that hangs returns no error: the call just does not return. So each call is registered while it runs, and
-//! other threads read the age of the oldest one. A slow disk completes one call after the other, and none gets old.
+//! other threads read the age of the oldest one. A disk that is merely slow keeps completing calls, so that age stays
+//! low.
 
 use std::io;
 use std::path::Path;
@@ -10,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use crate::{Access, FileId, FileSystem, Lock, LogError, LogFile, LogScheduler, Replace};
 
-/// The longest sync with which a disk counts as slow. A cluster waits for such a disk, and does not give it up.
+/// The longest sync time that a cluster is designed to tolerate. Up to this limit, a disk counts as merely slow.
 pub const MAX_SLOW_SYNC: Duration = Duration::from_secs(5);
-/// The time after which a call that has not returned means that the disk hangs.
+/// A call that has been blocked for this long means that the disk has stalled.
 pub const STALL_TIME: Duration = Duration::from_secs(10);
 
 /// The start times of the calls in progress: at most one for each thread that uses the file.

@@ -1,5 +1,4 @@
-//! Decides whether an invalid record is an incomplete last write or damage, by searching for intact
-//! records after it.
+//! Decides whether an invalid record is a torn last write or damage, by searching for intact records after it.
 //!
 //! A crash can leave the last write cut short, replaced by zeros, or incomplete at a page boundary.
 //! A group commit writes several records at once, so several of them can be affected; none of them
@@ -28,12 +27,12 @@ pub(crate) enum TailScan {
     NoRecord,
     /// The offset of the first intact record.
     Intact(u64),
-    /// The file has too many header lines to check all of them. Only a manipulated file has that.
+    /// The file has too many header lines to check them all. This only happens with a crafted file.
     Undecided,
 }
 
-/// Searches `[from, end)` for an intact record. The bytes that are hashed are limited to a multiple
-/// of that range.
+/// Searches `[from, end)` for an intact record. The number of bytes hashed is bounded by a multiple of the range's
+/// length, plus a constant.
 pub(crate) fn find_intact_record(file: &dyn LogFile, from: u64, end: u64) -> io::Result<TailScan> {
     let mut hash_budget = 4 * (end - from) + (64 << 20);
     let finder = memmem::Finder::new(HEADER_PREFIX);

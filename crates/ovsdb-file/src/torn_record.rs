@@ -28,8 +28,8 @@ impl fmt::Display for TornRecord {
 }
 
 impl TornRecord {
-    /// Saves a copy as `FILE.torn-OFFSET` and returns a log line about it: if the record was
-    /// damaged after it was written, the copy may be all that is left of it. Blocks.
+    /// Saves a copy as `FILE.torn-OFFSET` and returns a message to log. If the record was damaged after it was written,
+    /// the copy may be all that is left of it. Blocks.
     pub fn save(&self, file: &Path) -> String {
         let mut copy = file.as_os_str().to_owned();
         copy.push(format!(".torn-{}", self.offset));

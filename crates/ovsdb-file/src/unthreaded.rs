@@ -13,7 +13,7 @@ use crate::{Counters, LogError, LogScheduler, ScheduledLog, WakeCallback};
 /// A log without a thread of its own.
 struct UnthreadedLog {
     queue: Arc<Queue<Committer>>,
-    /// The wait for the next step. A simulated disk cannot block in a call, so it hangs by delaying the step.
+    /// Times the wait for the next step. A simulated disk cannot block in a call, so it stalls by delaying the step.
     wait: Arc<Mutex<Option<DiskWait>>>,
 }
 
@@ -50,8 +50,7 @@ impl ScheduledLog for UnthreadedLog {
     }
 }
 
-/// Does one round of the log's thread. Returns the result of closing the log, or `None` if it is
-/// still open.
+/// Runs one round, as the log's thread would. Returns the result of closing the log, or `None` if it is still open.
 fn round(queue: &Queue<Committer>) -> Option<Result<(), LogError>> {
     let mut items = VecDeque::new();
     // The committer is missing if a callback of the current round closes the log, or if the log is

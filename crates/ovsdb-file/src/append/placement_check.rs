@@ -1,4 +1,4 @@
-//! How a file in use follows the rules of [`crate::placement`].
+//! Applies the rules in [`crate::placement`] to the file that an appender is writing.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use crate::placement::{Placement, Relocation};
 use crate::{LogError, Replace};
 
 impl Appender {
-    /// Begins to measure the waits for the disk, and notes which file is in use.
+    /// Starts to time disk operations, and records the identity of the file in use.
     pub(crate) fn watch(&mut self) {
         self.fs = self.counters.waits.watch(self.fs.clone());
         self.file = self.counters.waits.watch(self.file.clone());
@@ -16,7 +16,7 @@ impl Appender {
         self.note_new_file(&path, Replace::Yes);
     }
 
-    /// Returns the name of the file in use, which differs from [`path`](Self::path) while another file is there.
+    /// Returns the name of the file in use. It differs from [`path`](Self::path) while another file occupies that path.
     pub(crate) fn current_name(&self) -> &Path {
         self.placement.as_ref().map_or(self.path(), |it| &it.name)
     }
@@ -25,9 +25,10 @@ impl Appender {
         self.placement.as_ref().is_some_and(|it| it.is_overwritten)
     }
 
-    /// Compares the file with what was written to it: its length, and with `reads` also its last bytes.
+    /// Detects whether another program has written to the file. Checks the file's length and, if `reads` is set, its
+    /// last bytes.
     fn detect_overwrite(&mut self, reads: bool) {
-        // After a failed write, neither is known.
+        // After a failed write, the expected length and content are unknown.
         let Some(placement) = self.placement.as_mut().filter(|_| !self.needs_restore) else {
             return;
         };
@@ -39,7 +40,7 @@ impl Appender {
         }
     }
 
-    /// Fails if an append would go to a file without a name, or into another program's data.
+    /// Fails if an append would go to a deleted file, or to one that another program has overwritten.
     pub(super) fn check_before_append(&mut self) -> Result<(), LogError> {
         self.detect_overwrite(false);
         match self.is_lost || self.is_overwritten() {
@@ -64,7 +65,7 @@ impl Appender {
                 (self.placement, self.is_lost) = (Some(placement), false);
                 if !matches!(relocation, Relocation::None) {
                     self.dir_unsynced = true;
-                    // The copy has the same offsets, so a repair that is due applies to it as well.
+                    // The copy has the same offsets, so a pending repair applies to it as well.
                     if let Relocation::Copied(file) = relocation {
                         self.file = file;
                     }
@@ -87,7 +88,7 @@ impl Appender {
         }
     }
 
-    /// Locks the database again if its lock file was deleted. Returns false if another server has it now.
+    /// Locks the database again if its lock file was deleted. Returns false if another server now holds the lock.
     fn renew_lock(&mut self) -> bool {
         let wait = self.counters.waits.begin();
         let renewed = self.lock.renew();
@@ -105,8 +106,8 @@ impl Appender {
         !matches!(renewed, Err(LogError::Locked { .. }))
     }
 
-    /// Returns the name for the file of a compaction that has copied the records from offset `since`, and whether it
-    /// replaces the file in use there. It never replaces another one.
+    /// Returns the name that a compacted file should get, and whether that replaces the file in use. No other file is
+    /// ever replaced. The compaction has copied the records from offset `since` on.
     pub(crate) fn compaction_target(&mut self, since: u64) -> Result<(PathBuf, Replace), LogError> {
         let has_lock = self.renew_lock();
         self.detect_overwrite(true);
@@ -120,7 +121,8 @@ impl Appender {
         }
     }
 
-    /// Notes that the file in use is the one at `name`, where it has replaced the previous one or taken a free name.
+    /// Records that the file at `name` is now in use. `replace` says whether it replaced the previous file or took an
+    /// unused name.
     pub(crate) fn note_new_file(&mut self, name: &Path, replace: Replace) {
         let placement = Placement::of(&*self.fs, name).inspect_err(|error| {
             let name = name.display();

@@ -23,8 +23,8 @@ pub use random::Random;
 /// The order in which unsynced writes reach the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writeback {
-    /// In the order of the calls. A power cut keeps the first ones, cuts the last one off at any
-    /// byte, and may leave zeros after it.
+    /// In the order of the calls. A power cut keeps the first ones, tears the next one at any byte, and may leave zeros
+    /// after it.
     InOrder,
     /// Sectors in any order.
     AnyOrder,
@@ -80,9 +80,9 @@ struct State {
 
 /// A planned crash between two operations.
 struct PlannedCrash {
-    /// The number of changes and syncs until the crash.
+    /// The number of write and sync operations left before the crash.
     operations: u64,
-    /// Whether the power fails, and not only the process.
+    /// Whether the crash is a power cut rather than a process kill.
     power: bool,
     crashed: Box<dyn FnOnce() + Send>,
 }
@@ -146,9 +146,8 @@ impl SimulatedDisk {
         self.state().crash(false);
     }
 
-    /// Plans a crash: after `operations` more changes and syncs, the next one fails, as the power
-    /// is cut (`power`) or the process killed. That operation calls `crashed`, which must not use
-    /// the disk.
+    /// Plans a crash after `operations` more write or sync operations. The operation after those fails, because of a
+    /// power cut if `power` is set, and a process kill otherwise. It calls `crashed`, which must not use the disk.
     pub fn crash_after(
         &self,
         operations: u64,

@@ -45,8 +45,7 @@ impl Names {
         self.unsynced.clear();
     }
 
-    /// Simulates a power cut. File systems write changes of names in order, so it keeps some of the
-    /// first ones.
+    /// Simulates a power cut. File systems write directory changes in order, so a random prefix of them survives.
     pub(super) fn cut_power(&mut self, random: &mut Random) {
         let survive = random.index(self.unsynced.len() + 1);
         for change in &self.unsynced[..survive] {

@@ -42,7 +42,7 @@ fn truncation_and_bit_flips_are_detected_at_every_byte() {
             let end = Reader::open(&Disk, &path, None).and_then(Reader::finish);
             let record = *offsets.iter().rfind(|&&o| o <= at as u64).unwrap();
             match end {
-                // The case of a hash digit has no meaning.
+                // A bit flip in the last record looks like a torn write.
                 Ok(end) if end.torn.is_some() => {
                     assert_eq!((end.offset, record), (offsets[2], offsets[2]))
                 }

@@ -12,7 +12,7 @@ use ovsdb_file::{
 use ovsdb_file::{Reader, RecordBuffer, Replace, SubmitError, SyncPolicy};
 use ovsdb_testkit::wait::DEADLINE;
 
-/// The number of the next calls that fail, per operation, and the number of all syncs.
+/// How many upcoming calls of each operation fail, and a count of all syncs.
 #[derive(Debug, Default)]
 struct Faults {
     read: AtomicU32,

@@ -23,7 +23,7 @@ impl OpenLog {
         OpenLog::opened_as("db/a.db")
     }
 
-    /// Opens `db/a.db` by this name, which may be that of a symbolic link, `link`.
+    /// Opens `db/a.db` under `name`, which is either that path or `link`, a symbolic link to it.
     fn opened_as(name: &str) -> OpenLog {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("db/a.db");
@@ -63,7 +63,7 @@ impl OpenLog {
         self.append(number)
     }
 
-    /// Compacts the file to the record 9. Calls `meanwhile` while the new file is being written.
+    /// Compacts the file into the single record `[9]`. Calls `meanwhile` while the new file is being written.
     fn compact(&self, meanwhile: impl FnOnce() + Send + 'static) {
         let (sender, receiver) = mpsc::channel();
         self.log.resume();

@@ -1,5 +1,5 @@
-//! Runs random operations on a disk that fails and loses power. Afterwards all records that were
-//! acknowledged as durable must exist, in order, and no record that was not submitted.
+//! Runs random operations on a disk that fails and loses power. Afterwards all records that were acknowledged as
+//! durable must exist, in order, and the file must contain only records that were submitted.
 
 mod steps;
 
@@ -288,7 +288,7 @@ impl PowerCutTest {
         let numbers: Vec<u32> = reports.iter().map(|(number, _)| *number).collect();
         let in_order: Vec<u32> = self.submitted.iter().map(|batch| batch.number).collect();
         assert_eq!(numbers, in_order, "results in order");
-        // The first `must` records have to exist, and the others of `kept` may follow.
+        // The first `must` records in `kept` have to exist. The rest are optional.
         let mut kept: Vec<Id> = self.base.iter().map(|(id, _)| *id).collect();
         let mut must = kept.len();
         let mut failed = Vec::new();
