@@ -22,7 +22,7 @@ use crate::wire::transport::ConnectionId;
 type Request = AppendEntriesRequest<TypeConfig>;
 type Response = openraft::raft::AppendResult<TypeConfig>;
 
-/// Minimum time to wait for the reply to a heartbeat, unless that is more than half of the election timer.
+/// Minimum time to wait for a heartbeat reply. The wait is still capped at half the election timer.
 const MIN_HEARTBEAT_WAIT: Duration = Duration::from_secs(1);
 
 /// Sender of append requests to one peer.
@@ -30,10 +30,10 @@ const MIN_HEARTBEAT_WAIT: Duration = Duration::from_secs(1);
 pub(super) struct AppendClient {
     pub(super) wire: Arc<RpcClient>,
     pub(super) target: ServerId,
-    /// Commit index of this server when it became the leader. openraft sends none before it has committed an entry itself,
-    /// and a follower would take its old data for current.
+    /// This server's commit index when it became leader. openraft sends no commit index until it has committed an entry
+    /// itself, so a follower would mistake its stale data for current data.
     initial_commit: Index,
-    /// Connection of the last request, or `None` if it had none.
+    /// The connection that the last request used, or `None` if there was no connection.
     link: Mutex<Option<ConnectionId>>,
     /// Round-trip times of append requests. Not set until the peer is a member.
     round_trips: OnceLock<Arc<Histogram>>,
@@ -56,8 +56,8 @@ impl AppendClient {
 
     /// Sends a request without waiting for the reply.
     ///
-    /// It follows entries in flight on their connection, even if a better one has been opened since. Otherwise it could
-    /// overtake them, and the peer would reject it.
+    /// While entries are in flight, the request uses the same connection, even if a better one has been opened since.
+    /// Otherwise it could overtake those entries, and the peer would reject it.
     pub(super) fn send(&self, request: Request) -> Result<PendingAppend, RpcFailure> {
         let mut link = self.link.lock();
         if link.is_none() || !self.wire.replies.has_entries_in_flight(self.target) {
@@ -77,8 +77,8 @@ impl AppendClient {
             false => None,
         };
         let mut pending = self.send_on(link, request)?;
-        // openraft sends the next heartbeat only after this one has ended, and the peer must receive it in time even if
-        // its replies are late. They still count for the quorum.
+        // Limit the wait: openraft sends the next heartbeat only after this one completes, and the peer needs timely
+        // heartbeats even if its replies are late. Late replies still count toward the quorum.
         let timer = wire.election_timer();
         let wait = (timer / 4).max(MIN_HEARTBEAT_WAIT).min(timer / 2);
         let reply = tokio::time::timeout(wait, pending.reply()).await;
@@ -130,21 +130,22 @@ impl AppendClient {
     }
 }
 
-/// Reply to an append request that was sent.
+/// An append request that is waiting for its reply.
 #[derive(Debug)]
 pub(super) struct PendingAppend {
     reply: PendingReply,
     term: Term,
-    /// The entry before those of the request, or `None` if they begin the log.
+    /// The entry that precedes the request's entries, or `None` if they start the log.
     prev: Option<LogId>,
-    /// The last entry that a success confirms.
+    /// The last entry that a successful reply acknowledges.
     last: Option<LogId>,
     sent_at: Instant,
     round_trips: Option<Arc<Histogram>>,
 }
 
 impl PendingAppend {
-    /// Waits for the reply. Returns its meaning, and the index after the peer's last entry. Cancel safe.
+    /// Waits for the reply. Returns it in openraft's form, along with the index after the peer's last entry. Cancel
+    /// safe.
     pub(super) async fn reply(&mut self) -> Result<(Response, Index), RpcFailure> {
         let failed = |why: &str| Err(RpcFailure::Failed(why.to_owned()));
         let Body::AppendReply(reply) = self.reply.reply().await? else {
@@ -154,8 +155,8 @@ impl PendingAppend {
             histogram.observe(self.sent_at.elapsed());
         }
         let response = match reply.result {
-            // The reply may be to a request that this server sent as leader of that term, with other entries at the
-            // same indexes.
+            // The reply may answer a request that this server sent as leader of that earlier term, with different
+            // entries at the same indexes.
             _ if reply.term < self.term => return failed("reply from an earlier term"),
             _ if reply.term > self.term => Err(AppendError::HigherVote(bare(reply.term))),
             AppendResult::Ok => Ok(self.last),

@@ -20,7 +20,8 @@ use crate::wire::{Body, Head, Message};
 const MAX_QUEUED_APPENDS: usize = 128;
 
 impl RunningMember {
-    /// Counts an append request as a heartbeat when it arrives. Its turn may come only after several slow syncs.
+    /// Counts an append request as a heartbeat as soon as it arrives, because it may stay queued for several slow
+    /// syncs.
     pub(super) fn count_heartbeat(
         &self,
         instance: &RaftInstance,
@@ -100,17 +101,17 @@ impl RunningMember {
         }
         for mut reply in run.replies {
             match &appended {
-                // Only what is on disk may be confirmed. The term and the log end are therefore those of the request, and
-                // not those of the store, which may have changed since.
+                // Only data that is on disk may be acknowledged. The reply therefore takes the term and the log end
+                // from the request, not from the store, which may have changed since.
                 Ok(Ok(_)) => debug_assert!(
                     instance.store.term() >= term,
                     "the leader's term is saved before the reply"
                 ),
-                // A rejection confirms no entry, and openraft has saved its term.
+                // A rejection acknowledges no entry, and openraft has already saved the term that it reports.
                 Ok(Err(rejection)) if instance.store.failure().is_none() => {
                     reply.result = AppendResult::Inconsistency;
                     reply.log_end = instance.store.ends().1.index + 1;
-                    // A later term makes the leader step down, so the reply only contains one if openraft has rejected the
+                    // A later term makes the leader step down, so report one only if openraft rejected the request's
                     // term.
                     if let AppendError::HigherVote(vote) = rejection {
                         reply.term = vote.leader_id.term;
@@ -123,13 +124,13 @@ impl RunningMember {
     }
 }
 
-/// Requests of one leader, each of which continues where the one before it ends. An `ovsdb-server` sends a request for each
-/// entry, and a slow disk would fall behind for ever if each had a sync of its own.
+/// Consecutive append requests from one leader, which are written with a single sync. An `ovsdb-server` sends one
+/// request per entry, and a slow disk would never catch up if each request needed its own sync.
 #[derive(Debug)]
 struct AppendRun {
     from: ServerId,
     term: Term,
-    /// The term and the index of the last entry, or of the one before the run if it has none.
+    /// The term and index of the run's last entry, or of the preceding entry if the run has no entries.
     end: (Term, Index),
     leader_commit: Index,
     entries: Vec<Entry>,
@@ -137,7 +138,7 @@ struct AppendRun {
     replies: Vec<AppendReply>,
 }
 
-/// Divides the requests of some senders into runs, without changing their order.
+/// Groups append requests into runs, without changing their order.
 fn runs(requests: impl IntoIterator<Item = (ServerId, AppendRequest)>) -> Vec<AppendRun> {
     let mut runs: Vec<AppendRun> = Vec::new();
     for (from, request) in requests {

@@ -1,4 +1,4 @@
-//! Compaction of the log file: it is replaced by one that starts with a new snapshot. Writes continue meanwhile.
+//! Compacts the log file, by replacing it with one that starts with a new snapshot. Writes continue meanwhile.
 //!
 //! Each entry must be in the file's snapshot or in the log at all times. So the steps have this order:
 //!
@@ -8,11 +8,12 @@
 //! 3. Only then does openraft learn of the snapshot and purge entries from memory. A follower that lacks purged entries
 //!    gets a snapshot instead.
 //!
-//! All entries after the file's snapshot are in memory, and some before it. Both parts are limited by
-//! [`max_log_size`]: the first by an early compaction, the second by the purge.
+//! Memory holds all entries after the file's snapshot, and some before it. [`max_log_size`] limits both parts: an early
+//! compaction bounds the entries after the snapshot, and the purge bounds those before it.
 //!
-//! After a failed file was reopened, the rows can be ahead of the log. They are not written then: the members and the
-//! term of that index are not known yet. The state machine provides the file's own snapshot, and nothing happens.
+//! After a failed file is reopened, the in-memory rows can be ahead of the log. They cannot be written as a snapshot,
+//! because the membership and term at their index are not known yet. The state machine then returns the file's existing
+//! snapshot, and the compaction does nothing.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,24 +34,25 @@ use crate::raft::LogId;
 
 /// Minimum of [`max_log_size`], in bytes.
 const MIN_LOG_SIZE: u64 = 32 << 20;
-/// Time to wait for openraft to learn of a snapshot. After it, entries stay in memory until the next compaction.
+/// Time to wait for openraft to learn of a new snapshot. On a timeout, the entries stay in memory until the next
+/// compaction.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the size of the entries that stay in memory on either side of a snapshot of this size, in bytes. More than
-/// the snapshot's own size would take longer to send than the snapshot. With less, compactions would write more than
-/// the transactions do.
+/// Returns how many bytes of entries may stay in memory on each side of a snapshot of `snapshot` bytes. Entries beyond
+/// the snapshot's own size would take longer to send than the snapshot. With a lower limit, compactions would write
+/// more than the transactions do.
 fn max_log_size(snapshot: u64) -> u64 {
     snapshot.max(MIN_LOG_SIZE)
 }
 
-/// Schedule and state of compactions. The schedule follows the rules of `ovsdb-server`, but a long log does not wait for
-/// it.
+/// Schedule and state of compactions. The schedule follows the rules of `ovsdb-server`, but an oversized log is
+/// compacted early.
 pub(super) struct CompactionState {
     schedule: Mutex<CompactionSchedule>,
-    /// Start of the schedule's time.
+    /// The origin of the schedule's clock.
     started: Instant,
     running: AtomicBool,
-    /// Whether the last compaction has failed. Only the schedule starts the next one then.
+    /// Whether the last compaction failed. If so, there is no early compaction, and the schedule decides when to retry.
     has_failed: AtomicBool,
     /// End of the last successful compaction, or `None` if there was none.
     last: Mutex<Option<Instant>>,
@@ -96,7 +98,7 @@ impl RunningMember {
         );
         let is_long = status.size.saturating_sub(status.base) > max_log_size(status.base)
             && !self.compaction.has_failed.load(Ordering::Relaxed);
-        // Entries that are not applied cannot be compacted, however long they are.
+        // Unapplied entries cannot be compacted, however large they are.
         let applied = instance.shared.last().index;
         if due || is_long && (instance.store.snapshot()).is_some_and(|own| own.index < applied) {
             let (member, instance) = (self.clone(), instance.clone());
@@ -134,17 +136,18 @@ impl RunningMember {
     }
 }
 
-/// Removes entries from memory that the file's snapshot at `index` includes, except for the last ones.
+/// Removes the entries that the file's snapshot at `index` covers from memory, except for the most recent ones.
 ///
-/// An `ovsdb-server` confirms a snapshot that ends within its log, but does not install it. If the end of that log
-/// conflicts with purged entries, it gets the newest snapshot every second until one ends after its log. That
-/// takes more uncommitted entries there than were written since, and a former leader has only one transaction.
+/// An `ovsdb-server` acknowledges a snapshot that ends within its log, but does not install it. If the end of its log
+/// conflicts with purged entries, it is sent the newest snapshot every second until one ends past its log. For that to
+/// happen, it needs more uncommitted entries than the cluster has written since, and a former leader has only one
+/// uncommitted transaction.
 async fn purge(instance: &RaftInstance, index: Index) {
     let raft = &instance.raft;
     // The triggers fail only if openraft has stopped. There is nothing left to purge then.
     let _ = raft.trigger().snapshot().await;
-    // openraft builds the snapshot on another task, and then purges by the number of entries. Until then, it would
-    // purge no further than the previous snapshot.
+    // openraft builds the snapshot on another task, and then purges by entry count. Wait for that snapshot, or the
+    // purge would stop at the previous one.
     let wait = raft.wait(Some(SNAPSHOT_TIMEOUT));
     let is_known = |id: Option<LogId>| id.is_some_and(|id| id.index >= index);
     let known = wait.metrics(|metrics| is_known(metrics.snapshot), "snapshot");
@@ -158,7 +161,7 @@ async fn purge(instance: &RaftInstance, index: Index) {
     instance.store.retire_through(through);
 }
 
-/// Replaces the file by one that starts with a new snapshot. Returns the index of the snapshot.
+/// Replaces the file with one that starts with a new snapshot. Returns the snapshot's index.
 async fn compact(instance: &RaftInstance) -> Result<u64, String> {
     let snapshot = match instance.raft.get_snapshot().await {
         Ok(Some(current)) => current.snapshot,
@@ -204,7 +207,7 @@ async fn compact(instance: &RaftInstance) -> Result<u64, String> {
 }
 
 impl Node {
-    /// Returns the time since the last compaction, or `None` if there was none since the start.
+    /// Returns the time since the last compaction, or `None` if there was none since startup.
     pub fn last_compaction(&self) -> Option<Duration> {
         self.member.compaction.last.lock().map(|at| at.elapsed())
     }

@@ -1,4 +1,4 @@
-//! Counters of a member.
+//! Event counters and round-trip times for a member's metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub struct Counters {
     pub refused_peers: Counter,
     /// Failures of the file, including failed attempts to reopen it.
     pub file_failures: Counter,
-    /// Counters of the file. They continue when the file is reopened.
+    /// The file's counters. They are not reset when the file is reopened.
     pub file: Arc<ovsdb_file::Counters>,
     /// Commit index in the leader's last append request, or 0 if there was none.
     leader_commit: AtomicU64,

@@ -1,4 +1,4 @@
-//! Carries out elections with openraft. `core::elections` decides about them.
+//! Runs elections with openraft. The decisions are made in `core::elections`.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,8 +19,8 @@ use crate::wire::Body;
 use crate::wire::message::{VoteReply, VoteRequest as WireVote};
 
 impl RaftInstance {
-    /// Ends the leader's lease in openraft, which would reject all candidates. The member's own election timer decides
-    /// whether the leader is alive.
+    /// Ends the leader's lease in openraft, which would otherwise reject all candidates. The member's own election
+    /// timer decides whether the leader is alive.
     async fn release_lease(&self) {
         let vote = self.vote();
         if vote.committed {
@@ -36,7 +36,7 @@ impl RaftInstance {
 }
 
 impl RunningMember {
-    /// Carries out what the core has found to be due.
+    /// Performs the action that the core chose at its deadline.
     pub(super) async fn on_timer(&self, instance: &RaftInstance, action: TimerAction) {
         match action {
             TimerAction::SendHeartbeat if self.are_heartbeats_blocked(instance) => {
@@ -49,7 +49,7 @@ impl RunningMember {
         }
     }
 
-    /// Reports to the core which members have made progress with long messages.
+    /// Tells the core which members have made progress on large messages.
     pub(super) fn note_progress(&self, instance: &RaftInstance) {
         for server in instance.members().into_keys() {
             let progress = self.wire.peers.progress(server);
@@ -119,8 +119,8 @@ impl RunningMember {
     /// A server that sent its vote before the sync could crash, forget it, and vote for another candidate of the same
     /// term. Both might win. So the reply is made from openraft's response alone, which waits for the sync.
     ///
-    /// OVSDB's reply has no "refused". It names the server that has the vote, and a candidate counts each reply that
-    /// names it. If there is no vote to name, nothing is sent.
+    /// OVSDB's vote reply cannot express a refusal. It names the server that received the vote, and a candidate counts
+    /// each reply that names it. If this server has not voted, it sends no reply.
     async fn consider_vote(&self, instance: &RaftInstance, from: ServerId, request: &WireVote) {
         let candidate = Vote::new(request.term, from);
         let Some(response) = instance.request_vote(candidate, last_log_id(request)).await else {
@@ -140,8 +140,8 @@ impl RunningMember {
         }
         // openraft responds when its vote is on disk. The vote in the store can be newer and not on disk yet.
         if let Some(vote) = granted_to(&response.vote, request.term) {
-            // After a restart, a former leader's record stands for its vote. The term is read last, as it can only
-            // rise.
+            // After a restart, a former leader's leader record counts as its vote. The term is read last, because it
+            // can only increase.
             debug_assert!(
                 instance.store.vote() == Some(vote)
                     || instance.store.leader() == Some(vote)
@@ -215,10 +215,11 @@ impl RunningMember {
         let request = TransferLeaderRequest::new(leader, self.identity.server_id, last);
         let campaign = async {
             let _ = instance.raft.handle_transfer_leader(request).await;
-            // openraft answers this only when its vote is on disk.
+            // openraft answers this call only after its vote is on disk.
             let _ = instance.raft.with_raft_state(|_| ()).await;
         };
-        // Without receipts, the leader would give up on a slow disk, and end its term itself.
+        // Without receipts, the old leader would time out while a slow disk syncs the vote, and would end its term
+        // itself.
         self.with_receipts(from, campaign).await;
     }
 }
@@ -226,16 +227,17 @@ impl RunningMember {
 impl RaftInstance {
     /// Adopts a later term without a vote for any server.
     pub(super) async fn take_term(&self, term: u64) {
-        // This is a vote request of the nil ID, with a log that is never behind. `LeaderId` orders that vote below all
-        // others of its term, so it replaces no real vote, and a real one can still follow.
+        // Simulate a vote request from the nil ID, with a log that is never behind. `LeaderId` orders that vote below
+        // all others in its term, so it replaces no real vote, and a real one can still follow.
         let last = LogId::new(u64::MAX, u64::MAX);
         self.request_vote(bare(term), Some(last)).await;
     }
 
     /// Asks this server's openraft for a vote. Returns `None` if openraft has stopped.
     ///
-    /// The core has accepted the candidate already, so openraft must ignore its lease. It does that for a leadership
-    /// transfer from its current leader. If the request has named an outdated one, the response has the current one.
+    /// The core has accepted the candidate already, so openraft must ignore its lease. openraft does so if the request
+    /// claims to be a leadership transfer from the current leader. If the request names an outdated leader, it is
+    /// retried with the one in the response.
     async fn request_vote(
         &self,
         candidate: Vote,

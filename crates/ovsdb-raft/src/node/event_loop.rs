@@ -25,7 +25,7 @@ const TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum election timer in milliseconds. A longer one in the log is reduced to this value.
 pub(super) const MAX_ELECTION_TIMER_MS: u64 = 24 * 3600 * 1000;
 
-/// Reason for which a `RaftInstance` has ended.
+/// The reason why a `RaftInstance` exited.
 #[derive(Debug)]
 pub(super) enum ExitReason {
     Stopped,
@@ -67,7 +67,7 @@ pub(super) async fn run(member: Arc<RunningMember>, opened: OpenedStore, mut eve
     }
 }
 
-/// Tries to open the file until that succeeds. Returns `None` if the server stops before.
+/// Retries opening the file until it succeeds. Returns `None` if the server stops first.
 async fn reopen(member: &Arc<RunningMember>, events: &mut Events) -> Option<OpenedStore> {
     loop {
         let pause = tokio::time::sleep(RETRY);
@@ -146,7 +146,7 @@ async fn run_instance(
     *member.instance.write() = Some(instance.clone());
     member.on_settings_changed(&instance);
     let reason = handle_events(member, &instance, events).await;
-    // The instance remains in `member` meanwhile, so that its status can be read.
+    // The instance stays in `member` during the shutdown, so that its status can still be read.
     if let Err(error) = instance.raft.shutdown().await {
         tracing::error!(db = member.db(), "stopping Raft failed: {error}");
     }
@@ -191,7 +191,7 @@ async fn handle_events(
                 if changed.is_err() {
                     return ExitReason::Failed(failure(instance));
                 }
-                // These metrics also change with each message of the leader, which is no reason to act.
+                // These metrics also change with every message from the leader, so act only if the role has changed.
                 let role = {
                     let current = server_metrics.borrow_and_update();
                     Some((current.vote, current.state, current.current_leader, *current.membership_config.log_id()))
@@ -215,15 +215,15 @@ async fn handle_events(
                 if let Err(error) = &instance.raft.metrics().borrow_watched().running_state {
                     return ExitReason::Failed(error_text(error));
                 }
-                // openraft learns only of its own writes that fail. After a failed commit index it would answer
-                // heartbeats for ever, but not the question that precedes the leader's next entry.
+                // openraft notices only the failures of its own writes. After a failed write of the commit index, it
+                // would keep answering heartbeats forever, but not the probe that precedes the leader's next entry.
                 if let Some(error) = instance.store.failure() {
                     return ExitReason::Failed(error.to_string());
                 }
                 if member.decide(instance, MemberCore::check_removal) {
                     return member.note_left(instance).await;
                 }
-                // The next tick finds a failed log, and repeats the write to a full one.
+                // Errors can be ignored: the next tick detects a failed log, and retries if the queue was full.
                 let _ = instance.store.write_commit();
                 member.note_progress(instance);
                 member.update_leadership(instance);
@@ -293,7 +293,7 @@ async fn on_event(
                 member.decide(instance, |core, raft, now| {
                     core.on_process_ended(raft, server, now, chance())
                 });
-                // The clients of that process are already on their way here.
+                // That process's clients are already reconnecting to this server.
                 member.update_leadership(instance);
             }
         }
@@ -349,7 +349,8 @@ impl RunningMember {
                 } = refusal
                 {
                     let address = sent.as_ref().unwrap_or(address);
-                    // In the form of the connection target, so that a successful connection there clears the issue.
+                    // Normalize the address to match the connection target, so that a successful connection to it
+                    // clears the issue.
                     let address = &address
                         .parse::<Address>()
                         .map_or_else(|_| address.clone(), |address| address.to_string());
@@ -377,7 +378,7 @@ impl RunningMember {
         }
     }
 
-    /// Clears the issues of addresses whose server is alive now. Issues of incoming peers are stored by host.
+    /// Clears the issues of addresses whose server is alive now. Issues with incoming connections are stored by host.
     fn clear_rejections(&self) {
         for connection in self.wire.peers.links() {
             if connection

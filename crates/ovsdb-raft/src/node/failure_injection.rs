@@ -1,4 +1,4 @@
-//! The member's part of the failures that tests trigger. See [`FailureTest`].
+//! Injects the failures that tests trigger in a member. See [`FailureTest`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

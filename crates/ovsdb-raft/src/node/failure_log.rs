@@ -1,7 +1,7 @@
-//! Log lines about a file that fails.
+//! Logs when a member's file fails and when it recovers.
 //!
-//! A member opens a failed file again every second. On a full disk that succeeds, and the next write fails again. All
-//! these failures are one event in the log.
+//! A member reopens a failed file every second. On a full disk, reopening succeeds and the next write fails again. Such
+//! a series of failures is logged as a single event.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use super::RunningMember;
 const RECOVERY_TIME: Duration = Duration::from_secs(10);
 
 impl RunningMember {
-    /// Logs that the file has failed, unless it has not recovered from the last failure yet.
+    /// Logs that the file has failed. Further failures before it recovers are logged only at debug level.
     pub(super) fn log_file_failure(&self, why: &str) {
         let previous = self.report.lock().last_failure.replace(Instant::now());
         match previous {
@@ -23,7 +23,7 @@ impl RunningMember {
         }
     }
 
-    /// Logs once that a file in use has not failed for a while.
+    /// Logs the recovery, once, when the reopened file has worked for `RECOVERY_TIME`.
     pub(super) fn log_file_recovery(&self) {
         let is_over = |at: &mut Instant| at.elapsed() >= RECOVERY_TIME;
         if self.report.lock().last_failure.take_if(is_over).is_some() {

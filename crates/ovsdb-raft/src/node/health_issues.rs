@@ -1,4 +1,4 @@
-//! Issues of a member that an administrator should know about.
+//! A member's health issues, for reporting to the administrator.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ const MAX_SUBJECTS: usize = 32;
 /// Latest text for each subject.
 #[derive(Debug, Default)]
 pub(super) struct HealthIssues {
-    /// Texts by subject, each with the value of `insertions` at its insertion.
+    /// Texts by subject, each with a sequence number that gives the order of insertion.
     by_subject: BTreeMap<String, (u64, String)>,
     /// Number of insertions so far.
     insertions: u64,

@@ -1,4 +1,4 @@
-//! Messages of other members: converts them to calls of openraft, and its responses to replies.
+//! Handles messages from other members: converts them to openraft calls, and converts the responses to replies.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,8 +15,8 @@ use crate::wire::message::AppendResult;
 use crate::wire::transport::{ConnectionId, MessageMemory};
 use crate::wire::{Body, Message};
 
-/// Limit for terms and log indexes. No cluster reaches it, and calculations below it cannot overflow. If a
-/// message reaches it, the connection is closed.
+/// Upper bound on terms and log indexes. No real cluster reaches it, and arithmetic on smaller values cannot overflow.
+/// A message that reaches it causes its connection to be closed.
 const TERM_AND_INDEX_LIMIT: u64 = 1 << 62;
 
 impl RunningMember {
@@ -29,8 +29,8 @@ impl RunningMember {
         memory: MessageMemory,
     ) {
         let from = message.head.from;
-        // The transport rejects other clusters only once this server's own is known. A joining server may have asked the
-        // leaders of two clusters, and the snapshot of the second one can be queued behind that of the first.
+        // The transport rejects other clusters only once this server's cluster ID is known. A joining server may have
+        // asked the leaders of two clusters, and the second leader's snapshot can be queued behind the first one's.
         if let Some(theirs) = message.head.cluster
             && Some(theirs) != instance.store.cluster_id()
         {
@@ -132,8 +132,8 @@ impl RunningMember {
         }
     }
 
-    /// Handles a commit index that a leader has sent outside of its append requests. Entries of that leader's term up
-    /// to the index are committed. They are applied now, not only after the next append request.
+    /// Handles a commit index that a leader has sent outside of its append requests. Entries from that leader's term up
+    /// to the index are committed. They are applied at once, without waiting for the next append request.
     pub(super) fn on_committed(&self, from: ServerId, term: Term, index: Index) {
         let Some(instance) = self.instance() else {
             return;
@@ -184,7 +184,7 @@ impl RunningMember {
             })
     }
 
-    /// Logs a warning that other servers can cause. The rate of such lines is limited.
+    /// Logs a warning that other servers can trigger, subject to a rate limit.
     pub(super) fn warn_limited(&self, text: impl FnOnce() -> String) {
         if self.wire.peers.may_log() {
             tracing::warn!(db = self.db(), "{}", text());

@@ -1,7 +1,7 @@
 //! Joining a cluster: the server repeats its request until a leader adds it.
 //!
 //! The leader first sends a snapshot, and adds the server to the members only after that (Raft dissertation, section
-//! 4.2.1). The later entries follow by ordinary replication. `members` has the leader's side.
+//! 4.2.1). The later entries follow by ordinary replication. The leader's side is in `members`.
 //!
 //! Before the snapshot, openraft does not run here. The server neither votes nor confirms entries, so it makes no
 //! promise that a crash could break, and starts over after one. The snapshot replaces the file in one rename, together
@@ -40,7 +40,7 @@ use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 const MAX_REMOTE_ADDRESSES: usize = 64;
 
 impl RunningMember {
-    /// Requests to join until the first snapshot is received and written to the file.
+    /// Repeats the join request until the first snapshot has been received and written to the file.
     pub(super) async fn join(
         self: &Arc<Self>,
         store: &Arc<Store>,
@@ -89,7 +89,8 @@ impl RunningMember {
             .for_each(|link| self.request_join_on(link.link));
     }
 
-    /// Handles a message before the first snapshot is installed. Returns whether it was that snapshot.
+    /// Handles a message before the first snapshot is installed. Returns true if the message was that snapshot and it
+    /// is now installed.
     ///
     /// `confirmed_by` is the last leader that has replied that this server is a member already.
     async fn on_message_while_joining(
@@ -102,7 +103,8 @@ impl RunningMember {
     ) -> Result<bool, ExitReason> {
         let from = message.head.from;
         // Any server can connect to this one and send data of another cluster. Snapshots, entries and addresses are
-        // therefore only accepted on connections that this server has opened, or from a leader that has this member.
+        // therefore only accepted on connections that this server has opened, or from a leader that already counts this
+        // server as a member.
         let opened_here = self.wire.peers.is_dialled(link);
         let is_trusted =
             (opened_here || *confirmed_by == Some(from)) && !is_out_of_range(&message.body);

@@ -1,4 +1,4 @@
-//! How this server leaves its cluster. `core::removal` decides when it has left.
+//! Leaving the cluster. `core::removal` decides when this server has left.
 
 use std::time::Instant;
 
@@ -53,8 +53,9 @@ impl RunningMember {
         }
     }
 
-    /// Repeats the request to leave the cluster. A server that was elected meanwhile transfers leadership again, but
-    /// not at once, and not during a change of members: if the others are leaving too, one of them has to remove the other.
+    /// Repeats the request to leave the cluster. If this server was elected in the meantime, it transfers leadership
+    /// again, but not at once and not during a membership change: if the other members are leaving too, some leader has
+    /// to remove them.
     pub(super) async fn ask_again_to_leave(&self, instance: &RaftInstance) {
         let may_transfer = self.core.lock().has_had_time_to_remove(Instant::now())
             && self.changing.try_lock().is_ok();
@@ -84,7 +85,8 @@ impl RunningMember {
         }
     }
 
-    /// Records in the file that this server has left its cluster, so that the file is not used for a member again.
+    /// Records in the file that this server has left its cluster, so that the file cannot be used to run a member
+    /// again.
     pub(super) async fn note_left(&self, instance: &RaftInstance) -> ExitReason {
         let (sender, receiver) = oneshot::channel();
         let noted = instance.store.note(

@@ -1,4 +1,4 @@
-//! Makes the [`MemberStatus`] that `cluster/status`, the client ports, probes and metrics show.
+//! Builds the [`MemberStatus`] that `cluster/status`, the client ports, probes and metrics show.
 
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ use crate::status::{
     Phase, Role, ServerStatus,
 };
 
-/// What decides the state and the role that are shown.
+/// The inputs that determine the displayed state and role.
 #[derive(Debug, Clone, Copy, Default)]
 struct Conditions {
     has_left: bool,
@@ -23,13 +23,14 @@ struct Conditions {
     is_leaving: bool,
     is_catching_up: bool,
     is_connected: bool,
-    /// Whether the server has had a quorum or has campaigned since its start. Until then it is only starting.
+    /// Whether the server has had a quorum or has campaigned since startup. Until then, it is not shown as
+    /// disconnected.
     has_taken_part: bool,
 }
 
 impl Conditions {
-    /// Returns whether the server is a member without a quorum. What it knows of the leader may then be out of date,
-    /// even if it is the leader itself.
+    /// Returns whether the server is a member without a quorum. Its knowledge of the leader may then be stale, even if
+    /// it is the leader itself.
     fn has_lost_quorum(self) -> bool {
         !self.is_joining && !self.has_left && !self.is_connected
     }
@@ -44,7 +45,7 @@ impl Conditions {
         } else if self.is_leaving {
             MemberState::Leaving
         } else if self.is_catching_up {
-            // Kube-OVN's health check restarts a disconnected member, which would begin the transfer again.
+            // Kube-OVN's health check restarts a disconnected member, which would make the catch-up start over.
             MemberState::Member
         } else if self.has_lost_quorum() && self.has_taken_part {
             MemberState::Disconnected
@@ -70,7 +71,6 @@ impl Node {
         self.member.report.lock().failure.clone()
     }
 
-    /// Returns the status of this member.
     pub fn status(&self) -> MemberStatus {
         let member = &self.member;
         let identity = &member.identity;
@@ -171,7 +171,7 @@ impl RunningMember {
         open.chain(broken).collect()
     }
 
-    /// Adds the members to a status that has its role and its log.
+    /// Adds the members to `status`, whose `role` and `log` must already be set.
     fn add_servers(&self, status: &mut MemberStatus, instance: &RaftInstance, members: &Servers) {
         let replication = instance.raft.metrics().borrow_watched().replication.clone();
         let core = self.core.lock();
@@ -192,8 +192,8 @@ impl RunningMember {
         }
     }
 
-    /// Adds what only a leader knows: which servers it is adding, followed by those that it is removing. `members` are
-    /// those of the log's last entry, and `committed` those of the last committed one.
+    /// Adds what only a leader knows: which servers it is adding, followed by those that it is removing. `members` is
+    /// the membership as of the last log entry, and `committed` as of the last committed entry.
     fn add_changes(&self, status: &mut MemberStatus, members: &Servers, committed: &Servers) {
         for server in &mut status.servers {
             if !committed.contains_key(&server.id) {

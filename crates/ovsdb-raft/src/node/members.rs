@@ -1,19 +1,19 @@
-//! Changes of membership: one server is added or removed at a time (Raft dissertation, section 4.1).
+//! Membership changes: one server is added or removed at a time (Raft dissertation, section 4.1).
 //!
 //! # Why this is safe
 //!
 //! A list of members applies as soon as it is in a server's log, so for a while servers count votes by different lists.
 //! That does no harm if the lists differ by one server: every majority of one then overlaps every majority of the
-//! other. Three rules keep it at that:
+//! other. Three rules ensure that they never differ by more:
 //!
 //! - Each entry adds or removes one server. Replacing a server is two entries, and the removal comes first.
-//! - A change waits until the last one is committed. `changing` is held from reading the members until then, and
-//!   openraft rejects a change while one of an earlier leader is open.
+//! - A change waits until the last one is committed. `changing` is held from reading the members until the commit, and
+//!   openraft rejects a change while an earlier leader's change is uncommitted.
 //! - openraft rejects a change until the leader has committed an entry of its own term. Before that, another server may
 //!   hold an uncommitted change that this leader never saw, and the two lists could differ by two servers.
 //!
-//! The snapshot that precedes an addition is for availability, not for safety. The new server counts for the quorum at
-//! once, and a cluster that needs it could commit nothing during the transfer.
+//! The snapshot that precedes an addition is for availability, not for safety. The new server counts toward the quorum
+//! at once, so a cluster that needed it could not commit anything during the transfer.
 //!
 //! A server that has lost its disk has forgotten its votes and the entries that it confirmed. It must not act under its
 //! old ID again, so it joins with a new one, and the member at its address is removed. If an operator gives it
@@ -42,12 +42,13 @@ use crate::wire::Body;
 use crate::wire::message::{AddServerReply, RemoveServerReply, RemoveServerRequest};
 use crate::wire::transport::ConnectionId;
 
-/// Time to wait for a joining server's reply after the transfer of its first snapshot has last made progress.
+/// Time to wait for a joining server's reply, measured from the last progress in sending its first snapshot.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
-/// Size of a snapshot, in bytes, that adds one second to [`CATCH_UP_TIMEOUT`]. The server shows no progress while it
-/// parses a snapshot that it has received.
+/// [`CATCH_UP_TIMEOUT`] is extended by one second for each of this many snapshot bytes, because a server shows no
+/// progress while it parses a snapshot.
 const CATCH_UP_BYTES_PER_SECOND: u64 = 1 << 20;
-/// Maximum number of servers that are being added. Requests of further servers are dropped; those servers repeat them.
+/// Maximum number of servers that are being added. Requests from further servers are dropped; those servers repeat
+/// them.
 const MAX_JOINING_SERVERS: usize = 32;
 /// Maximum number of joining servers that receive their first snapshot at the same time. Others wait.
 pub(super) const CATCHING_UP: usize = 4;
@@ -67,7 +68,7 @@ pub(super) struct JoiningServer {
 }
 
 impl RunningMember {
-    /// Handles the request of a server to become a member.
+    /// Handles a server's request to become a member.
     pub(super) fn on_add_server_request(
         self: &Arc<Self>,
         instance: &Arc<RaftInstance>,
@@ -272,7 +273,7 @@ impl RunningMember {
         }
     }
 
-    /// Handles the request of a server to remove a member, which may be the server itself.
+    /// Handles a server's request to remove a member, which may be the requester itself.
     pub(super) async fn on_remove_server_request(
         self: Arc<Self>,
         instance: Arc<RaftInstance>,
@@ -405,8 +406,9 @@ impl Node {
     }
 }
 
-/// Returns the address of `server` as another member at the same socket has it, if there is one. A node that has lost
-/// its disk may return under its IP address instead of its name, or the reverse, or with another transport.
+/// Returns another member's spelling of `address` if both refer to the same socket, and `address` otherwise. A node
+/// that has lost its disk may come back under its IP address instead of its name, or the reverse, or with another
+/// transport.
 fn known_spelling<'a>(address: &'a str, members: &'a Servers, server: ServerId) -> &'a str {
     let is_same = |known: &&String| lead_to_same_socket(known, address);
     let others = members.iter().filter(|(id, _)| **id != server);

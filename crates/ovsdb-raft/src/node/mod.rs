@@ -73,7 +73,7 @@ pub use self::start::{JoinConnections, NodeConfig, StartError};
 
 /// Connection events, in order.
 struct Events {
-    /// Events that precede those in the queue.
+    /// Events that were received before the member started. They are delivered before those in the queue.
     first: VecDeque<ConnectionEvent>,
     queue: mpsc::Receiver<ConnectionEvent>,
     inbox: ReplicaInbox,
@@ -119,7 +119,7 @@ struct RunningMember {
     /// Running instance. `None` before the first snapshot, and while the file cannot be used.
     instance: RwLock<Option<Arc<RaftInstance>>>,
     core: Mutex<MemberCore>,
-    /// Addresses to connect to although no known member has them.
+    /// Extra addresses to connect to, even though no known member uses them.
     additional_addresses: Mutex<Vec<String>>,
     /// Lock that permits only one leadership transfer at a time.
     transferring: tokio::sync::Mutex<()>,
@@ -127,17 +127,17 @@ struct RunningMember {
     report: Mutex<Diagnostics>,
     counters: Arc<Counters>,
     compaction: CompactionState,
-    /// Limit for log lines about elections. A member that has lost its quorum starts elections repeatedly.
+    /// Rate limit for election log messages. A member that has lost its quorum starts elections repeatedly.
     election_log_limit: LogRateLimiter,
     /// Lock that permits only one change of members at a time.
     changing: tokio::sync::Mutex<()>,
-    /// Lock that each proposal holds for reading. No proposal is made while it is held for writing.
+    /// Each proposal holds this lock for reading, so holding it for writing pauses all proposals.
     proposing: tokio::sync::RwLock<()>,
     /// Servers that this leader is adding, or that wait to be added.
     adding: Mutex<BTreeMap<ServerId, JoiningServer>>,
     /// Permits for sending a first snapshot to a joining server.
     catching_up: Semaphore,
-    /// Permits for peers' requests in progress.
+    /// Limits the number of peer requests in progress.
     peer_requests: Arc<Semaphore>,
     /// Notified when the event loop should update the leadership.
     wake: Notify,
@@ -148,7 +148,7 @@ struct RunningMember {
 }
 
 impl Node {
-    /// Returns the server's identity, as it was in the file at the start.
+    /// Returns the server's identity, as it was in the file at startup.
     pub fn identity(&self) -> &Identity {
         &self.member.identity
     }
@@ -177,8 +177,8 @@ impl Node {
     /// Proposes a transaction in the term in which this member is the leader. `refused` is called if the log rejects
     /// it.
     ///
-    /// Otherwise the replica gets the entry, unless it gets an entry of a later term first. In that case, the
-    /// transaction was not committed.
+    /// Otherwise the replica learns the outcome from the log. If it receives an entry from a later term before this
+    /// one, the transaction was not committed.
     pub async fn propose(
         &self,
         term: Term,
@@ -229,7 +229,7 @@ impl Node {
         &self.member.wire.peers
     }
 
-    /// Handles the report of a term's leader that all entries up to an index are committed.
+    /// Handles a report from the leader of `term` that all entries up to `index` are committed.
     pub fn note_committed(&self, leader: ServerId, term: Term, index: Index) {
         self.member.on_committed(leader, term, index);
     }
@@ -239,7 +239,7 @@ impl Node {
         self.member.wire.peers.is_member(server)
     }
 
-    /// Returns whether the rate limit permits another log line that other servers can cause.
+    /// Returns whether the rate limit allows another log message of the kind that other servers can trigger.
     pub fn may_log(&self) -> bool {
         self.member.wire.peers.may_log()
     }
@@ -288,7 +288,7 @@ impl Node {
         links.map(|link| link.address).collect()
     }
 
-    /// Returns the last progress of long messages from and to a server.
+    /// Returns when large messages to and from a server last made progress.
     pub fn progress(&self, server: ServerId) -> Progress {
         self.member.wire.peers.progress(server)
     }
@@ -315,8 +315,7 @@ impl Node {
         }
     }
 
-    /// Waits until the server is no longer a member and its file contains that. Returns false if the server stops
-    /// before.
+    /// Waits until the server has left its cluster and its file records that. Returns false if the server stops first.
     pub async fn left(&self) -> bool {
         tokio::select! {
             biased;
@@ -360,7 +359,7 @@ impl RunningMember {
         &self.config.db
     }
 
-    /// Returns a span with the database's name, for log lines of the file, which lack it.
+    /// Returns a span that adds the database's name to the file layer's log messages.
     fn span(&self) -> tracing::Span {
         tracing::error_span!("database", db = self.db())
     }

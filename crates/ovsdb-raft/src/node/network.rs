@@ -1,4 +1,4 @@
-//! openraft's network: converts its calls to OVSDB's messages, and replies to its responses.
+//! Implements openraft's network: converts its calls to OVSDB messages, and the replies to openraft responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,12 +32,12 @@ use crate::wire::message::{BecomeLeader, VoteRequest as WireVote};
 
 /// Time between attempts to reach a peer that is not connected. A new connection ends the wait.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// Time to wait for the reply to a vote request. The voter may have to finish a sync, and to sync a term and its vote.
-/// The election timer decides when the election is repeated, and a late vote counts until then.
+/// Time to wait for the reply to a vote request. The voter may have to finish a sync in progress, and then sync the
+/// term and its vote. The election timer decides when the election is repeated, and a late vote counts until then.
 const VOTE_TIMEOUT: Duration = ovsdb_file::MAX_SLOW_SYNC.saturating_mul(4);
-/// Time to wait for the reply to a snapshot after its transfer has last made progress. It is long because an
-/// `ovsdb-server` shows no progress during the installation. A peer that rejects a snapshot closes the connection, which
-/// ends the wait.
+/// Time to wait for the reply to a snapshot, measured from the last progress in sending it. It is long because an
+/// `ovsdb-server` shows no progress during the installation. A peer that rejects a snapshot closes the connection,
+/// which ends the wait.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Minimum time after the reply to a snapshot before the same snapshot is sent to the peer again.
 const SNAPSHOT_RESEND_INTERVAL: Duration = Duration::from_secs(1);
@@ -88,9 +88,9 @@ pub(super) struct PeerNetwork {
     wire: Arc<RpcClient>,
     target: ServerId,
     replication: Replication,
-    /// Whether openraft uses this client for heartbeats, and so for nothing else.
+    /// Whether openraft uses this client only for heartbeats.
     sends_heartbeats: bool,
-    /// Index of the last snapshot that was sent, and the time at which its reply was received or given up.
+    /// Index of the last snapshot that was sent, and the time at which its reply arrived or the wait failed.
     last_snapshot: Option<(Index, Instant)>,
 }
 
@@ -220,11 +220,11 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
 }
 
 impl PeerNetwork {
-    /// Returns whether the peer is an `ovsdb-server` that has granted the pre-vote for this server's current election,
-    /// which has failed anyway. That pre-vote then holds for the next election too.
+    /// Returns whether the peer is an `ovsdb-server` that granted a pre-vote for this server's current election, which
+    /// then failed anyway. That pre-vote is reused for the next election.
     ///
-    /// An `ovsdb-server` restarts its election timer for a pre-vote in a term that is new to it, and therefore ignores the
-    /// vote request that follows. Asking it again would repeat that in every term.
+    /// An `ovsdb-server` restarts its election timer when it gets a pre-vote request with a new term, and therefore
+    /// ignores the vote request that follows. Asking it for another pre-vote would repeat this in every term.
     fn has_ignored_vote_after_pre_vote(&self) -> bool {
         let store = &self.replication.store;
         let is_candidate = store.vote() == Some(self.wire.own_id) && store.leader().is_none();
@@ -251,7 +251,7 @@ impl PeerNetwork {
         {
             tokio::time::sleep_until(at + SNAPSHOT_RESEND_INTERVAL).await;
         }
-        // Encoding takes long, and openraft tries again for as long as the peer is down.
+        // Check before encoding, which is slow: openraft keeps retrying for as long as the peer is down.
         if !self.wire.peers.is_connected(self.target) {
             return Err(RpcFailure::NotConnected);
         }

@@ -10,9 +10,10 @@ use super::{Node, RunningMember};
 use crate::entry::{ServerId, Term};
 use crate::replica::Leadership;
 
-/// Time for which a transfer counts as in progress after its last sign. It covers the pause between two reports.
+/// How long a transfer counts as in progress after its last observed progress. This covers the gap between two
+/// receipts.
 const RECENT_PROGRESS: Duration = Duration::from_secs(5);
-/// Duration from which a call of the disk delays entries noticeably.
+/// A disk operation that takes this long delays entries noticeably.
 const SLOW_DISK_WAIT: Duration = Duration::from_secs(1);
 
 /// Details for status reports.
@@ -32,7 +33,7 @@ pub(super) struct Diagnostics {
     pub(super) decision: Option<String>,
     /// Members of other clusters that were rejected.
     pub(super) foreign_members: ForeignMembers,
-    /// Whether the server was connected to a quorum at any time since its start.
+    /// Whether the server was connected to a quorum at any time since startup.
     pub(super) was_connected: bool,
 }
 
@@ -71,7 +72,8 @@ impl RunningMember {
             (Some(_), None) => tracing::info!(db, "term {term}: stepped down as leader"),
             _ => {}
         }
-        // A member whose file keeps failing finds the same leader and quorum every second.
+        // A member whose file keeps failing rediscovers the same leader and quorum every second, which is not worth
+        // logging.
         let is_failing = self.report.lock().last_failure.is_some();
         if current.leader.is_some() && current.leader != previous.leader && !is_failing {
             let leader = current.leader.unwrap_or_default();
@@ -131,14 +133,15 @@ impl Node {
         started.map(|at| at.elapsed())
     }
 
-    /// Returns whether what this leader receives from a member now may have been held up by an outage, for any time.
+    /// Returns whether messages that this leader receives from a member now may have been delayed arbitrarily long by
+    /// an outage.
     pub fn may_be_delayed(&self, server: ServerId) -> bool {
         let core = self.member.core.lock();
         core.may_be_delayed(server, Instant::now())
     }
 
-    /// Returns whether a member is working on entries that it has not confirmed yet: a long message to it makes progress,
-    /// or its disk is slow. `None` unless this server is that member or the leader.
+    /// Returns whether a member is still working on unacknowledged entries: a large message to it is making progress,
+    /// or its disk is slow. Returns `None` unless this server is that member or the leader.
     pub fn is_busy(&self, server: ServerId) -> Option<bool> {
         let (member, peers) = (&self.member, &self.member.wire.peers);
         let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < RECENT_PROGRESS);

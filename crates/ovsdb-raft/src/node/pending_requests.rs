@@ -86,7 +86,8 @@ impl PendingRequests {
         let (sender, receiver) = oneshot::channel();
         let mut all = self.0.lock();
         let waiting = all.entry(peer).or_default();
-        // A peer ignores some pre-vote requests. They must not take the replies to later ones.
+        // A peer ignores some pre-vote requests. Drop the earlier ones, so that they do not consume the replies to
+        // later ones.
         let is_replaced = |request: &PendingRequest| key == ReplyKey::PreVote && request.key == key;
         waiting.retain(|request| !request.sender.is_closed() && !is_replaced(request));
         if waiting.len() >= MAX_PENDING_REQUESTS {
@@ -121,7 +122,7 @@ impl PendingRequests {
         }
     }
 
-    /// Delivers a vote_reply of a later term to all vote requests of earlier terms.
+    /// Delivers a vote_reply from a later term to all pending vote requests for earlier terms.
     pub(super) fn deliver_higher_vote(&self, peer: ServerId, term: Term, reply: &Body) {
         let mut all = self.0.lock();
         let Some(waiting) = all.get_mut(&peer) else {

@@ -1,9 +1,9 @@
-//! Pipeline of append requests to one peer.
+//! Pipelines append requests to one peer.
 //!
-//! New entries are not sent before the reply to the preceding ones. Those that arrive meanwhile are sent together, and
-//! the peer syncs its disk once for them. A request without entries delays no other request: it only contains the
-//! commit index. Nor does a large one, which is worth a sync by itself: a peer that catches up must not wait a round
-//! trip for each.
+//! New entries are held until the previous ones are acknowledged. Entries that accumulate meanwhile are sent together,
+//! so the peer syncs its disk only once for them. Two kinds of requests do not hold up later ones. A request without
+//! entries only carries the commit index. A large request is worth a sync of its own, and a peer that is catching up
+//! must not wait a round trip for each.
 
 use std::collections::VecDeque;
 
@@ -21,10 +21,10 @@ type Request = AppendEntriesRequest<TypeConfig>;
 
 /// Maximum number of requests without a reply. When it is reached, no further request is taken from openraft.
 const MAX_IN_FLIGHT_APPENDS: usize = 16;
-/// Size of the entries without a reply, in bytes, from which no further request is taken. It is what Linux lets a TCP
-/// connection have in flight by default.
+/// No further request is taken from openraft while this many bytes of entries are unacknowledged. This matches Linux's
+/// default limit on a TCP connection's data in flight.
 const MAX_IN_FLIGHT_BYTES: usize = 4 << 20;
-/// Size of the entries of a request, in bytes, from which later entries do not wait for its reply.
+/// A request with at least this many bytes of entries counts as large: later entries do not wait for its reply.
 const LARGE_REQUEST_BYTES: usize = 128 << 10;
 /// Approximate size of an entry in a message without its data, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
@@ -38,7 +38,7 @@ pub(super) trait AppendTransport: Sync {
     fn send(&self, request: Request) -> Result<Self::Sent, RPCError<TypeConfig>>;
 }
 
-/// A request that was sent and has a response later.
+/// A sent request whose response can be awaited.
 pub(super) trait AwaitResponse: Send {
     /// Waits for the response. Cancel safe: if the future is dropped, a later call still returns the response.
     fn response(&mut self) -> impl Future<Output = StreamResponse> + Send;

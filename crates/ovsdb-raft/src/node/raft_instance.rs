@@ -26,21 +26,22 @@ use crate::wire::transport::MessageMemory;
 /// openraft with this crate's types.
 pub(super) type RaftHandle = Raft<TypeConfig, StateMachine>;
 
-/// Duration of a leader's lease in openraft, long enough never to end. openraft's own timeouts are not used: OVSDB's
-/// election timer can change at any time, so the member's `ElectionTimer` decides about elections and votes.
+/// Duration of a leader's lease in openraft, long enough to never expire. openraft's own timeouts are not used: OVSDB's
+/// election timer can change at any time, so the member's `ElectionTimer` controls elections and votes.
 ///
 /// With an endless lease, a leader that rejects one proposal of a term also rejects all later ones. Transactions that
 /// build on each other depend on that.
 const LEASE: Duration = Duration::from_secs(365 * 24 * 3600);
-/// Time for which the successor in a leadership transfer waits until its entries are on disk. It then drops the transfer.
+/// How long the successor in a leadership transfer waits for its entries to reach the disk before it abandons the
+/// transfer.
 const TRANSFER_SYNC_TIMEOUT: Duration = ovsdb_file::STALL_TIME;
 /// Time that a removed leader gives its successor before it steps down.
 const STEP_DOWN_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of entries in an append request. Further entries follow in the next one. The size in bytes is
 /// limited, too.
 const MAX_ENTRIES_PER_REQUEST: u64 = 2048;
-/// Maximum number of entries before the end of a snapshot that stay in memory. A follower that lags by more gets the
-/// snapshot. `compaction.rs` limits their size.
+/// Maximum number of entries that stay in memory even though a snapshot covers them. A follower that lags further is
+/// sent the snapshot. `compaction.rs` limits their size in bytes.
 const MAX_RETAINED_ENTRIES: u64 = 4096;
 
 /// Queues of append requests by sender. Non-members share the queue of `None`.
@@ -75,7 +76,8 @@ impl RaftInstance {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {
             cluster_name: store.identity().name,
-            // With openraft's timers off, these three settings have only their secondary meanings.
+            // openraft's timers are off, so these three settings matter only for the other things that openraft uses
+            // them for.
             heartbeat_interval: millis(STEP_DOWN_DELAY),
             election_timeout_min: millis(TRANSFER_SYNC_TIMEOUT),
             election_timeout_max: millis(LEASE),
@@ -87,7 +89,7 @@ impl RaftInstance {
             enable_elect: false,
             enable_leader_restore: Some(false),
             enable_pre_vote: Some(true),
-            // A peer that has lost the end of its file lacks entries that it has acknowledged. It gets them again.
+            // A peer whose file was truncated may lack entries that it has acknowledged. Send them again.
             allow_log_reversion: Some(true),
             ..Config::default()
         };

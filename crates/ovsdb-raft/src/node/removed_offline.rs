@@ -1,4 +1,4 @@
-//! The messages that notify a server that it was removed while its process was down. `core::removal` has the rules.
+//! The messages that tell a server that it was removed while it was down. The rules are in `core::removal`.
 
 use bytes::Bytes;
 use ovsdb::json::Document;

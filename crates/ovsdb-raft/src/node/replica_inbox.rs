@@ -1,4 +1,4 @@
-//! Delivers peers' messages to the replica in their order, on a task of its own.
+//! Delivers peers' messages to the replica in order, on a separate task.
 //!
 //! The replica may be applying a large entry. The event loop must not wait for that, as it handles the heartbeats.
 
@@ -17,7 +17,7 @@ use crate::wire::transport::MessageMemory;
 /// Capacity of the inbox. When it is full, the event loop takes no further connection events.
 const MAX_QUEUED: usize = 4096;
 
-/// A server with its message, or with `None` if a connection with it is lost.
+/// A server ID and its message, or `None` if a connection to that server was lost.
 type Delivery = (ServerId, Option<(Body, MessageMemory)>);
 
 /// The event loop's end of the inbox.
@@ -51,7 +51,7 @@ impl ReplicaInbox {
         ReplicaInbox(sender)
     }
 
-    /// Waits until there is room for one delivery, which is the most that a connection event causes.
+    /// Waits until the inbox has room for one delivery. A connection event never causes more than one.
     pub(super) async fn room(&self) {
         // This and the deliveries fail only when the member stops.
         let _ = self.0.reserve().await;

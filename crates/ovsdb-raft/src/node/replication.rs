@@ -1,6 +1,6 @@
 //! Replication to one follower: finds the end of its log, and sends only the entries after it.
 //!
-//! `core::follower_log` decides what is asked and what is sent, and `pipeline` when entries are sent.
+//! `core::follower_log` decides which indexes to probe and which entries to send. `pipeline` decides when to send them.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub(super) struct Replication {
 
 /// Outcome of comparing a request with the follower's log.
 enum Comparison {
-    /// The request needs no entries to be sent, and has this response.
+    /// No entries need to be sent, and this is the request's response.
     Answered(Response),
     /// The follower needs the entries after this index.
     SendAfter(Index),
@@ -46,13 +46,14 @@ impl Replication {
         }
     }
 
-    /// Handles consecutive requests of openraft, and returns their responses in order. The stream ends after the first
-    /// response that is not a success.
+    /// Handles consecutive requests from openraft, and returns their responses in order. The stream ends after the
+    /// first response that is not a success.
     pub(super) fn responses<'a, S>(&'a self, requests: S) -> BoxStream<'a, StreamResponse>
     where
         S: Stream<Item = Request> + Send + Unpin + 'a,
     {
-        // Requests are compared one at a time up to the first one with new entries. The pipeline gets all from there on.
+        // Compare requests one at a time until one has entries that the follower lacks. That request and all later ones
+        // go to the pipeline.
         let parts = stream::unfold(Some(requests), move |requests| async move {
             let mut requests = requests?;
             let mut request = requests.next().await?;
@@ -72,7 +73,7 @@ impl Replication {
         parts.flatten().boxed()
     }
 
-    /// Asks the follower until it is known which entries of a request it needs.
+    /// Probes the follower until it is clear which of a request's entries it needs.
     async fn compare(&self, request: &Request) -> Result<Comparison, RpcFailure> {
         let [prev, last] =
             [request.prev_log_id, request.last_log_id()].map(|id| id.map_or(0, |id| id.index));
@@ -106,7 +107,8 @@ impl Replication {
         }
     }
 
-    /// Asks whether the follower has the entry at an index, which is not below the preceding entry of `request`.
+    /// Probes whether the follower has the entry at `index`, which must not be lower than the request's preceding
+    /// entry.
     async fn ask(&self, request: &Request, index: Index) -> Result<(Response, Index), RpcFailure> {
         let prev_log_id = match request.prev_log_id {
             prev if prev.map_or(0, |id| id.index) == index => prev,
@@ -127,11 +129,12 @@ impl Replication {
         self.client.send(question)?.reply().await
     }
 
-    /// Records a response of the pipeline, and returns the one for openraft.
+    /// Records a response from the pipeline, and returns the response to pass to openraft.
     fn on_response(&self, response: StreamResponse) -> StreamResponse {
         if let Ok(Err(AppendError::Conflict { log_id: at, .. })) = &response {
-            // The follower has dropped a request, or has lost entries. openraft would take the conflict for one with its
-            // own request, which may have begun earlier. After a failure it repeats that request, which is compared anew.
+            // The follower has dropped a request, or has lost entries. openraft would attribute the conflict to its
+            // original request, which may start at an earlier index. So report a failure instead: openraft then repeats
+            // the request, and it is compared again.
             *self.follower.lock() = FollowerLog::default();
             let why = format!("the peer lacks entry {}", at.index);
             return Err(RpcFailure::Failed(why).into());
@@ -163,8 +166,8 @@ impl AppendTransport for Replication {
     type Sent = PendingAppend;
 
     fn send(&self, request: Request) -> Result<PendingAppend, RPCError<TypeConfig>> {
-        // openraft purges nothing that a running stream has yet to send. A follower that is slower than the writes would
-        // keep the whole log in memory. After a failure it gets a snapshot.
+        // openraft does not purge entries that a running stream has yet to send, so a follower that cannot keep up with
+        // the writes would keep the whole log in memory. Failing the stream makes openraft send a snapshot instead.
         if (request.entries.first()).is_some_and(|first| self.store.is_retired(first.log_id.index))
         {
             return Err(RpcFailure::Failed("the peer is too far behind".to_owned()).into());

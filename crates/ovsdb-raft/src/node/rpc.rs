@@ -26,7 +26,7 @@ use ovsdb_util::blocking::spawn_blocking_work;
 /// Comment in the append requests of a leader that has lost its quorum. An ovn-ic-db follower then knows that it has no
 /// quorum either.
 pub(super) const NO_QUORUM_COMMENT: &str = "no majority";
-/// Minimum time to wait for a reply while nothing makes progress. It applies if the election timer is shorter.
+/// Minimum time to wait for a reply without any progress. The election timer is used instead if it is longer.
 const MIN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Client for requests to all peers.
@@ -41,8 +41,8 @@ pub(super) struct RpcClient {
     pub(super) counters: Arc<Counters>,
     /// Election timer in milliseconds.
     election_timer: AtomicU64,
-    /// Members without announcement that have sent a pre-vote request, and so support pre-votes. The value is the last
-    /// term for whose election the member has granted this server a pre-vote, if any.
+    /// Members that sent no announcement but did send a pre-vote request, and so support pre-votes. The value is the
+    /// last election term for which the member granted this server a pre-vote, if any.
     pre_voters: Mutex<BTreeMap<ServerId, Option<Term>>>,
 }
 
@@ -89,7 +89,7 @@ impl RpcClient {
 
     /// Records that a server has sent a pre-vote request.
     pub(super) fn note_pre_voter(&self, server: ServerId) {
-        // Only members are sent pre-vote requests, and an announcement contains whether its sender supports them.
+        // Only members are sent pre-vote requests, and an announcement already says whether its sender supports them.
         if self.peers.is_member(server) && self.peers.announcement(server).is_none() {
             self.pre_voters.lock().entry(server).or_default();
         }
@@ -102,7 +102,7 @@ impl RpcClient {
         }
     }
 
-    /// Returns the last term for whose election an `ovsdb-server` has granted a pre-vote, if any.
+    /// Returns the last election term for which an `ovsdb-server` granted a pre-vote, if any.
     pub(super) fn granted_pre_vote(&self, server: ServerId) -> Option<Term> {
         self.pre_voters.lock().get(&server).copied().flatten()
     }
@@ -158,8 +158,8 @@ impl RpcClient {
         }
     }
 
-    /// Returns the connection for a snapshot if the reply takes it too, so that the loss of the other connection does not
-    /// repeat the transfer. An ovn-ic-db replies on the connection that it has opened.
+    /// Returns the connection to send a snapshot on, if the reply will come back on the same one. Losing the other
+    /// connection then does not restart the transfer. An ovn-ic-db member replies on the connection that it opened.
     fn snapshot_link(&self, peer: ServerId) -> Option<ConnectionId> {
         let link = self.peers.spare_link_to(peer)?;
         (self.peers.has_extensions(peer) && !self.peers.is_dialled(link)).then_some(link)
@@ -201,7 +201,7 @@ impl RpcClient {
     }
 }
 
-/// Reply to a request that was sent.
+/// The pending reply to a sent request.
 #[derive(Debug)]
 pub(super) struct PendingReply {
     wire: Arc<RpcClient>,
@@ -214,8 +214,8 @@ pub(super) struct PendingReply {
 impl PendingReply {
     /// Waits for the reply. Cancel safe: if the future is dropped, a later call still returns the reply.
     ///
-    /// The timeout measures a lack of progress. It begins again while a long message from or to the peer advances, which
-    /// may be the request itself, or one that the request or its reply waits behind.
+    /// The timeout measures a lack of progress. It restarts whenever a large message to or from the peer advances. That
+    /// message may be the request itself, or one that is ahead of the request or its reply.
     pub(super) async fn reply(&mut self) -> Result<Body, RpcFailure> {
         loop {
             if let Ok(reply) = tokio::time::timeout_at(self.deadline, &mut self.reply).await {

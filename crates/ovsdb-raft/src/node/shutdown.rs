@@ -15,11 +15,11 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum time to wait for the election of the next leader. This server then steps down.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Whether a leadership transfer takes longer than its timeouts for a successor whose disk is slow.
+/// Whether a leadership transfer extends its timeouts for a successor with a slow disk.
 #[derive(Debug, Clone, Copy)]
 enum Patience {
     WaitForSlowDisk,
-    /// The process is about to exit, and the others then elect a leader anyway.
+    /// Do not wait: the process is about to exit, and the other members will then elect a leader anyway.
     None,
 }
 
@@ -36,7 +36,7 @@ async fn wait_for_change(instance: &RaftInstance, deadline: Instant) -> bool {
 
 impl RunningMember {
     /// Transfers the leadership to another member, if this server is the leader and another member can take over. From
-    /// then on, all proposals are rejected. Only the member `to` can take over if it is given.
+    /// then on, all proposals are rejected. If `to` is given, only that member is considered.
     async fn transfer_away(
         &self,
         instance: &RaftInstance,
@@ -67,7 +67,8 @@ impl RunningMember {
         while instance.leads_in() == Some(term) && instance.is_leader() {
             let deadline = self.last_receipt(next, began, patience) + ELECTION_TIMEOUT;
             if !wait_for_change(instance, deadline).await {
-                // A new term would only delay the exit, which tells the others at once that there is no leader.
+                // When exiting, do not start a new term. It would only delay the exit, which tells the other members at
+                // once that the leader is gone.
                 if matches!(patience, Patience::WaitForSlowDisk) {
                     self.step_down(instance, term).await;
                 }
@@ -76,8 +77,8 @@ impl RunningMember {
         }
     }
 
-    /// Returns the time from which a timeout for a successor counts: `began`, or the last time that it reported waiting for
-    /// its disk.
+    /// Returns when the timeout for a successor starts: at `began`, or when the successor last reported that it is
+    /// waiting for its disk.
     fn last_receipt(&self, server: ServerId, began: Instant, patience: Patience) -> Instant {
         let receipt = self.wire.peers.progress(server).receipt;
         match patience {
@@ -158,8 +159,8 @@ impl Node {
         }
     }
 
-    /// Transfers the leadership to the member `to`, or to the one with the newest data. A follower asks its leader for
-    /// that if `to` is given. Does nothing if that member cannot take over.
+    /// Transfers leadership to the member `to`, or by default to the most up-to-date member. If `to` is given, a
+    /// follower forwards the request to its leader. Does nothing if that member cannot take over.
     pub async fn transfer_leadership(&self, to: Option<ServerId>) {
         let Some(instance) = self.member.instance() else {
             return;

@@ -1,4 +1,5 @@
-//! Shows the other members that this one runs while it waits for a slow disk. Once the disk hangs, it stops doing so.
+//! Tells the other members that this one is alive while it waits for a slow disk. Stops doing so once the disk has
+//! stalled.
 
 use std::time::{Duration, Instant};
 
@@ -13,16 +14,17 @@ use super::raft_instance::RaftInstance;
 use crate::entry::ServerId;
 use crate::wire::transport::RECEIPT_INTERVAL;
 
-/// Time after which the receipts for one request end although no call of the disk hangs, unless the election timer is
-/// long. A request can wait for several slow syncs in a row: those of a compaction, a term and its own entries.
+/// Maximum time to send receipts for one request, even if no single disk operation stalls. A long election timer raises
+/// this limit. A request can wait for several slow syncs in a row: for a compaction, for a term and for its own
+/// entries.
 const MAX_RECEIPT_TIME: Duration = STALL_TIME.saturating_mul(3);
-/// Time for which a request must have waited before a hanging call of the disk counts as the cause. The call may be that
-/// of a compaction, which delays no request.
+/// How long a request must have waited before a stalled disk operation counts as the cause. That operation may belong
+/// to a compaction, which does not delay requests.
 const MIN_HANGING_WAIT: Duration = Duration::from_secs(1);
 
 impl RunningMember {
-    /// Sends receipts to the leader while its request waits for the disk, as the replies to its heartbeats wait too. A
-    /// receipt confirms nothing. It only keeps the leader from counting this member as lost, and from repeating itself.
+    /// Sends receipts to the leader while its request waits for the disk, because heartbeat replies are blocked too. A
+    /// receipt acknowledges no entries. It only keeps the leader from counting this member as lost and from resending.
     pub(super) async fn with_receipts<T>(
         &self,
         leader: ServerId,
@@ -50,15 +52,16 @@ impl RunningMember {
         }
     }
 
-    /// Returns whether openraft sends no heartbeats for as long as a slow disk takes: that of this leader, which gets more
-    /// entries than it can queue, or that of the successor in a leadership transfer.
+    /// Returns whether a slow disk is keeping openraft from sending heartbeats. That happens when this leader's write
+    /// queue is full, and while a leadership transfer waits for the successor's disk.
     pub(super) fn are_heartbeats_blocked(&self, instance: &RaftInstance) -> bool {
         instance.log.activity().is_queue_full || self.core.lock().leadership.is_transferring
     }
 
     /// Sends heartbeats in openraft's place.
     pub(super) fn send_heartbeats_directly(&self, instance: &RaftInstance) {
-        // A leadership transfer needs openraft too. So if the disk hangs, only silence gets the cluster another leader.
+        // A leadership transfer also needs openraft. So if the disk has stalled, the only way to get a new leader is to
+        // stop sending heartbeats.
         if self.counters.file.is_stalled() || instance.leads_in() != Some(instance.store.term()) {
             return;
         }
@@ -73,7 +76,8 @@ impl RunningMember {
                 entries: Vec::new(),
                 leader_commit: None,
             };
-            // The reply counts for the quorum when it arrives. Anything else in it is repeated in later replies.
+            // The reply counts toward the quorum when it arrives. Its content can be ignored, because later replies
+            // repeat it.
             tokio::spawn(async move { client.heartbeat(request).await });
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! A snapshot replaces the data and may replace the whole log. That loses nothing, because:
 //!
-//! - It is installed only if it ends after this server's commit index, and its sender is not the leader of an earlier
-//!   term. A late or repeated snapshot cannot take the data back.
+//! - It is installed only if it ends after this server's commit index, and its sender is not a stale leader from an
+//!   earlier term. A late or repeated snapshot cannot roll the data back.
 //! - It contains only committed entries. If the log has another entry at its last index, that entry and all later ones
 //!   can never be committed. If the log has the same entry, the later ones are kept: this server may have confirmed
 //!   them, and the leader may have counted that.
@@ -69,8 +69,7 @@ impl RunningMember {
             };
             if let Err(why) = result {
                 self.warn_limited(|| format!("rejecting snapshot from {from}: {why}"));
-                // The protocol has no reply for a failure. Without a closed connection the leader would wait for
-                // minutes.
+                // The protocol has no reply for a failure. Close the connection, or the leader would wait for minutes.
                 self.wire.peers.close(link);
             }
             next = instance.installing.lock().finish_current();
@@ -106,7 +105,7 @@ impl RunningMember {
         request: InstallSnapshotRequest,
     ) -> Result<(), String> {
         if request.term < instance.store.term() {
-            // The reply contains the later term, on which the sender steps down.
+            // The reply contains the later term, which makes the sender step down.
             return Ok(());
         }
         self.core.lock().timer.heard(Instant::now(), chance());

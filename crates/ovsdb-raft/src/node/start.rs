@@ -1,4 +1,4 @@
-//! Start of a member: its configuration, its connections and its log.
+//! Starts a member: configures it, opens its connections and opens its log.
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -100,8 +100,8 @@ impl NodeConfig {
 }
 
 impl Node {
-    /// Starts a member on its file. Must be called in a runtime. The file is read on a blocking thread, because that
-    /// takes long for a large one. `connections` is `None` if the server has no connections yet.
+    /// Starts a member on its file. Must be called in a runtime. The file is read on a blocking thread, because a large
+    /// file takes a long time to read. `connections` is `None` if the server has no connections yet.
     ///
     /// The future is boxed, so that openraft is compiled in this crate only, not again in each program that awaits it.
     pub fn start(
@@ -143,7 +143,8 @@ impl Node {
             first,
         } = connections;
         for link in peers.links().iter().filter(|link| link.dialled) {
-            // The file may name another transport than the one that has reached this member.
+            // The file may name a different transport from the one that reached this member, so use the working
+            // address.
             for remote in &mut unknown {
                 if members::lead_to_same_socket(remote, &link.address) {
                     remote.clone_from(&link.address);

@@ -1,4 +1,5 @@
-//! The message by which a follower asks its leader to transfer the leadership, for an operator's command at the follower.
+//! The message with which a follower asks its leader to transfer leadership, when an operator runs the command on the
+//! follower.
 
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl RunningMember {
         }
     }
 
-    /// Handles a member's request. The term keeps a delayed request from ending a later leadership.
+    /// Handles a member's request. The term keeps a delayed request from deposing the leader in a later term.
     pub(super) async fn on_transfer_request(
         self: Arc<Self>,
         instance: Arc<RaftInstance>,

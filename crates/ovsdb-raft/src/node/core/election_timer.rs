@@ -9,39 +9,41 @@ use ovsdb_file::MAX_SLOW_SYNC;
 use super::observed_timer::ObservedTimer;
 use crate::raft::VoteSave;
 
-/// Maximum random addition to the election timer, so that members do not start elections at the same time. It is
-/// shorter in proportion for timers below a second.
+/// Maximum random addition to the election timer, so that members do not start elections at the same time. It is scaled
+/// down for timers below a second.
 const MAX_JITTER: Duration = Duration::from_millis(300);
-/// Time that an election takes after the timer: the jitter, and three round trips over a far link.
+/// Expected duration of an election once the timer has expired: the jitter plus three round trips over a high-latency
+/// link.
 const ELECTION_TIME: Duration = Duration::from_millis(750);
-/// Maximum time to handle a received message of the leader, in election timers. After that, its heartbeats count as
+/// Maximum time to handle a message from the leader, in election timers. After that, the leader's heartbeats count as
 /// missing.
 pub(in crate::node) const MAX_HANDLING_TIMERS: u32 = 8;
-/// Delay between the elections of consecutive members after the leader's process has ended.
+/// Delay between successive members' campaigns after the leader's process has exited.
 const RANK_DELAY: Duration = Duration::from_millis(60);
-/// Maximum election timer on which the wait after a lost pre-vote depends. A pre-vote disturbs nobody and needs no disk.
+/// Cap on the election timer when computing the retry delay after a failed pre-vote. Quick retries are harmless,
+/// because a pre-vote disrupts no other server and needs no disk write.
 const MAX_PRE_VOTE_TIMER: Duration = Duration::from_secs(1);
-/// Number of syncs that a voter may need: one that is in progress, and that of its vote.
+/// Number of syncs that a voter may need: the one in progress, and the one that saves its vote.
 const SYNCS_PER_VOTE: u32 = 2;
 
-/// Election timer, and what it depends on.
+/// A member's election deadline, and the state that determines it.
 #[derive(Debug, Clone)]
 pub(in crate::node) struct ElectionTimer {
-    /// Election timer in the log.
+    /// The election timer that is configured in the log.
     timer: Duration,
     /// Estimate of the leader's own election timer, or `None` if the leader is not an `ovsdb-server`.
     observed: Option<ObservedTimer>,
-    /// Time of the leader's last message. Before the first one, the time at which the server started.
+    /// Time of the leader's last message, or the server's startup time if there has been none.
     last_heard: Instant,
-    /// Whether there is no leader: none was heard yet, its process has ended, or it has become a candidate.
+    /// Whether there is no leader: none has been heard from yet, its process has exited, or it has become a candidate.
     leader_gone: bool,
     /// Time at which the server last was connected to a quorum, as follower or leader. `None` if it never was.
     last_quorum: Option<Instant>,
-    /// Whether the member waits for another election timer before each election. For tests.
+    /// Whether the member waits for one extra election timer before each election. For tests.
     delayed: bool,
     /// Time of the next election.
     deadline: Instant,
-    /// The last vote of this server that was given time, if any.
+    /// The most recent vote that `voted` has handled, so that each vote extends the deadline only once.
     last_vote: Option<VoteSave>,
     /// Number of elections that this server has voted in since it last had a leader.
     failed_elections: u32,
@@ -68,18 +70,19 @@ impl ElectionTimer {
         self.timer = timer;
     }
 
-    /// Returns the election timer in the log.
+    /// Returns the election timer that is configured in the log.
     pub(in crate::node) fn timer(&self) -> Duration {
         self.timer
     }
 
-    /// Returns the leader's election timer. With a shorter one, this member would replace a healthy leader.
+    /// Returns the leader's election timer, or the configured one if that is longer. With a shorter timeout, this
+    /// member would depose a healthy leader.
     fn leader_timer(&self) -> Duration {
         let observed = self.observed.as_ref().map(ObservedTimer::timer);
         observed.map_or(self.timer, |observed| observed.max(self.timer))
     }
 
-    /// Postpones the election because a message of the leader has arrived.
+    /// Postpones the election because a message from the leader has arrived.
     pub(in crate::node) fn heard(&mut self, now: Instant, chance: f64) {
         self.last_heard = now;
         self.leader_gone = false;
@@ -87,21 +90,21 @@ impl ElectionTimer {
         self.deadline = now + self.leader_timer() + jitter(self.timer, chance) + self.delay();
     }
 
-    /// Postpones the election because a long message from the leader has made progress. That shows that the server
-    /// runs, but not that it leads, so it does not bring back a leader that is gone.
+    /// Postpones the election because a large message from the leader has made progress. Progress shows that the sender
+    /// is running, but not that it is still the leader, so it is ignored once the leader is gone.
     pub(in crate::node) fn progressed(&mut self, at: Instant, chance: f64) {
         if !self.leader_gone && at > self.last_heard {
             self.heard(at, chance);
         }
     }
 
-    /// Records that the leader runs, but no longer leads.
+    /// Records that the leader is still running, but has stepped down.
     pub(in crate::node) fn leader_resigned(&mut self) {
         self.leader_gone = true;
     }
 
-    /// Postpones the election because of an append request of the leader. `heartbeat` is whether the request is only a
-    /// heartbeat, or `None` if the leader is not an `ovsdb-server`.
+    /// Postpones the election because of an append request from the leader. `heartbeat` is whether the request is only
+    /// a heartbeat, or `None` if the leader is not an `ovsdb-server`.
     pub(in crate::node) fn appended(&mut self, now: Instant, heartbeat: Option<bool>, chance: f64) {
         match heartbeat {
             None => self.observed = None,
@@ -113,7 +116,7 @@ impl ElectionTimer {
         self.heard(now, chance);
     }
 
-    /// Sets whether the member waits for another election timer before each election. For tests.
+    /// Sets whether the member waits for one extra election timer before each election. For tests.
     pub(in crate::node) fn set_delayed(&mut self, delayed: bool, now: Instant, chance: f64) {
         self.delayed = delayed;
         if delayed {
@@ -129,8 +132,8 @@ impl ElectionTimer {
         }
     }
 
-    /// Advances the election because the leader's process has ended. `rank` is the number of remaining members that
-    /// start their elections first. Does nothing if there is no leader.
+    /// Brings the election forward because the leader's process has exited. `rank` is the number of remaining members
+    /// that campaign before this one. Does nothing if there is no leader.
     pub(in crate::node) fn leader_disconnected(&mut self, now: Instant, rank: u32, chance: f64) {
         if !self.leader_gone {
             self.leader_gone = true;
@@ -144,19 +147,19 @@ impl ElectionTimer {
         self.deadline = self.deadline.min(now);
     }
 
-    /// Schedules the next attempt, in case the pre-vote that starts now is lost.
+    /// Schedules a retry, in case the pre-vote that starts now fails.
     pub(in crate::node) fn campaign_started(&mut self, now: Instant, chance: f64) {
         let wait = retry_wait(self.timer.min(MAX_PRE_VOTE_TIMER), chance);
         self.deadline = now + wait.max(RANK_DELAY * 2);
     }
 
-    /// Returns the time in which a pre-vote normally ends. It is shorter than the time between two pre-votes of a member,
-    /// so that one whose pre-votes never succeed does not keep the others waiting.
+    /// Returns how long a pre-vote is expected to take. This is shorter than a member's retry interval, so that a
+    /// member whose pre-votes always fail cannot keep the others from campaigning.
     pub(in crate::node) fn pre_vote_time(&self) -> Duration {
         self.timer.min(MAX_PRE_VOTE_TIMER) / 5
     }
 
-    /// Lets a server that has got this one's pre-vote start its election first.
+    /// Postpones the election so that the server that was just granted a pre-vote can start its election first.
     pub(in crate::node) fn pre_vote_granted(&mut self, now: Instant) {
         self.deadline = self.deadline.max(now + self.pre_vote_time());
     }
@@ -166,10 +169,12 @@ impl ElectionTimer {
         self.deadline = now + RANK_DELAY;
     }
 
-    /// Gives the election in which this server has voted the time to end, unless it has ended or was given time before.
+    /// Extends the deadline so that the election in which this server voted can finish. Does nothing if that election
+    /// is over, or if this vote has already extended the deadline.
     ///
-    /// The next election would void the votes that are still being synced. The other disks are probably as slow as this
-    /// one. In case they are slower, each election that fails doubles the time, up to what the slowest disk needs.
+    /// A new election would invalidate the votes that are still being synced. The other members' disks are probably as
+    /// slow as this one. In case they are slower, the wait doubles with each failed election, up to the time that the
+    /// slowest tolerated disk needs.
     pub(in crate::node) fn voted(&mut self, vote: VoteSave, chance: f64) {
         let has_ended = self.last_quorum.is_some_and(|at| at >= vote.ended);
         if self.last_vote.replace(vote) == Some(vote) || has_ended {
@@ -189,8 +194,7 @@ impl ElectionTimer {
         self.deadline = self.deadline.max(now + wait);
     }
 
-    /// Returns whether heartbeats of the leader may have arrived but not been read yet, because a long message precedes
-    /// them.
+    /// Returns whether heartbeats from the leader may be waiting unread behind a large message.
     pub(in crate::node) fn may_have_unread_heartbeats(&self, now: Instant) -> bool {
         !self.leader_gone && self.silence(now) < self.leader_timer() * MAX_HANDLING_TIMERS
     }
@@ -211,12 +215,12 @@ impl ElectionTimer {
         self.leader_gone
     }
 
-    /// Returns whether there is a leader that is alive. Other candidates are rejected then.
+    /// Returns whether there is a live leader. While there is one, candidates are rejected.
     pub(in crate::node) fn has_leader(&self, now: Instant) -> bool {
         !self.leader_gone && self.silence(now) < self.leader_timer()
     }
 
-    /// Returns the time of the leader's last message. Before the first one, the time at which the server started.
+    /// Returns the time of the leader's last message, or the server's startup time if there has been none.
     pub(in crate::node) fn last_heard(&self) -> Instant {
         self.last_heard
     }
@@ -241,8 +245,8 @@ impl ElectionTimer {
     }
 }
 
-/// Returns the time after which a member without messages from a quorum counts as disconnected. By then the others
-/// have normally elected a leader, and its clients are better off with them.
+/// Returns how long a member may go without hearing from a quorum before it counts as disconnected. By then the other
+/// members have normally elected a leader, and its clients should switch to them.
 pub(super) fn quorum_timeout(timer: Duration) -> Duration {
     timer + timer.min(ELECTION_TIME)
 }

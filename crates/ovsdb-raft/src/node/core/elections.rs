@@ -11,12 +11,12 @@ use crate::wire::message::VoteRequest;
 
 /// Number of heartbeats that a leader sends per election timer.
 const HEARTBEATS_PER_TIMER: u32 = 4;
-/// Size of unhandled messages in bytes from which heartbeats may be delayed. The election is then postponed.
+/// At this many bytes of unhandled messages, heartbeats may be stuck in the backlog, so the election is postponed.
 const LARGE_BACKLOG_BYTES: usize = 8 << 20;
-/// Maximum number of members that campaign before this one when the leader's process has ended.
+/// Maximum number of members that campaign before this one when the leader's process has exited.
 const MAX_RANK: u32 = 16;
-/// Minimum time without a message after which a member cannot become the next leader. A longer election timer replaces
-/// it.
+/// A member that has been silent for this long, or for the election timer if that is longer, is not chosen as the next
+/// leader.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
 
 /// An election that this server has started.
@@ -28,7 +28,7 @@ pub struct LastElection {
     pub reason: ElectionReason,
 }
 
-/// What is due at a member's deadline.
+/// The action to take at a member's deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) enum TimerAction {
     SendHeartbeat,
@@ -36,7 +36,7 @@ pub(in crate::node) enum TimerAction {
     Wait,
 }
 
-/// The handling of a vote request or a pre-vote request.
+/// How to handle a vote request or a pre-vote request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) enum VoteDecision {
     /// The candidate gets the vote if its log is up to date, and if this server has not voted in that term.
@@ -45,7 +45,7 @@ pub(in crate::node) enum VoteDecision {
     ConsiderPreVote,
     /// A vote request gets no reply, because the leader is alive.
     IgnoreWhileLeaderIsAlive,
-    /// A pre-vote request of an earlier term gets no reply.
+    /// A pre-vote request from an earlier term gets no reply.
     IgnoreOutdated,
     /// A pre-vote request gets no reply, because this server is syncing a vote or a term.
     IgnoreWhileSaving,
@@ -73,7 +73,7 @@ impl MemberCore {
             TimerAction::Wait
         } else if raft.is_leader {
             self.next_heartbeat = now + self.timer.timer() / HEARTBEATS_PER_TIMER;
-            // After this server steps down, the next leader needs time for its election.
+            // If this server steps down, it must leave the next leader time to win its election.
             self.timer.postpone(now, chance);
             TimerAction::SendHeartbeat
         } else if raft.is_saving_vote {
@@ -107,8 +107,8 @@ impl MemberCore {
         });
     }
 
-    /// Handles the end of a peer's process. If it was the leader, the other members campaign at once, one after the
-    /// other in the order of their IDs.
+    /// Handles the exit of a peer's process. If the peer was the leader, the other members campaign without waiting for
+    /// the election timer, staggered in the order of their IDs.
     pub fn on_process_ended(
         &mut self,
         raft: &RaftState,
@@ -124,7 +124,7 @@ impl MemberCore {
         }
     }
 
-    /// Returns whether there is a leader that is alive, which may be this server.
+    /// Returns whether there is a live leader, which may be this server.
     pub fn has_leader(&self, raft: &RaftState, now: Instant) -> bool {
         match raft.is_leader {
             true => self.has_replies_of_quorum(raft, now),
@@ -136,7 +136,7 @@ impl MemberCore {
         raft.unhandled_bytes >= LARGE_BACKLOG_BYTES && self.timer.may_have_unread_heartbeats(now)
     }
 
-    /// Records that a server is a candidate. A leader that asks for the votes of a later term no longer leads.
+    /// Records that a server is a candidate. A leader that requests votes for a later term has stepped down.
     pub fn on_candidate(&mut self, raft: &RaftState, from: ServerId, request: &VoteRequest) {
         // A pre-vote request contains the term before the election.
         let election_term = request.term.saturating_add(request.is_prevote.into());
@@ -145,12 +145,13 @@ impl MemberCore {
         }
     }
 
-    /// Decides about a candidate's request. `is_legacy` is whether the candidate is an `ovsdb-server`.
+    /// Decides how to handle a candidate's request. `is_legacy` is whether the candidate is an `ovsdb-server`.
     ///
     /// No decision here can elect two leaders or lose an entry. Two rules prevent that, and openraft applies them
     /// afterwards: a server has one vote in a term, and gives it only to a candidate whose log is at least as up to
-    /// date as its own. This function only keeps requests from openraft, which is the same as losing them. So a wrong
-    /// estimate of the leader's health delays an election or permits a needless one, and does nothing worse.
+    /// date as its own. This function can only withhold a request from openraft, which is equivalent to losing the
+    /// message. So a wrong estimate of the leader's health delays an election or permits a needless one, and does
+    /// nothing worse.
     ///
     /// A vote request is ignored while the leader is alive (Raft dissertation, section 4.2.3). Refusing it would not be
     /// enough: a server that considers a request adopts its term, and its next append reply then deposes the leader. A
@@ -162,8 +163,8 @@ impl MemberCore {
     /// outdated. A candidate in an earlier term has to learn the current one: it may be the only one whose log can win,
     /// and could never get a pre-vote otherwise.
     ///
-    /// A server that is syncing its vote takes part in an election that may still succeed. A pre-vote would let the next
-    /// one void it, and with a slow disk that would happen each time.
+    /// A server that is syncing its vote is taking part in an election that may still succeed. Granting a pre-vote
+    /// would let a new election cancel that one, and with slow disks this would happen every time.
     pub fn on_vote_request(
         &self,
         raft: &RaftState,
@@ -189,8 +190,9 @@ impl MemberCore {
         }
     }
 
-    /// Returns whether a pre-vote request has crossed this server's own, and has to yield to it. If both were granted, the
-    /// two servers would split the votes, which costs several syncs and a part of the election timer.
+    /// Breaks the tie when a pre-vote request crosses this server's own. Returns true if the sender has to yield. If
+    /// both were granted, the two servers would split the vote, which costs several syncs and part of an election
+    /// timer.
     fn wins_tie(
         &self,
         raft: &RaftState,
@@ -207,7 +209,7 @@ impl MemberCore {
     }
 
     /// Returns whether a non-member may act as a leader or a candidate. It may have been added after the last entry of
-    /// this server's log. It must not disturb a leader that is alive, because server IDs can be made up.
+    /// this server's log. It must not disrupt a live leader, because server IDs can be forged.
     pub fn accepts_nonmember(&self, raft: &RaftState, server: ServerId, now: Instant) -> bool {
         // A file with a single member may be an old copy, from before the other members were added.
         raft.leader == Some(server) || !self.has_leader(raft, now) || raft.members.len() <= 1

@@ -1,16 +1,17 @@
-//! What a leader knows of one follower's log, so that it sends no entry that the follower has or is about to receive.
+//! Tracks what a leader knows about one follower's log, so that it sends no entry that the follower has or is about to
+//! receive.
 //!
-//! openraft finds a follower's position by a binary search whose requests contain entries, and after any failure it
-//! starts again at the last confirmed entry. Both repeat megabytes on a link that may need minutes for them. So each
-//! request of openraft is first compared with the knowledge here, and what is unknown is *asked*: by an append request
-//! without entries, whose preceding entry is the one in question.
+//! openraft finds a follower's position with a binary search whose requests carry entries, and after any failure it
+//! restarts at the last acknowledged entry. Both resend megabytes, which can take minutes on a slow link. So each
+//! request from openraft is first checked against the state here. If that is not enough, the leader sends a probe
+//! (`AppendStep::Ask`): an append request without entries, whose preceding entry is the one in question.
 //!
-//! A follower handles the requests of a connection in order. The answer to a question therefore covers all entries that
-//! were sent before it, even those whose reply came too late.
+//! A follower handles the requests on a connection in order. The reply to a probe therefore covers all entries that
+//! were sent before it, even those whose own reply came too late.
 
 use crate::entry::Index;
 
-/// What to do with a request of openraft.
+/// What to do with an append request from openraft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) enum AppendStep {
     /// Ask whether the follower has the entry at this index.
@@ -21,22 +22,22 @@ pub(in crate::node) enum AppendStep {
     SendAfter(Index),
 }
 
-/// Bounds on the end of the leader's entries in a follower's log, in one term.
+/// Bounds on how far a follower's log matches the leader's, valid for one term.
 #[derive(Debug, Default)]
 pub(in crate::node) struct FollowerLog {
     /// Index up to which the follower has confirmed the leader's entries, or 0 if it has confirmed none.
     has: Index,
-    /// Lowest index whose entry the follower neither has nor is about to receive. `None` if none is known. A wrong value
-    /// costs only a question or repeated entries: nothing is reported to openraft because of it.
+    /// Lowest index that the follower neither has nor is about to receive, or `None` if unknown. A wrong value costs
+    /// only an extra probe or resent entries, because nothing that is reported to openraft depends on it.
     lacks: Option<Index>,
     /// Highest index that was reported to openraft as confirmed.
     reported: Index,
-    /// Number of consecutive questions at whose index the follower had an entry of another term.
+    /// Number of consecutive probes that found an entry from a different term in the follower's log.
     conflicts: u32,
 }
 
 impl FollowerLog {
-    /// Begins a request of openraft whose entries follow the index `prev`.
+    /// Starts to handle a request from openraft whose entries follow the index `prev`.
     pub(in crate::node) fn begin(&mut self, prev: Index) {
         // openraft goes back only if a heartbeat has shown that the follower has lost entries.
         if prev < self.reported {
@@ -61,8 +62,8 @@ impl FollowerLog {
             // The follower may have received a snapshot since.
             Some(lacks) if lacks <= prev => AppendStep::Ask(prev),
             Some(lacks) if lacks == lowest => AppendStep::SendAfter(self.has),
-            // Mostly the follower's last entry is the leader's too, and few entries conflict if any do. So the search
-            // goes back from the end in growing steps, but never beyond the middle.
+            // Usually the follower's last entry matches the leader's, and a conflict involves only a few entries. So
+            // the search goes back from the end in exponential steps, but never past the midpoint.
             Some(lacks) => {
                 let step = 1 << self.conflicts.min(32);
                 let middle = lowest + (lacks - lowest) / 2;
@@ -96,7 +97,7 @@ impl FollowerLog {
         self.conflicts = 0;
     }
 
-    /// Records that openraft learns that the follower has the entries up to `last`.
+    /// Records that openraft is being told that the follower has the entries up to `last`.
     pub(in crate::node) fn on_reported(&mut self, last: Index) {
         self.on_present(last);
         self.reported = self.reported.max(last);
@@ -109,8 +110,8 @@ mod tests {
 
     const LEADER_END: Index = 1000;
 
-    /// Handles a request for a follower whose log matches up to `matching` and ends with `end`. Returns the questions
-    /// and the last step, which is `None` for a conflict.
+    /// Handles a request for a follower whose log matches up to `matching` and ends with `end`. Returns the probed
+    /// indexes and the last step, which is `None` for a conflict.
     fn handle(
         log: &mut FollowerLog,
         (prev, last): (Index, Index),

@@ -1,4 +1,4 @@
-//! The snapshots that leaders have sent: one is being installed, and the newest other one waits.
+//! Queues the snapshots that leaders send. While one is being installed, only the newest of the others is kept.
 
 use crate::entry::{Index, ServerId, Term};
 use crate::wire::message::InstallSnapshotRequest;
@@ -8,7 +8,7 @@ use crate::wire::transport::{ConnectionId, MessageMemory};
 pub(in crate::node) struct ReceivedSnapshot {
     /// The connection on which it was received.
     pub(in crate::node) connection: ConnectionId,
-    /// The leader.
+    /// The leader that sent it.
     pub(in crate::node) from: ServerId,
     pub(in crate::node) request: InstallSnapshotRequest,
     pub(in crate::node) _memory: MessageMemory,
@@ -36,7 +36,7 @@ pub(in crate::node) enum InstallAction {
     Install(ReceivedSnapshot),
     /// Nothing: the snapshot waits, or was received before.
     Nothing,
-    /// Close this connection: its snapshot was dropped, and the sender must notice to send a newer one.
+    /// Close this connection. Its snapshot was dropped, and closing tells the sender to send a newer one.
     Close(ConnectionId),
 }
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 use crate::entry::{ServerId, Servers};
 
 /// Time of the last message by member, or `None` if a member has not sent any. Other servers are not stored: server IDs
-/// can be made up, so their number has no limit.
+/// can be forged, so the map could grow without bound.
 #[derive(Debug, Default)]
 pub(in crate::node) struct LastSeen(BTreeMap<ServerId, Option<Instant>>);
 
@@ -19,12 +19,12 @@ impl LastSeen {
         }
     }
 
-    /// Adds a member that was heard just now. Does nothing if the server is a member already.
+    /// Adds a member, and counts it as seen at `now`. Does nothing if the server is already a member.
     pub(in crate::node) fn add_member(&mut self, server: ServerId, now: Instant) {
         self.0.entry(server).or_insert(Some(now));
     }
 
-    /// Stores that a message from a server has arrived. Does nothing if the server is not a member.
+    /// Records that a message from a server has arrived. Does nothing if the server is not a member.
     pub(in crate::node) fn heard(&mut self, server: ServerId, now: Instant) {
         if let Some(last) = self.0.get_mut(&server) {
             *last = Some(now).max(*last);

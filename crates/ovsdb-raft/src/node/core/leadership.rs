@@ -7,14 +7,14 @@ use super::{MemberCore, RaftState};
 use crate::entry::{Index, ServerId};
 use crate::replica::Leadership;
 
-/// Time within which a member that is leaving has certainly repeated its request.
+/// A member that is leaving repeats its request at least once within this time.
 const LEAVE_REQUEST_TIME: Duration = Duration::from_secs(2);
 
-/// How far a member's data is from what was committed when it connected to a quorum.
+/// A member's progress toward the commit index that it learned when it connected to a quorum.
 ///
-/// Until it has that, its clients must use other members: after a start or a partition its data can be arbitrarily old,
-/// and stays so for minutes on a slow link. A member that falls behind later remains connected, or each large
-/// transaction would disconnect its clients.
+/// Until the member has caught up, its clients must use other members: after a restart or a partition its data can be
+/// arbitrarily stale, and stays so for minutes on a slow link. A member that falls behind later remains connected.
+/// Otherwise every large transaction would disconnect its clients.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum CatchUp {
     /// No leader has sent its commit index since the member was last without a quorum.
@@ -25,7 +25,7 @@ enum CatchUp {
     Done,
 }
 
-/// The last report, and what else it depends on.
+/// The leadership status that was last reported to clients, and the inputs for the next report.
 #[derive(Debug, Default)]
 pub(in crate::node) struct LeadershipState {
     reported: Leadership,
@@ -35,11 +35,11 @@ pub(in crate::node) struct LeadershipState {
     pub(in crate::node) is_suspended: bool,
     /// Whether the leadership is being transferred. Proposals are rejected meanwhile.
     pub(in crate::node) is_transferring: bool,
-    /// Whether a leader's request waits for this member's disk, which hangs.
+    /// Whether a request from the leader is blocked on this member's stalled disk.
     pub(in crate::node) is_disk_hanging: bool,
     /// Whether the leader has reported that it has lost its quorum.
     leader_lost_quorum: bool,
-    /// The last known leader. `None` if there was none since the start.
+    /// The last known leader. `None` if there was none since startup.
     last_leader: Option<ServerId>,
     /// Time since which this server accepts proposals as the leader, or `None` if it does not.
     leading_since: Option<Instant>,
@@ -52,14 +52,14 @@ pub(in crate::node) struct LeadershipUpdate {
     pub previous: Option<Leadership>,
     /// Whether this server has just won an election.
     pub has_won: bool,
-    /// Whether the leader is another server than the last known one.
+    /// Whether the leader differs from the last known one.
     pub has_new_leader: bool,
     /// Whether this server is a leader without a quorum, which its heartbeats report.
     pub is_isolated_leader: bool,
 }
 
 impl MemberCore {
-    /// Follows a change of Raft's state, of this one, or of the time.
+    /// Recomputes the report for clients after Raft's state or this member's state has changed, or time has passed.
     pub fn update_leadership(&mut self, raft: &RaftState, now: Instant) -> LeadershipUpdate {
         self.note_added_members(raft, now);
         let mut has_won = false;
@@ -76,7 +76,7 @@ impl MemberCore {
                 self.has_replies_of_quorum(raft, now)
                     || self.became_leader_within(quorum_timeout(self.timer.timer()), now)
             }
-            // A follower whose disk hangs still hears its leader, but gets no new data.
+            // A follower with a stalled disk still receives heartbeats, but cannot apply new data.
             false => {
                 self.timer.has_recent_quorum(now)
                     && !self.leadership.leader_lost_quorum
@@ -94,7 +94,8 @@ impl MemberCore {
             CatchUp::Until(index) if raft.applied_index >= index => CatchUp::Done,
             unchanged => unchanged,
         };
-        // A new leader's commit index can be too low, but an entry of its term follows all committed ones.
+        // A new leader's commit index can be too low, so also wait for an entry from its term, which follows all
+        // committed entries.
         if state.catch_up == CatchUp::Done && raft.applied_term == raft.term {
             self.has_lost_log = false;
         }
@@ -130,13 +131,13 @@ impl MemberCore {
         }
     }
 
-    /// Handles a member's reply to an append request of this leader's term. A late reply counts too.
+    /// Handles a member's reply to an append request in this leader's term. A late reply counts too.
     pub fn on_append_reply(&mut self, from: ServerId, now: Instant) {
         self.last_replies.heard(from, now);
     }
 
-    /// Counts a server that this leader has just added as a follower, since it has confirmed its snapshot. The second
-    /// member is needed for the quorum at once, long before a slow disk lets it confirm its own addition.
+    /// Counts a newly added server as having just replied, since it has acknowledged its snapshot. A cluster's second
+    /// member is needed for the quorum at once, but with a slow disk it acknowledges the entry that adds it much later.
     pub(super) fn note_added_members(&mut self, raft: &RaftState, now: Instant) {
         if raft.is_leader {
             for server in raft.members.keys() {
@@ -151,10 +152,11 @@ impl MemberCore {
         raft.members.len() <= 1 || own + self.followers(raft, now) > raft.members.len() / 2
     }
 
-    /// Returns whether this server, whose disk hangs, should let another member lead.
+    /// Returns whether this leader, whose disk has stalled, should hand leadership to another member.
     ///
-    /// The others must be a quorum by themselves, as it cannot save a vote. A leader that has just won stays for a
-    /// while: if only compactions hang, and on all members, each of them would pass the leadership on at once.
+    /// The other members must form a quorum on their own, because this server cannot save a vote. A newly elected
+    /// leader stays for a while. Otherwise, if only compactions stall, and do so on all members, each new leader would
+    /// pass leadership on at once.
     pub fn may_step_aside(&self, raft: &RaftState, now: Instant) -> bool {
         let won = self.election.as_ref().and_then(|election| election.won);
         raft.is_leader
@@ -162,8 +164,8 @@ impl MemberCore {
             && won.is_none_or(|won| now - won >= ovsdb_file::STALL_TIME)
     }
 
-    /// Returns whether this leader has been able to remove members for so long that all that are leaving have asked it.
-    /// It is able to only after its first entry is committed, which takes long with slow disks.
+    /// Returns whether this leader has accepted removal requests for long enough that every leaving member has sent
+    /// one. A leader accepts them only after its first entry is committed, which takes a long time with slow disks.
     pub fn has_had_time_to_remove(&self, now: Instant) -> bool {
         let limit = self.timer.timer().max(LEAVE_REQUEST_TIME);
         (self.leadership.leading_since).is_some_and(|since| now - since >= limit)
@@ -201,7 +203,8 @@ impl LeadershipState {
         std::mem::replace(&mut self.leader_lost_quorum, quorum_lost) != quorum_lost || is_first
     }
 
-    /// Returns whether this member is connected to a quorum, but lacks entries that were committed before.
+    /// Returns whether this member is connected to a quorum, but still lacks entries that were committed before it
+    /// connected.
     pub(in crate::node) fn is_catching_up(&self) -> bool {
         self.has_quorum && self.catch_up != CatchUp::Done
     }

@@ -8,7 +8,7 @@ use ovsdb_net::address::same_address;
 
 use crate::entry::{Index, ServerId, Servers};
 
-/// Maximum number of joining servers whose first snapshot is remembered. The oldest one is forgotten then.
+/// Maximum number of joining servers whose first snapshot is remembered. At the limit, the oldest one is forgotten.
 const MAX_FIRST_SNAPSHOTS: usize = 32;
 
 /// Reason why a change of membership failed.
@@ -16,7 +16,6 @@ const MAX_FIRST_SNAPSHOTS: usize = 32;
 pub enum ReconfigureError {
     #[error("not leader")]
     NotLeader,
-    /// Another change is in progress.
     #[error("another change of members is in progress")]
     InProgress,
     /// The server to remove is not a member.
@@ -35,14 +34,14 @@ pub enum ReconfigureError {
 pub(in crate::node) enum AddDecision {
     /// Another server is the leader.
     NotLeader,
-    /// The server only wants to know about this cluster, and has not decided to join it.
+    /// The server is only querying this cluster, and has not decided to join it.
     NotJoining,
     AlreadyMember,
     Add,
 }
 
-/// Decides about the request of server `from` to become a member. `is_undecided` is whether it only collects information
-/// about clusters.
+/// Decides how to answer server `from`'s request to become a member. `is_undecided` is whether that server is only
+/// collecting information about clusters.
 pub(in crate::node) fn decide_add_request(
     is_leader: bool,
     members: &Servers,
@@ -62,8 +61,9 @@ pub(in crate::node) fn decide_add_request(
 
 /// The snapshots that joining servers have received from this server.
 ///
-/// Adding a server can fail after its snapshot: the server that it replaces still counts as alive, or a new leader has
-/// yet to commit an entry. It repeats its request each second then, and must not get a snapshot each time.
+/// Adding a server can fail after it has installed its snapshot: the server that it replaces still counts as alive, or
+/// a new leader has yet to commit an entry. The joining server then repeats its request every second, and must not get
+/// a snapshot each time.
 #[derive(Debug, Default)]
 pub(in crate::node) struct FirstSnapshots(VecDeque<(ServerId, Index)>);
 
@@ -76,7 +76,8 @@ impl FirstSnapshots {
         self.0.push_back((server, index));
     }
 
-    /// Returns whether a server needs only entries of a log whose entries follow the index `log_start`.
+    /// Returns whether a server can catch up without another snapshot, from a log whose entries start after
+    /// `log_start`.
     pub(in crate::node) fn suffices(&self, server: ServerId, log_start: Index) -> bool {
         let mut all = self.0.iter();
         all.any(|(known, index)| *known == server && *index >= log_start)
@@ -84,7 +85,8 @@ impl FirstSnapshots {
 }
 
 /// Returns the member that a new server at `address` replaces, or `None` if it replaces none. A member with the same
-/// address has lost its disk. It must be removed first, so that it does not count for the quorum beside its replacement.
+/// address has lost its disk. It must be removed first, so that it and its replacement do not both count toward the
+/// quorum.
 ///
 /// # Errors
 /// If the member is alive, or is the leader itself.
@@ -111,8 +113,8 @@ pub(in crate::node) fn replaced_member(
     Ok(Some(old))
 }
 
-/// Checks that the members that remain when one is replaced can commit its removal. A removal applies even if it is
-/// never committed, and putting the member's file back would then no longer restore the quorum.
+/// Checks that the remaining members can commit the removal of a member that is being replaced. A removal takes effect
+/// even if it is never committed, and restoring the old member's file would then no longer bring back the quorum.
 ///
 /// # Errors
 /// If no majority of them answers.

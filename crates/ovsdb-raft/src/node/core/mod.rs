@@ -1,4 +1,4 @@
-//! The decisions of a member: one state machine without I/O, locks or a clock.
+//! A member's decision logic: a state machine without I/O, locks or a clock.
 //!
 //! Each method of [`MemberCore`] reports an event and returns what the caller has to do. The caller passes the state of
 //! openraft, the time, and a random number from 0 to 1 (`chance`). `testdata/core` shows the rules as scripts.
@@ -37,7 +37,7 @@ use crate::entry::{Index, ServerId, Servers, Term};
 use crate::raft::VoteSave;
 use crate::wire::transport::Progress;
 
-/// Time after the first message of a member that was silent in which the other messages that were held up arrive.
+/// When a silent member is heard from again, its other delayed messages are expected to arrive within this time.
 const DELAYED_ARRIVAL_TIME: Duration = Duration::from_millis(300);
 
 /// The state of openraft, the log and the connections at the time of an event.
@@ -66,11 +66,11 @@ pub(super) struct RaftState {
     pub unhandled_bytes: usize,
     /// Whether a vote or a term is being synced.
     pub is_saving_vote: bool,
-    /// The last vote for a candidate that was synced, if any.
+    /// The most recent vote that this server has synced to disk, if any.
     pub last_vote: Option<VoteSave>,
 }
 
-/// All that a member's decisions depend on, apart from the [`RaftState`].
+/// The state that a member's decisions depend on, apart from the [`RaftState`].
 #[derive(Debug)]
 pub(super) struct MemberCore {
     own_id: ServerId,
@@ -82,14 +82,14 @@ pub(super) struct MemberCore {
     /// Start of this server's last pre-vote, or `None` if there was none or a member has rejected it.
     pub pre_vote_since: Option<Instant>,
     pub last_seen: LastSeen,
-    /// Time at which each member last showed this leader that it follows.
+    /// For each member, the last time it acknowledged this server as leader.
     last_replies: LastSeen,
-    /// Time at which this leader last heard each member again after an election timer of silence.
+    /// For each member, the last time this leader heard from it after at least an election timer of silence.
     last_returns: LastSeen,
     /// Time at which each member last asked for a vote or a pre-vote.
     pub last_campaigns: LastSeen,
     /// Whether this member has started without its log, and has not caught up yet. It may lack entries that were
-    /// committed with its confirmation, so its vote could elect a leader that lacks them too.
+    /// committed with its acknowledgment, so its vote could elect a leader that lacks them too.
     pub has_lost_log: bool,
     pub first_snapshots: FirstSnapshots,
     pub leadership: LeadershipState,
@@ -121,7 +121,7 @@ impl MemberCore {
         }
     }
 
-    /// Follows a change of the members or of the election timer in the log.
+    /// Handles a change to the membership or the election timer in the log.
     pub fn on_settings_changed(
         &mut self,
         raft: &RaftState,
@@ -144,7 +144,7 @@ impl MemberCore {
 
     /// Handles the arrival of any message.
     pub fn on_message(&mut self, from: ServerId, now: Instant) {
-        // Followers send each other nothing, so a new leader has not heard them either.
+        // Followers do not send messages to each other, so to a new leader they would all look silent.
         let is_established =
             self.leadership.reported().leading.is_some() && !self.is_new_leader(now);
         if is_established && self.is_silent(from, now) {
@@ -158,16 +158,17 @@ impl MemberCore {
         !self.was_seen_within(server, self.timer.timer(), now)
     }
 
-    /// Returns whether what arrives from a member now may have been held up by an outage, for any time.
+    /// Returns whether messages that arrive from a member now may have been delayed arbitrarily long by an outage.
     pub fn may_be_delayed(&self, server: ServerId, now: Instant) -> bool {
         let returned = self.last_returns.last(server);
         returned.is_some_and(|at| now - at < DELAYED_ARRIVAL_TIME)
     }
 
-    /// Handles the progress of long messages from and to a member, and the receipts of a member with a slow disk.
+    /// Handles progress on large messages to and from a member, and receipts from a member with a slow disk.
     ///
-    /// Heartbeats and their replies may wait behind such a message for any time, so its progress replaces them. A member
-    /// that has stopped shows none, and a message has an end, so this hides no failure for longer than a transfer.
+    /// Heartbeats and their replies can wait indefinitely behind such a message, so its progress counts in their place.
+    /// A failed member makes no progress, and every message is finite, so this cannot hide a failure for longer than
+    /// one transfer.
     pub fn on_progress(
         &mut self,
         raft: &RaftState,
@@ -181,15 +182,15 @@ impl MemberCore {
                 self.last_replies.heard(server, at);
             }
         }
-        // A leader's receipts do not count. Its heartbeats do not wait behind what it receives, and a leader whose file
-        // has failed receives and rejects forwarded transactions without end.
+        // Receipts from the leader do not count as heartbeats. Its heartbeats are not delayed by the messages that it
+        // receives, and a leader whose file has failed keeps receiving and rejecting forwarded transactions forever.
         if let Some(at) = progress.received.filter(|_| raft.leader == Some(server)) {
             self.timer.progressed(at, chance);
         }
     }
 
-    /// Returns whether a message of a member was received within the last two election timers. An open connection is no
-    /// proof, because another server may use the address by now.
+    /// Returns whether a message from a member was received within the last two election timers. An open connection is
+    /// no proof, because another server may use the address by now.
     pub fn is_alive(&self, server: ServerId, now: Instant) -> bool {
         self.was_seen_within(server, self.timer.timer() * 2, now)
     }

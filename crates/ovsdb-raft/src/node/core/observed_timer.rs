@@ -12,8 +12,7 @@ const HEARTBEATS_PER_TIMER: u32 = 3;
 /// Assumed election timer until two consecutive heartbeats have arrived: the longest initial timer of an
 /// `ovsdb-server`.
 const DEFAULT_TIMER: Duration = Duration::from_secs(5);
-/// Maximum time between two heartbeats. A longer one means that the leader was disconnected, and is reduced to this
-/// value.
+/// Cap on the measured time between two heartbeats. A longer gap means that the leader was disconnected.
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Recent heartbeat intervals of one leader.
@@ -21,8 +20,8 @@ const MAX_INTERVAL: Duration = Duration::from_secs(5);
 pub(in crate::node) struct ObservedTimer {
     /// Time of the last append request, or `None` if it was not a heartbeat.
     last_heartbeat: Option<Instant>,
-    /// Last intervals between two heartbeats, newest first. There are several because the interval after a late
-    /// heartbeat is too short.
+    /// The most recent intervals between heartbeats, newest first. Several are kept because the interval after a late
+    /// heartbeat is misleadingly short.
     intervals: [Option<Duration>; 3],
 }
 

@@ -1,8 +1,8 @@
-//! When a removed server is notified, and when it accepts that.
+//! When a removed server is notified, and when it accepts the notification.
 //!
 //! A running server learns of its removal from its log, or from the `remove_server_reply` that the leader sends when
 //! the removal is committed. A server that was down gets neither, and no member has a reason to contact it. It
-//! campaigns after its start, and the members answer with a [`RemovalNotice`].
+//! campaigns after it restarts, and the members answer with a [`RemovalNotice`].
 
 use std::time::Instant;
 
@@ -18,7 +18,7 @@ pub(in crate::node) struct RemovalState {
     pub has_left: bool,
     /// Whether this server was removed while its process was down.
     pub was_removed_offline: bool,
-    /// Whether this server was a member in the applied entries at any time since the file was opened.
+    /// Whether the applied membership has included this server at any time since the file was opened.
     pub was_member: bool,
     /// Whether the entry that adds this server was lost with the leader that wrote it.
     pub(super) is_join_entry_lost: bool,
@@ -36,13 +36,13 @@ pub(in crate::node) struct RemovalNotice {
     pub all_committed: bool,
 }
 
-/// What follows from a [`RemovalNotice`].
+/// The action to take on a [`RemovalNotice`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) enum NoticeAction {
     Ignore,
     /// This server was never added.
     JoinAgain,
-    /// This server has expected its removal.
+    /// This server was expecting its removal.
     Leave,
     /// The operator has to know that this server was removed while it was down.
     Report {
@@ -72,8 +72,8 @@ impl MemberCore {
         })
     }
 
-    /// Handles a notice. It counts only if this server has lost its quorum, and has no entry that is later than
-    /// the notice: a leader that had added this server since would have sent it one.
+    /// Handles a notice. It counts only if this server has lost its quorum, and has no entry that is newer than the
+    /// notice. If a leader had added this server since, it would have sent such an entry.
     ///
     /// This server's own term proves nothing. A removed server raises it with each election that it starts without
     /// pre-votes, and the cluster never follows, so every later notice would look outdated.
@@ -118,8 +118,8 @@ impl MemberCore {
     pub fn check_removal(&mut self, raft: &RaftState, now: Instant) -> bool {
         let is_member = raft.applied_members.contains_key(&self.own_id);
         self.removal.was_member |= is_member;
-        // Any server can send a reply in the leader's name, but then the heartbeats continue. Those that were in flight
-        // at the time of the reply do not count.
+        // Any server can forge a reply in the leader's name, but the real leader's heartbeats then continue and cancel
+        // the report. Heartbeats that were already in flight at the time of the reply do not count.
         let (last_heard, timer) = (self.timer.last_heard(), self.timer.timer());
         self.removal
             .reported_at

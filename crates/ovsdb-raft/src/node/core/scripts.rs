@@ -1,7 +1,7 @@
 //! Runs the scripts in `testdata/core`. Servers are numbers, the election timer is 1000 ms, and nothing is random.
 //!
 //! `server ID` starts a member of the cluster 1, 2, 3. Each other line is `MILLISECONDS EVENT`, see [`handle`]. The
-//! output has the decision, the new deadline, and the new report for clients.
+//! output has the decision, the new deadline, and the new status that clients see.
 
 use std::time::{Duration, Instant};
 

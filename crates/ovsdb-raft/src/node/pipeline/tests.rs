@@ -82,7 +82,7 @@ impl TestPipeline {
         }
     }
 
-    /// Queues a request with so many entries after the index `prev`.
+    /// Queues a request with `entries` entries after the index `prev`.
     fn request(&self, prev: u64, entries: u64) {
         let entry = |index| {
             to_raft(Entry {
