@@ -18,7 +18,7 @@ pub const VERSION: u32 = 1;
 pub const EXTENSION_MESSAGES: &str = "own-messages";
 /// Feature: supports pre-votes.
 pub const PRE_VOTE: &str = "pre-vote";
-/// Feature: applies the access rules in the database to its own clients, and to those whose transactions it is forwarded.
+/// Feature: applies the access rules in the database to its own clients, and to transactions that are forwarded to it.
 pub const GUARD: &str = "guard";
 /// Feature: also reads the access rules for readers, for renamed zones, and for certificates with any ID.
 pub const GUARD_2: &str = "guard-2";

@@ -25,7 +25,6 @@ impl Frame {
         self.length
     }
 
-    /// Returns whether the frame has no bytes.
     pub fn is_empty(&self) -> bool {
         self.length == 0
     }

@@ -89,7 +89,6 @@ pub struct AppendReply {
     pub prev_log_term: Term,
     /// Number of entries in the request.
     pub n_entries: u64,
-    /// Whether the entries were appended.
     pub result: AppendResult,
 }
 

@@ -34,7 +34,8 @@ use super::frame::{Frame, FrameWriter};
 use crate::entry::{ServerId, Term};
 use crate::fields;
 
-/// Maximum number of members in an object, more than any message has. It bounds the work that an unknown peer can cause.
+/// Maximum number of JSON members in an object. No valid message has this many. The limit bounds the work that an
+/// unknown peer can cause.
 const MAX_MEMBERS: usize = 32;
 
 /// Writer of the object that is a message's parameter.
@@ -57,7 +58,7 @@ impl From<Error> for MessageError {
     }
 }
 
-/// Members that all messages have in common.
+/// The fields that all messages have in common.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Head {
     /// ID of the sender's cluster. Only an add_server_request or an [`ExtensionMessage`] may omit it.
@@ -73,9 +74,7 @@ pub struct Head {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
-    /// Sender, receiver and cluster.
     pub head: Head,
-    /// Content, which depends on the method.
     pub body: Body,
 }
 

@@ -15,9 +15,10 @@ pub struct VoteRequest {
     pub last_log_index: Index,
     /// Term of the candidate's last entry.
     pub last_log_term: Term,
-    /// Whether the leader requested this election. Then its own heartbeats do not prevent a vote.
+    /// Whether the leader requested this election. If so, voters do not ignore the request because of the leader's
+    /// recent heartbeats.
     pub leadership_transfer: bool,
-    /// Whether this is a pre-vote. `ovsdb-server` before 3.3 does not know this member and closes the connection.
+    /// Whether this is a pre-vote. `ovsdb-server` before 3.3 does not know this field and closes the connection.
     pub is_prevote: bool,
 }
 
@@ -73,7 +74,7 @@ impl VoteReply {
     }
 }
 
-/// Request of the leader to start an election, which transfers the leadership to the receiver.
+/// The leader's request that the receiver start an election, which transfers leadership to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BecomeLeader {
     /// Term of the leader.

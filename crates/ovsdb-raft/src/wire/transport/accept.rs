@@ -18,7 +18,7 @@ use super::shared::Shared;
 
 /// Name of peers that connect through a Unix socket, which have no address.
 const UNIX_PEER: &str = "unix";
-/// Error while no TLS keys are configured. They can be added later, from a database.
+/// The error for a TLS connection that arrives before keys are configured. Keys can be added later, from a database.
 const NO_TLS_KEYS: &str = "no TLS keys configured";
 /// Delay after a failed accept, for example because of too many open files.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -28,7 +28,7 @@ enum AcceptedStream {
     Tcp(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
     Unix(UnixStream),
-    /// Connection of a [`super::Network`].
+    /// A connection from a [`super::Network`].
     Other(Stream),
 }
 

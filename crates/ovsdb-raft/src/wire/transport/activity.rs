@@ -1,7 +1,7 @@
 //! Time at which the peer of a connection was last known to be active, for the inactivity probe.
 //!
-//! Raft does not use [`ovsdb_net::probe::Probe`], which has one owner that is told every event. Here reading and writing
-//! are separate futures, and the reader can wait for a long time without polling the socket.
+//! Raft does not use [`ovsdb_net::probe::Probe`], which has a single owner that must see every event. Here reading and
+//! writing are separate futures, and the reader can wait for a long time without polling the socket.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The hosts that may connect to a member, besides those of the other members.
+//! Decides which hosts may connect to a member, in addition to the other members' hosts.
 
 use std::fmt;
 
@@ -8,15 +8,15 @@ use ovsdb_net::peer::Peer;
 
 use super::shared::Shared;
 
-/// Decides about hosts that are not those of members.
+/// The admission policy for hosts that run no known member.
 pub trait PeerAdmission: fmt::Debug + Send + Sync {
-    /// Returns whether a host may talk to this member. `is_new` is whether it has just connected; otherwise it asks to
-    /// join on an open connection.
+    /// Returns whether a host may communicate with this member. `is_new` is whether it has just connected; otherwise it
+    /// asks to join on an open connection.
     fn admits_server(&self, peer: &Peer, is_new: bool) -> bool;
 }
 
 impl Shared {
-    /// Returns whether a host may talk to this member. `peer` is `None` on a Unix socket.
+    /// Returns whether a host may communicate with this member. `peer` is `None` on a Unix socket.
     pub(super) fn admits(&self, peer: Option<&Peer>, is_new: bool) -> bool {
         let (Some(admission), Some(peer)) = (&self.config.admission, peer) else {
             return true;

@@ -16,8 +16,8 @@ use crate::wire::Address;
 /// Configuration of all connections of a member. The default limits suit a database of up to 2 GiB.
 #[derive(Debug, Clone)]
 pub struct TransportConfig {
-    /// Maximum length of a message in bytes, and of all messages from members that are not handled yet. A snapshot is
-    /// one message. In addition to its text, a message takes 24 bytes for each JSON value in it.
+    /// Maximum size of one message in bytes, and also the maximum total size of unhandled messages from members. A
+    /// snapshot is one message. In addition to its text, a message takes 24 bytes for each JSON value in it.
     pub max_message: usize,
     /// Maximum memory for unhandled messages from all non-members together, in bytes.
     pub max_nonmember_bytes: usize,
@@ -50,7 +50,7 @@ pub struct TransportConfig {
     pub network: Option<Arc<dyn Network>>,
     /// Source address of the connections that this server opens, or `None` to let the system choose.
     pub source: Option<Host>,
-    /// Rules for incoming connections from hosts without a member, or `None` to accept all.
+    /// Admission policy for incoming connections from hosts that run no member, or `None` to accept all.
     pub admission: Option<Arc<dyn PeerAdmission>>,
     /// Delay before the first retry of a connection. It doubles with each failure.
     pub initial_retry_delay: Duration,

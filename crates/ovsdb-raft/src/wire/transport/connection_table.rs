@@ -34,9 +34,10 @@ pub(super) struct DialTarget {
     pub(super) address: Address,
     /// ID of the server that has this address, or `None` if it is unknown.
     pub(super) server: Mutex<Option<ServerId>>,
-    /// Common name of the certificate that the server at this address has shown last. `None` without TLS.
+    /// Common name of the certificate that the server at this address last presented. `None` without TLS.
     pub(super) certificate: Mutex<Option<String>>,
-    /// Number of consecutive attempts that have failed although the server was connected to this one.
+    /// Number of consecutive outgoing connection attempts that failed while the peer had an incoming connection to this
+    /// server.
     pub(super) one_way_failures: Mutex<u32>,
     /// Wakes the task of this target before its retry delay ends, because the peer has connected and so is reachable.
     pub(super) retry_now: Notify,
@@ -133,7 +134,8 @@ impl ConnectionTable {
         current.or_else(|| self.last_announcements.get(&server))
     }
 
-    /// Updates the list of members. The last announcements of other servers are dropped, as their number is unlimited.
+    /// Updates the list of members. The last announcements of non-members are dropped, because they could accumulate
+    /// without bound.
     pub(super) fn update_members(&mut self, members: &Servers) {
         self.members.clone_from(members);
         self.last_announcements
@@ -169,7 +171,7 @@ impl ConnectionTable {
         }
     }
 
-    /// Sends the hello_request on connections where it was impossible before, because the cluster was unknown.
+    /// Sends the hello_requests that were held back because the cluster ID was not known yet.
     pub(super) fn send_missing_hellos(&mut self) {
         let ConnectionTable {
             local, connections, ..

@@ -29,7 +29,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum interval between checks for inactivity, so that a change of the probe interval takes effect soon.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Why a peer that sends requests is refused: members send only notifications and probes.
+/// The reason for rejecting a peer that sends requests. Members send only notifications and probes.
 pub(super) const CLIENT_AT_RAFT_PORT: &str = "a database client has connected to a Raft port";
 
 pub(super) fn client_refusal() -> CloseReason {
@@ -46,14 +46,15 @@ pub(super) struct ConnectionTask {
     progress: SharedProgress,
     /// Whether the peer is identified: by its first message, or because this server opened the connection.
     identified: AtomicBool,
-    /// Whether messages count towards the memory of members: the peer is one, or this server opened the connection.
+    /// Whether messages are charged to the members' memory budget: the peer is a member, or this server opened the
+    /// connection.
     uses_member_memory: AtomicBool,
     /// Whether [`ConnectionEvent::Connected`] was sent.
     connected_sent: AtomicBool,
     received_valid_message: AtomicBool,
-    /// The host that has opened the connection. `None` on a Unix socket, and if this server has opened it.
+    /// The host that opened the connection. `None` for a Unix socket, and for a connection that this server opened.
     peer: Option<Peer>,
-    /// Set if the connection is that of a client whom a member hands over. The task ends then.
+    /// Set if a member opened this connection to hand over a client's session. The task then ends.
     pub(super) voucher: OnceLock<Voucher>,
 }
 
@@ -143,7 +144,7 @@ impl ConnectionTask {
             if receipts.on_partial_read(Instant::now()) && self.identified.load(Ordering::Relaxed) {
                 self.queue.push(OverflowPolicy::Heartbeat, receipt());
             }
-            // The rest of a large message may be available at once. Other tasks run first.
+            // The rest of a large message may already be readable, so yield to avoid starving other tasks.
             tokio::task::yield_now().await;
         }
     }
@@ -220,7 +221,7 @@ impl ConnectionTask {
 
     /// Checks the sender of a message and delivers the message.
     async fn accept(&self, message: Message, held: MessageMemory) -> Result<(), CloseReason> {
-        // The connection may be older than the rules.
+        // Check again, because the admission rules may have changed since the connection was opened.
         if matches!(message.body, Body::AddServerRequest(_))
             && !self.shared.admits(self.peer.as_ref(), false)
         {
@@ -276,8 +277,8 @@ impl ConnectionTask {
             while buffer.has_remaining() {
                 match write.write_buf(&mut buffer).await {
                     Ok(0) => return CloseReason::Failed("the socket accepts no data".into()),
-                    // The socket has room again, so the peer's host has taken data. The peer cannot answer a probe that
-                    // follows a long message.
+                    // The socket has room again, so the peer's host has accepted data. This counts as activity, because
+                    // the peer cannot answer a probe that is queued behind a large message.
                     Ok(_) if was_full => {
                         self.activity.update();
                         self.progress.lock().by_kernel = Some(Instant::now());

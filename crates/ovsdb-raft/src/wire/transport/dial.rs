@@ -21,13 +21,14 @@ use crate::entry::ServerId;
 
 /// Duration after which a connection counts as a success, so that the retry delay is reset.
 const STABLE_CONNECTION_TIME: Duration = Duration::from_secs(2);
-/// Number of failed attempts from which a link is one-way. A single one may have begun before the peer was back.
+/// After this many consecutive failed attempts, a link counts as one-way. A single failure may be an attempt that
+/// started before the peer was back up.
 const MIN_ONE_WAY_FAILURES: u32 = 2;
 
 /// Connection that this server opened.
 pub(super) enum DialedConnection {
     Socket(RawConnection),
-    /// Connection of a [`super::Network`].
+    /// A connection from a [`super::Network`].
     Other(Stream),
 }
 

@@ -15,8 +15,8 @@ pub struct ConnectionId(pub u64);
 /// [`ConnectionEvent::Disconnected`].
 #[derive(Debug, Clone)]
 pub enum ConnectionEvent {
-    /// A connection is ready for use. This does not prove that the peer's process responds, because its kernel accepts
-    /// connections.
+    /// A connection is ready for use. This does not prove that the peer's process responds, because the kernel accepts
+    /// connections on its behalf.
     Connected {
         link: ConnectionId,
         /// ID of the peer, or `None` if only its address is known.
@@ -29,9 +29,8 @@ pub enum ConnectionEvent {
     /// A message with a valid format, cluster, sender and receiver.
     Received {
         link: ConnectionId,
-        /// Message, whose head contains the sender.
         message: Message,
-        /// Memory of the message. Keep it for as long as the message.
+        /// The message's share of the memory budget. Keep it for as long as the message.
         held: MessageMemory,
     },
     /// A connection was closed, and the messages that were queued or in flight on it are lost. When the peer's process

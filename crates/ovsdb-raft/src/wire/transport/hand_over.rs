@@ -1,7 +1,7 @@
 //! Connections on which a follower hands a client's session over to the leader.
 //!
-//! The follower opens a connection of its own to the leader's Raft port, and sends one extension message that describes
-//! the client. The leader confirms it or closes the connection. All further bytes are those of the client's session.
+//! The follower opens a dedicated connection to the leader's Raft port, and sends one extension message that describes
+//! the client. The leader confirms it or closes the connection. All further bytes belong to the client's session.
 
 use std::io;
 use std::sync::OnceLock;
@@ -27,18 +27,18 @@ use crate::wire::{Address, Body, Head, Message};
 
 /// The leader's answer if it serves the session.
 const CONFIRMATION: &[u8; 17] = br#"{"accepted":true}"#;
-/// Capacity of the queue of requests. When it is full, the connection is closed.
+/// Capacity of the hand-over request queue. When it is full, a new request's connection is closed.
 const MAX_QUEUED_REQUESTS: usize = 256;
 /// Number of followers that can open sessions at once without reaching the leader's limit of incoming connections.
 const FOLLOWERS: usize = 4;
 /// Timeout for connecting to the leader. There is no second attempt, so the kernel needs time to resend a lost SYN.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Minimum interval between two connections that are closed to see a member's certificate again.
+/// Minimum interval between reconnects that are made to refresh a member's certificate name.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct HandOverState {
-    /// Empty unless this server takes sessions.
+    /// The request queue. Unset unless this server accepts handed-over sessions.
     requests: OnceLock<mpsc::Sender<HandOverRequest>>,
     /// A permit is held for each connection that the leader has not confirmed yet.
     openings: Semaphore,
@@ -55,7 +55,7 @@ impl HandOverState {
     }
 }
 
-/// A member's word for a client.
+/// A client's description, vouched for by a verified member.
 #[derive(Debug, Clone)]
 pub(super) struct Voucher {
     from: ServerId,
@@ -75,14 +75,14 @@ pub struct HandOverRequest {
 }
 
 impl HandOverRequest {
-    /// Confirms the request, and returns the connection with the client's bytes.
+    /// Confirms the request, and returns the connection that carries the client's session.
     pub async fn confirm(mut self) -> io::Result<Stream> {
         self.stream.write_all(CONFIRMATION).await?;
         Ok(self.stream)
     }
 }
 
-/// Returns the description of the client if a message hands one over.
+/// Returns the client's description if the message is a hand-over request.
 pub(super) fn client_in(message: &Message) -> Option<&Bytes> {
     match &message.body {
         Body::Extension(extension) if extension.kind == HAND_OVER => Some(&extension.data),
@@ -91,11 +91,12 @@ pub(super) fn client_in(message: &Message) -> Option<&Bytes> {
 }
 
 impl Shared {
-    /// Checks that the sender of a message is a member, as nothing else may say who a client is. `is_alone` is whether
-    /// the connection has carried nothing else.
+    /// Checks that a hand-over request comes from a member, because only members may vouch for a client's identity.
+    /// `is_alone` is whether the request is the only data that the connection has carried.
     ///
-    /// Server IDs are no secret. So the connection must come from the member's host, and with TLS have the name in the
-    /// certificate of the server that listens at the member's address: the CA also signs the certificates of clients.
+    /// Server IDs are not secret, so the connection must come from the member's host. With TLS, its certificate must
+    /// also have the same name as the certificate presented at the member's address, because the same CA signs client
+    /// certificates.
     pub(super) fn check_voucher(
         &self,
         message: &Message,
@@ -115,10 +116,10 @@ impl Shared {
         let Some(peer) = peer.filter(|peer| self.is_at(member, peer)) else {
             return reject("the connection does not come from the member's address");
         };
-        // While members change to TLS, only one of the two connections may show a certificate.
+        // While members are migrating to TLS, one of the two connections may have no certificate.
         let both_use_tls = is_tls(member) && is_tls(&state.local.address);
         if both_use_tls && peer.certificate != certificate_at(&state, member) {
-            // The member may have got a certificate with another name since this server connected to it.
+            // The member may have a new certificate with a different name by now. Reconnect to find out.
             if self.hand_over.redials.allow().is_some() {
                 let dialled = state.connections_with(head.from).find(|(_, it)| it.dialled);
                 dialled.inspect(|(_, connection)| connection.stop.cancel());
@@ -148,21 +149,21 @@ impl Shared {
 fn certificate_at(state: &ConnectionTable, address: &str) -> Option<String> {
     let target = state.targets.get(&address.parse::<Address>().ok()?)?;
     let name = target.certificate.lock().clone();
-    // A name that is too long for a peer is ignored here as well.
+    // Go through `Peer::new`, so that an overlong name is dropped just as it is for an incoming peer.
     Peer::new([0; 4].into(), name).certificate
 }
 
 impl PeerConnections {
-    /// Returns the requests of members that hand a session over. Only the first call gets any. Without a call, their
-    /// connections are closed.
+    /// Returns the receiver of members' hand-over requests. Only the first call's receiver gets any. Until this is
+    /// called, hand-over connections are closed.
     pub fn hand_over_requests(&self) -> mpsc::Receiver<HandOverRequest> {
         let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let _ = self.shared.hand_over.requests.set(sender);
         requests
     }
 
-    /// Asks a member to serve a client, and returns the connection for the client's bytes. `client` describes it in JSON.
-    /// The caller limits the time.
+    /// Asks a member to serve a client, and returns the connection for the client's session. `client` describes the
+    /// client in JSON. The caller must apply a timeout.
     ///
     /// # Errors
     /// If the member cannot be reached, or does not confirm the request.

@@ -1,4 +1,4 @@
-//! Identity of this server, and checks of the sender and receiver of messages.
+//! This server's identity, and the checks on a message's sender and receiver.
 
 use crate::entry::{ServerId, Servers};
 use crate::wire::{Announcement, Body, ClusterId, Message};
@@ -52,7 +52,7 @@ pub enum PeerRejection {
         /// Announcement of the peer, or `None` if it is an `ovsdb-server`.
         announcement: Option<Announcement>,
     },
-    /// The peer may not hand a session over, for this reason.
+    /// A hand-over request was rejected for this reason.
     #[error("hand-over rejected: {0}")]
     HandOver(&'static str),
     /// The message is for the server with this ID.

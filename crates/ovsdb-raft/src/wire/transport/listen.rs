@@ -30,7 +30,7 @@ pub(super) enum IncomingStream {
     Tcp(TcpStream, SocketAddr),
     /// Connection to a Unix socket.
     Unix(UnixStream),
-    /// Connection of a [`Network`] with its source address.
+    /// A connection from a [`Network`], with its source address.
     Other(Stream, String),
 }
 
@@ -41,7 +41,7 @@ impl Listener {
         }
         let opened = match at {
             ListenAddress::Tcp(address) => open_tcp(*address).map(Listener::Tcp),
-            // `NamedListeners` opens each address of a name.
+            // `NamedListeners` resolves a name, and opens a listener for each of its addresses.
             ListenAddress::Name(..) => Err(io::ErrorKind::InvalidInput.into()),
             ListenAddress::Unix(path) => {
                 let opened = unix::listen(path, LISTEN_BACKLOG);

@@ -1,4 +1,4 @@
-//! Taking received messages within the limits of their length and memory.
+//! Extracts complete messages from received bytes, enforcing the length and memory limits.
 
 use bytes::Bytes;
 use bytes::buf::Limit;

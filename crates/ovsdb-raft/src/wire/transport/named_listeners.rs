@@ -14,16 +14,16 @@ use super::accept::accept_all;
 use super::listen::Listener;
 use super::shared::Shared;
 
-/// Time between two comparisons of the listeners with the addresses of the name.
+/// How often the listeners are updated to match the name's current addresses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// One listener for each address of a name that this machine has.
+/// One listener for each of a host name's addresses that is local to this machine.
 pub(super) struct NamedListeners {
     shared: Arc<Shared>,
     host: Host,
     port: u16,
     use_tls: bool,
-    /// What stops the listener of each address.
+    /// A guard for each open listener, by address. Dropping a guard stops the listener.
     open: BTreeMap<IpAddr, DropGuard>,
 }
 

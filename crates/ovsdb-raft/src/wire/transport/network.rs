@@ -14,7 +14,8 @@ use tokio::sync::mpsc;
 pub enum ListenAddress {
     /// TCP address. An IPv6 address does not accept IPv4 connections.
     Tcp(SocketAddr),
-    /// The addresses of a host name that this machine has, and a port. The name must have resolved.
+    /// A host name and a port. The member listens on those of the name's addresses that are local. The name must
+    /// already be resolved.
     Name(Host, u16),
     /// Path of a Unix socket. An existing socket is replaced if no server is listening on it.
     Unix(PathBuf),

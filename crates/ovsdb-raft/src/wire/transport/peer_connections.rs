@@ -1,4 +1,4 @@
-//! Interface of the transport for the cluster member.
+//! The transport's public interface, which the cluster member uses.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -157,7 +157,7 @@ impl PeerConnections {
         self.shared.state.lock().avoided = avoided;
     }
 
-    /// Sets the cluster ID, and sends the hello_request on connections where it was impossible before.
+    /// Sets the cluster ID, and sends the hello_requests that were held back while it was unknown.
     pub fn set_cluster(&self, cluster: ClusterId) {
         let mut state = self.shared.state.lock();
         state.local.cluster = Some(cluster);
@@ -220,7 +220,7 @@ impl PeerConnections {
         self.push(&route, body)
     }
 
-    /// Shows a server that this one still works on its long message, or waits for the disk.
+    /// Tells a server that this one is still processing its large message, or is waiting for the disk.
     pub fn send_receipt(&self, to: ServerId) {
         let state = self.shared.state.lock();
         if let Some((_, connection)) = state.connection_for(to, OverflowPolicy::Other) {
@@ -269,15 +269,15 @@ impl PeerConnections {
             .map(|(id, _)| id)
     }
 
-    /// Returns the connection that snapshots take to a server, or `None` if it is not connected. Usually that is not the
-    /// one for other messages.
+    /// Returns the connection that is used to send snapshots to a server, or `None` if it is not connected. Other
+    /// messages usually use the other connection.
     pub fn spare_link_to(&self, server: ServerId) -> Option<ConnectionId> {
         let state = self.shared.state.lock();
         let spare = state.connection_for(server, OverflowPolicy::Snapshot);
         spare.map(|(id, _)| id)
     }
 
-    /// Returns the last progress of long messages from and to a server, on its open connections.
+    /// Returns when large messages to and from a server last made progress on its open connections.
     pub fn progress(&self, server: ServerId) -> Progress {
         let state = self.shared.state.lock();
         let connections = state.connections_with(server);
@@ -305,7 +305,7 @@ impl PeerConnections {
         self.shared.state.lock().is_member(server)
     }
 
-    /// Returns whether the rate limit permits another log line that a non-member can cause.
+    /// Returns whether the rate limit allows another log message of the kind that a non-member can trigger.
     pub fn may_log(&self) -> bool {
         self.shared.may_log()
     }
@@ -394,8 +394,8 @@ fn dial_targets(
         .iter()
         .filter(|(server, _)| **server != local.server)
         .map(|(server, address)| (address, Some(*server)));
-    // A joining server knows the members from a snapshot. They may have been replaced since, by servers with other IDs
-    // or transports, so the addresses at which it has found the cluster take precedence.
+    // A joining server knows the members only from a snapshot. They may since have been replaced by servers with other
+    // IDs or transports, so the addresses at which it found the cluster take precedence.
     let is_member = members.contains_key(&local.server);
     let all = known.chain(unknown.iter().map(|address| (address, None)));
     all.filter_map(|(text, server)| match text.parse::<Address>() {
@@ -407,7 +407,7 @@ fn dial_targets(
     })
     .filter(|(address, server)| {
         let is_at = |other: &Address| is_same_socket(address, other);
-        // The settings may have the IP address of a member whose address has a name, or the reverse.
+        // The settings may give an IP address for a member that is listed by name, or the reverse.
         let mut of_members = members.values().filter_map(|text| text.parse().ok());
         let is_repeated = is_member && server.is_none() && of_members.any(|known| is_at(&known));
         !is_repeated && !own.iter().chain(&state.avoided).any(is_at)

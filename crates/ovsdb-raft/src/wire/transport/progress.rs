@@ -1,7 +1,7 @@
-//! Progress of long messages, which shows that a peer works while no other message can get through.
+//! Tracks the progress of large messages, which shows that a peer is alive while no other message can get through.
 //!
-//! A snapshot or a large entry can take minutes on a slow link. The receiver sees its bytes arrive. The sender sees
-//! only that its kernel takes them, so the receiver also sends *receipts* meanwhile.
+//! A snapshot or a large entry can take minutes on a slow link. The receiver sees the bytes arrive. The sender only
+//! sees its own kernel accept them, so the receiver also sends *receipts* during the transfer.
 
 use std::time::{Duration, Instant};
 
@@ -11,28 +11,28 @@ use tokio::net::TcpStream;
 
 /// Minimum time between two receipts, and before the first one. A message that arrives faster gets none.
 pub const RECEIPT_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum number of bytes that the kernel holds for a connection without having sent them. Writing waits then.
+/// Maximum number of unsent bytes that the kernel buffers for a connection. At the limit, writes block.
 const MAX_UNSENT_BYTES: u32 = 64 << 10;
 
-/// Result in a receipt. A receipt has the form of the reply to an inactivity probe, so `ovsdb-server` and earlier
-/// versions count it as activity and drop it.
+/// The `result` value of a receipt. A receipt looks like the reply to an inactivity probe, so `ovsdb-server` and
+/// earlier ovn-ic-db versions count it as activity and otherwise ignore it.
 pub(super) const RECEIPT_RESULT: &[u8] = b"[\"receiving\"]";
 
-/// Last progress of long messages with a peer.
+/// When large messages to and from a peer last made progress.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Progress {
     /// Time at which a part of a long message last arrived from the peer. `None` if none did.
     pub received: Option<Instant>,
     /// Time of the peer's last receipt. `None` if there was none.
     pub receipt: Option<Instant>,
-    /// Time at which the kernel last took a part of a long message for the peer. `None` if it never did. This is all
-    /// that is known of a peer without receipts. It is no proof that the peer runs: the kernel of a stopped process
-    /// accepts data until its buffer is full.
+    /// Time at which the kernel last accepted part of a large message for the peer, or `None` if it never did. For a
+    /// peer that sends no receipts, this is the only sign of progress. It does not prove that the peer is running: the
+    /// kernel of a stopped process accepts data until its buffer is full.
     pub by_kernel: Option<Instant>,
 }
 
 impl Progress {
-    /// Returns the time of the last progress that proves that the peer runs, or `None` if there was none.
+    /// Returns the time of the last progress that proves that the peer is running, or `None` if there was none.
     pub fn by_peer(self) -> Option<Instant> {
         self.received.max(self.receipt)
     }
@@ -77,10 +77,10 @@ impl ReceiptTimer {
     }
 }
 
-/// Keeps the kernel from taking megabytes at once. Their way to the peer could not be observed, and they would delay
-/// the end of the connection after this process has exited.
+/// Keeps the kernel from buffering megabytes of unsent data. That would hide the transfer's progress, and would delay
+/// the close of the connection after this process has exited.
 pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
-    // A failure only hides the progress towards peers without receipts.
+    // If this fails, the only effect is that progress toward peers that send no receipts is hidden.
     let _ = SockRef::from(stream).set_tcp_notsent_lowat(MAX_UNSENT_BYTES);
 }
 

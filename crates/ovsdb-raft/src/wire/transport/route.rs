@@ -1,4 +1,4 @@
-//! The head and the send queue of a message to a peer.
+//! Chooses the head and the send queue for an outgoing message.
 
 use std::sync::Arc;
 

@@ -60,7 +60,7 @@ impl QueueLimits {
 #[derive(Debug)]
 pub(super) struct SendQueue {
     queue: Mutex<Queue>,
-    /// Notifies the connection's task of queued messages or of the end.
+    /// Wakes the connection's task when a message is queued or the queue is closed.
     changed: Notify,
     limits: Arc<QueueLimits>,
 }
@@ -129,7 +129,7 @@ impl SendQueue {
         self.changed.notify_one();
     }
 
-    /// Returns the number of queued messages, and of their bytes without snapshots.
+    /// Returns the number of queued messages, and their size in bytes excluding snapshots.
     pub(super) fn queued(&self) -> (usize, usize) {
         let queue = self.queue.lock();
         (queue.frames.len(), queue.bytes)

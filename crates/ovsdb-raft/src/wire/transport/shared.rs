@@ -138,7 +138,7 @@ impl Shared {
         connection.map_or_else(SharedProgress::default, |it| it.progress.clone())
     }
 
-    /// Returns whether the rate limit permits another log line that a non-member can cause.
+    /// Returns whether the rate limit allows another log message of the kind that a non-member can trigger.
     pub(super) fn may_log(&self) -> bool {
         self.may_log_by(&self.log_limiter)
     }
