@@ -1,4 +1,4 @@
-//! Snapshots of a database, and the application of log entries.
+//! Takes and parses database snapshots, and applies log entries to a database.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,10 +13,9 @@ use ovsdb_engine::{Changes, Version};
 use crate::file::SnapshotMeta;
 use crate::file::create::{without_ephemeral, write_data};
 
-/// Data of the database at one log index. Its text is generated once, when it is first needed.
+/// The database contents at one log index. The JSON text is generated on first use and then cached.
 #[derive(Debug)]
 pub struct DatabaseSnapshot {
-    /// Properties of the snapshot, such as its log index.
     pub meta: SnapshotMeta,
     pub version: Version,
     text: OnceLock<Bytes>,
@@ -46,7 +45,7 @@ impl DatabaseSnapshot {
         })
     }
 
-    /// Returns the text of the snapshot, `[schema, record]`. Generating it takes long for a large database.
+    /// Returns the text of the snapshot, `[schema, record]`. Generating it is slow for a large database.
     pub fn text(&self) -> Bytes {
         let write = || {
             let mut out = Vec::new();

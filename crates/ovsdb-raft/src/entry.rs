@@ -12,7 +12,8 @@ pub type Term = u64;
 /// Index of a log entry, starting at 1. 0 means that there is no entry.
 pub type Index = u64;
 
-/// Addresses of all members by server ID, in the original spelling of the file or message, such as `tcp:IP:PORT`.
+/// The addresses of all members by server ID, such as `tcp:IP:PORT`. They are kept exactly as the file or message
+/// spelled them.
 pub type Servers = BTreeMap<ServerId, String>;
 
 /// Payload of a log entry.
@@ -27,7 +28,7 @@ pub enum Payload {
         /// JSON array of two elements: a schema or `null`, and a transaction record or `null`.
         data: Bytes,
     },
-    /// Members from this entry on.
+    /// The cluster's membership from this entry on.
     Servers(Servers),
     /// Election timer from this entry on, in milliseconds.
     ElectionTimer(u64),

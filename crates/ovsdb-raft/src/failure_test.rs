@@ -1,5 +1,5 @@
-//! Failures that tests trigger with `cluster/failure-test` on a control socket. They have the names and effects of
-//! those in Open vSwitch.
+//! Failures that tests trigger with the `cluster/failure-test` control socket command. Their names and effects are the
+//! same as in Open vSwitch.
 
 use std::sync::OnceLock;
 
@@ -24,7 +24,7 @@ pub enum FailureTest {
     CrashAfterReceivingAppendRequestUpdate,
     /// The process exits when a follower has received a snapshot, before it replies.
     CrashBeforeSendingInstallSnapshotReply,
-    /// A follower waits for another election timer before it starts an election.
+    /// A follower waits for one extra election timer before it starts an election.
     DelayElection,
     /// A candidate sends no vote requests.
     DontSendVoteRequest,
@@ -96,14 +96,14 @@ impl FailureTest {
         }
     }
 
-    /// Returns the failure with a name, or `None` if there is none.
+    /// Returns the failure called `name`, or `None` if there is none.
     pub fn from_name(name: &str) -> Option<FailureTest> {
         let mut all = FailureTest::ALL.into_iter();
         all.find(|test| test.name() == name)
     }
 }
 
-/// Failure that was triggered for a member, if any.
+/// The test failure that is currently armed for a member, if any.
 #[derive(Debug, Default)]
 pub struct ActiveFailureTest(Mutex<Option<FailureTest>>);
 
@@ -127,7 +127,7 @@ impl ActiveFailureTest {
         is_set
     }
 
-    /// Replaces the failure `test` by `next`, if it is set.
+    /// If `test` is the armed failure, replaces it with `next`.
     pub fn replace(&self, test: FailureTest, next: FailureTest) {
         if self.take(test) {
             self.set(Some(next));
@@ -151,7 +151,7 @@ pub fn set_crash_hook(hook: fn()) {
     let _ = CRASH_HOOK.set(hook);
 }
 
-/// Exits the process as a crash does, without finishing anything.
+/// Exits the process abruptly, to simulate a crash.
 pub fn crash(test: FailureTest) -> ! {
     tracing::error!("failure test {}: exiting", test.name());
     if let Some(hook) = CRASH_HOOK.get() {

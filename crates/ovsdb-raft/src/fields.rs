@@ -1,7 +1,7 @@
-//! JSON members that occur in several kinds of records and messages.
+//! Reads and writes the JSON fields that several kinds of records and messages share.
 //!
-//! A reader that returns no `Result` records its error in [`Members`] and returns a placeholder, which the caller must
-//! not use before [`Members::check`] or [`Members::finish`] has succeeded.
+//! A function that does not return a `Result` records its error in [`Members`] and returns a placeholder. The caller
+//! must not use that value until [`Members::check`] or [`Members::finish`] has succeeded.
 
 use bytes::Bytes;
 use ovsdb::json::write::ObjectWriter;
@@ -71,7 +71,7 @@ pub(crate) fn required_string(members: &Members<'_>, name: &'static str) -> Stri
         .unwrap_or_default()
 }
 
-/// Reads a string and converts it by `find`, which returns `None` if it is unknown.
+/// Reads a string and looks it up with `find`, which returns `None` for an unknown string.
 pub(crate) fn required_word<T>(
     members: &Members<'_>,
     name: &'static str,
@@ -166,7 +166,7 @@ pub(crate) fn write_servers(out: &mut Vec<u8>, servers: &Servers) {
 /// Parses the payload of an entry from its JSON members `data` and `eid`, `servers`, `election_timer`. `keep` copies or
 /// shares the text of the data.
 ///
-/// By ovsdb(5), an entry may have several of them. `ovsdb-server` never writes such an entry, so it is an error here.
+/// ovsdb(5) allows several payloads in one entry. `ovsdb-server` never writes such an entry, so it is an error here.
 pub(crate) fn parse_payload(
     members: &Members<'_>,
     keep: impl FnOnce(&[u8]) -> Bytes,

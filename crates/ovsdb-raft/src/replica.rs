@@ -22,13 +22,13 @@ pub struct Leadership {
     pub connected: bool,
 }
 
-/// A member's copy of the database. No function may block, except for a lock.
+/// A member's copy of the database. Methods must not block, except to acquire a lock.
 pub trait Replica: Send + Sync + 'static {
     /// Applies committed entries in order. The replica must skip entries that it has applied before: they are repeated
     /// after the member has reopened its file.
     fn apply(&self, entries: &[Entry]) -> Result<(), Error>;
 
-    /// Replaces all data by that of a snapshot.
+    /// Replaces all data with a snapshot's data.
     fn install(&self, snapshot: &DatabaseSnapshot);
 
     /// Returns the data after the last applied entry, with that entry's index. Returns `None` before the first entry.
@@ -41,11 +41,11 @@ pub trait Replica: Send + Sync + 'static {
 
     fn leadership_changed(&self, leadership: &Leadership);
 
-    /// Delivers a message from a server that supports extension messages. It may not be a member. `held` must be kept
-    /// as long as the message.
+    /// Delivers a message from a server that supports extension messages. The sender is not necessarily a member.
+    /// `held` must be kept as long as the message.
     fn received(&self, from: ServerId, message: ExtensionMessage, held: MessageMemory);
 
-    /// Reports that the connection with a member was lost, and replies with it.
+    /// Reports that a connection to a member was lost, along with any replies that were in flight on it.
     fn disconnected(&self, from: ServerId);
 
     /// Delivers a transaction that an `ovsdb-server` follower has forwarded to this leader.

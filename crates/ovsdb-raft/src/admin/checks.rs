@@ -1,4 +1,4 @@
-//! Decides which commands are allowed, and returns the errors of `ovsdb-server` for the others.
+//! Checks whether a command is allowed. A rejected command gets the same error as in `ovsdb-server`.
 
 use super::AdminError;
 use crate::entry::ServerId;
@@ -9,10 +9,10 @@ use ovsdb_net::address::same_address;
 pub const MIN_ELECTION_TIMER: u64 = 100;
 /// Maximum election timer, in milliseconds.
 pub const MAX_ELECTION_TIMER: u64 = 600_000;
-/// Minimum for the limit of queued messages per connection.
+/// Lowest allowed limit on queued messages per connection.
 pub const MIN_BACKLOG_MESSAGES: usize = 50;
 
-/// Action that removes a member.
+/// How `cluster/kick` removes a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KickAction {
     /// This server is to be removed, so it leaves.
@@ -23,7 +23,7 @@ pub enum KickAction {
     AskLeader(ServerId),
 }
 
-/// Returns how to remove the member with the address `text` or an ID that starts with it.
+/// Decides how to remove a member. `text` is its address or a prefix of its ID.
 ///
 /// # Errors
 /// If there is not exactly one such member, or it cannot be removed at the moment.
@@ -49,7 +49,7 @@ pub fn kick(status: &MemberStatus, text: &str) -> Result<KickAction, AdminError>
     )))
 }
 
-/// Returns the member with the address `text` or an ID that starts with it, which is to become the next leader.
+/// Returns the target of a leadership transfer. `text` is its address or a prefix of its ID.
 ///
 /// # Errors
 /// If there is not exactly one such member, or if it is the leader.
@@ -72,7 +72,7 @@ pub fn leads(status: &MemberStatus) -> Result<(), AdminError> {
     }
 }
 
-/// Returns the member with an address, or the only one whose ID starts with `text`.
+/// Returns the member whose address is `text`, or else the only member whose ID starts with `text`.
 fn find(status: &MemberStatus, text: &str) -> Option<ServerId> {
     let servers = &status.servers;
     let mut at_address = servers.iter().filter(|s| same_address(&s.address, text));
@@ -111,7 +111,7 @@ pub fn leave(status: &MemberStatus) -> Result<(), AdminError> {
 /// Returns the requested election timer in milliseconds, or `None` if it is the current one.
 ///
 /// # Errors
-/// If the timer cannot be changed here, at the moment, or to this value.
+/// If this server is not the leader, another change is pending, or the value is not allowed.
 pub fn election_timer(status: &MemberStatus, text: &str) -> Result<Option<u64>, AdminError> {
     if status.role != Role::Leader {
         let why = "election timer must be changed through leader.";
@@ -136,7 +136,7 @@ pub fn election_timer(status: &MemberStatus, text: &str) -> Result<Option<u64>, 
     Ok(Some(timer))
 }
 
-/// Returns the number at the start of a text, or 0 if there is none. `1500ms` is 1500, as with `atoi()` in C.
+/// Returns the number at the start of `text`, or 0 if there is none. `1500ms` is 1500, as with `atoi()` in C.
 fn leading_number(text: &str) -> u64 {
     let text = text.trim_start();
     let text = text.strip_prefix('+').unwrap_or(text);
@@ -148,7 +148,7 @@ fn leading_number(text: &str) -> u64 {
     }
 }
 
-/// Returns the limits of queued messages and bytes per connection.
+/// Parses the limits on queued messages and bytes per connection.
 ///
 /// # Errors
 /// If the arguments are not valid limits.

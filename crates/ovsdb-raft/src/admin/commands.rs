@@ -38,7 +38,7 @@ pub fn leave(member: &dyn MemberAdmin) -> AdminResult {
     Ok(String::new())
 }
 
-/// Executes `cluster/kick` for a server's address or the start of its ID.
+/// Executes `cluster/kick` for `server`, an address or an ID prefix.
 ///
 /// # Errors
 /// If there is no such server, or it cannot be removed.
@@ -61,10 +61,10 @@ pub fn kick(member: &dyn MemberAdmin, server: &str) -> AdminResult {
     })
 }
 
-/// Transfers the leadership to the member with an address or the start of an ID, or to the one with the newest data.
+/// Transfers leadership to `server` (an address or an ID prefix), or by default to the most up-to-date member.
 ///
 /// # Errors
-/// If there is no such member. Also if none is named and this server is not the leader.
+/// If there is no such member, or if `server` is `None` and this server is not the leader.
 pub fn transfer_leadership(member: &dyn MemberAdmin, server: Option<&str>) -> AdminResult {
     let status = member.status();
     if server.is_none() || status.leader.is_none() {
@@ -78,7 +78,7 @@ pub fn transfer_leadership(member: &dyn MemberAdmin, server: Option<&str>) -> Ad
 /// Executes `cluster/change-election-timer`.
 ///
 /// # Errors
-/// If the timer cannot be changed here, at the moment, or to this value.
+/// If this server is not the leader, another change is pending, or the value is not allowed.
 pub fn change_election_timer(member: &dyn MemberAdmin, milliseconds: &str) -> AdminResult {
     Ok(
         match checks::election_timer(&member.status(), milliseconds)? {
@@ -104,7 +104,7 @@ pub fn set_backlog_threshold(member: &dyn MemberAdmin, messages: &str, bytes: &s
 /// Executes `cluster/failure-test` for all members in the process.
 ///
 /// # Errors
-/// If there is no failure of this name.
+/// If there is no failure with this name.
 pub fn failure_test<'a>(
     members: impl Iterator<Item = &'a dyn MemberAdmin>,
     name: &str,

@@ -1,7 +1,7 @@
-//! Commands `cluster/...` of a control socket, which manage a member.
+//! The `cluster/...` control socket commands, which manage a member.
 //!
 //! [`checks`] decides from the member's status whether a command is allowed, a [`MemberAdmin`] starts to execute it,
-//! and [`commands`] combines both. All replies are those of `ovsdb-server`.
+//! and [`commands`] combines both. The replies are the same as in `ovsdb-server`.
 
 pub mod checks;
 pub mod commands;
@@ -23,7 +23,7 @@ impl AdminError {
 
 /// Administration of one member of a database's cluster.
 ///
-/// No function waits. Longer operations continue in the background, and the status shows their progress. The status may
+/// No method blocks. Longer operations continue in the background, and the status shows their progress. The status may
 /// have changed since a command was checked. In this case the function returns an error.
 pub trait MemberAdmin: Send + Sync {
     fn status(&self) -> MemberStatus;
@@ -56,17 +56,17 @@ pub trait MemberAdmin: Send + Sync {
     /// If the server has not joined yet.
     fn set_backlog_threshold(&self, messages: usize, bytes: usize) -> Result<(), AdminError>;
 
-    /// Starts to transfer the leadership to the member `to`, or to the one with the newest data. Without `to`, this
-    /// server must be the leader.
+    /// Starts to transfer leadership to the member `to`, or by default to the most up-to-date member. Without `to`,
+    /// this server must be the leader.
     ///
     /// # Errors
-    /// If the transfer cannot be started, as always before the server has joined its cluster.
+    /// If the transfer cannot be started. That is always the case until the server has joined its cluster.
     fn transfer_leadership(&self, to: Option<ServerId>) -> Result<(), AdminError> {
         let _ = to;
         Err(AdminError::new("not the leader"))
     }
 
-    /// Prepares a failure for a test, or clears it if `test` is `None`.
+    /// Arms a test failure, or clears it if `test` is `None`.
     ///
     /// # Errors
     /// If this failure is not supported.

@@ -35,9 +35,7 @@ pub enum CreateError {
 /// All records of a new file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewLogFile {
-    /// The first record.
     pub header: Header,
-    /// The records after the header.
     pub records: Vec<Record>,
 }
 
@@ -47,7 +45,7 @@ pub struct NewClusterSpec {
     /// ID of the first member.
     pub server_id: ServerId,
     pub cluster_id: Uuid,
-    /// ID of the initial data, like that of a transaction.
+    /// The entry ID of the initial data. It serves the same purpose as a transaction's ID.
     pub eid: Uuid,
     /// Address at which the first member accepts connections from other members.
     pub local_address: String,
@@ -66,10 +64,11 @@ impl Position {
     /// The position of the initial snapshot of a cluster that replaces no other.
     pub const FIRST: Position = Position { term: 1, index: 1 };
 
-    /// Returns a position after the log of any cluster that ended before `date`, in milliseconds since the epoch. It
-    /// is for a cluster that is created from a backup, as the last index that clients have seen is unknown then.
+    /// Returns a position past the log of any cluster that ended before `date`, in milliseconds since the epoch. A
+    /// cluster that is restored from a backup needs this, because the last index that clients saw is unknown.
     ///
-    /// The index counts microseconds, so the clock makes up for the million indexes that a recovery skips within a second.
+    /// The index is the time in microseconds. A recovery skips a million indexes, so the clock catches up with it
+    /// within a second.
     pub fn by_clock(date: u64) -> Position {
         Position {
             term: 0,
@@ -122,8 +121,8 @@ impl NewLogFile {
         })
     }
 
-    /// Creates the file of a server that is to join the cluster of the members at `remote_addresses`. The server's own
-    /// address among them is left out.
+    /// Creates the file for a server that will join an existing cluster through `remote_addresses`. The server's own
+    /// address is removed from that list.
     pub fn joining(
         identity: Identity,
         remote_addresses: Vec<String>,

@@ -20,7 +20,7 @@ pub struct Position {
 pub struct Entries {
     preceding: Position,
     entries: VecDeque<Arc<Entry>>,
-    /// The few of them that set the members or the election timer.
+    /// The subset of `entries` that changes the membership or the election timer.
     settings: VecDeque<Arc<Entry>>,
 }
 
@@ -47,7 +47,6 @@ impl Entries {
         self.entries.len()
     }
 
-    /// Returns whether there are no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -92,7 +91,7 @@ impl Entries {
         self.entries.iter().skip(skipped).cloned().collect()
     }
 
-    /// Returns the lowest index after which the entries in memory up to `index` have at most `max_bytes` together.
+    /// Returns the lowest `start` such that the in-memory entries in `(start, index]` total at most `max_bytes`.
     pub fn start_of_last_bytes(&self, index: Index, max_bytes: usize) -> Index {
         let count = self.entries.partition_point(|entry| entry.index <= index);
         let mut bytes = 0_usize;
@@ -121,8 +120,8 @@ impl Entries {
         Ok(())
     }
 
-    /// Stores an entry at its index: at the end, or in place of the existing entry there and all after it. If the entry
-    /// does not follow the preceding one, nothing changes.
+    /// Stores an entry at its index, replacing any existing entries from that index on. If the entry does not follow
+    /// the preceding one, nothing changes.
     pub fn replace_from(&mut self, entry: Arc<Entry>) -> Result<(), EntryOrderError> {
         let index = entry.index.saturating_sub(1);
         let previous = match self.term_at(index) {
@@ -227,7 +226,7 @@ pub enum EntryOrderError {
     },
 }
 
-/// Returns the payloads of the entries up to `index`, from the last one.
+/// Returns the payloads of the entries up to `index`, newest first.
 fn newest_first(entries: &VecDeque<Arc<Entry>>, index: Index) -> impl Iterator<Item = &Payload> {
     let count = entries.partition_point(|entry| entry.index <= index);
     entries.range(..count).rev().map(|entry| &entry.payload)

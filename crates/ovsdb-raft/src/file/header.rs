@@ -38,7 +38,6 @@ pub struct SnapshotMeta {
 /// Snapshot that a log starts from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
-    /// Properties of the snapshot.
     pub meta: SnapshotMeta,
     /// JSON array of the schema and a transaction record that inserts all rows.
     pub data: Bytes,
@@ -46,19 +45,18 @@ pub struct Snapshot {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LogStart {
-    /// No log yet: the server is to join the cluster of the members at these addresses.
+    /// There is no log yet, because the server has yet to join the cluster at these addresses.
     Joining {
         /// At least one address, never the server's own.
         remote_addresses: Vec<String>,
     },
-    /// Snapshot that the log continues.
+    /// The log starts after this snapshot.
     Snapshot(Snapshot),
 }
 
 /// The first record of a clustered file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
-    /// Identity of the server that the file belongs to.
     pub identity: Identity,
     pub origin: LogStart,
 }
@@ -68,7 +66,7 @@ impl Header {
         let members = Members::new(json, &"raft header");
         let server_id = fields::required_uuid(&members, "server_id");
         let name = fields::required_string(&members, "name");
-        // If there are several errors, the first one is to be reported.
+        // Check now, so that the first of several errors is the one reported.
         members.check()?;
         let local_address = match members.required("local_address", Kinds::STRING) {
             Some(json) => fields::parse_address(&members, json)?,

@@ -9,9 +9,9 @@ use ovsdb::members::Members;
 use crate::entry::{Entry, Index, ServerId, Term};
 use crate::fields;
 
-/// Note of a server that has finished leaving its cluster.
+/// The note that a server writes when it has finished leaving its cluster.
 pub const LEFT: &str = "left";
-/// Note of a leader that asked another server to take over the leadership.
+/// The note that a leader writes when it asks another server to take over.
 pub const TRANSFER_LEADERSHIP: &str = "transfer leadership";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,7 +130,7 @@ fn parse_body(members: &Members<'_>) -> Result<RecordBody, Error> {
     if index == 0 {
         return Ok(RecordBody::Term(term));
     }
-    // If there are several errors, the first one is to be reported.
+    // Check now, so that the first of several errors is the one reported.
     members.check()?;
     Ok(RecordBody::Entry(Entry {
         term,

@@ -1,8 +1,8 @@
 //! Restores a server's state from the records of its file.
 //!
 //! Records that `ovsdb-server` or `ovsdb-tool check-cluster` rejects are rejected here too, with their position in the
-//! file. Two checks are stricter: a committed entry can only be replaced by an identical one, and an entry of the
-//! snapshot cannot be replaced at all.
+//! file. Two checks are stricter: a committed entry can only be replaced by an identical one, and an entry that the
+//! snapshot includes cannot be replaced at all.
 
 use std::sync::Arc;
 
@@ -34,7 +34,6 @@ pub enum FileMembership {
 /// State of a server, according to its file.
 #[derive(Debug, Clone)]
 pub struct Replayed {
-    /// The first record.
     pub header: Header,
     /// Current term; at least the term of the last entry after the snapshot.
     pub term: Term,
@@ -44,7 +43,7 @@ pub struct Replayed {
     pub leader: Option<ServerId>,
     /// Entries after the snapshot.
     pub entries: Entries,
-    /// Index up to which entries are committed, as far as the file contains it.
+    /// The highest commit index that the file records.
     pub commit_index: Index,
     /// Whether the server has left its cluster.
     pub left: bool,
@@ -119,7 +118,8 @@ impl Replay {
             LogStart::Joining { .. } => Position::default(),
         };
         let term = match &header.origin {
-            // As in `ovsdb-server`, the first leader of a new cluster leads in the term of the initial snapshot.
+            // Start at term 0, so that a new cluster's first leader is elected in the term of the initial snapshot, as
+            // in `ovsdb-server`.
             LogStart::Snapshot(snapshot)
                 if start == Position::FIRST && is_new_cluster_of(&header, snapshot) =>
             {
@@ -148,8 +148,8 @@ impl Replay {
             .map_err(|reason| format!("record {} {reason}", self.records))
     }
 
-    /// Returns whether `entry` follows the end of the log in the same term. Such an entry is valid even if records
-    /// between the two are lost: a term has one leader, which creates one entry for each index.
+    /// Returns whether `entry` directly follows the last entry and has the same term. Such an entry is valid even if
+    /// records between the two are lost: a term has one leader, which creates one entry for each index.
     pub fn continues_with(&self, entry: &Entry) -> bool {
         let last = self.state.entries.last();
         entry.term == last.term && last.index.checked_add(1) == Some(entry.index)

@@ -6,7 +6,7 @@
 use std::error::Error;
 use std::fmt;
 
-/// Precedes a cause in openraft's texts, so that [`error_text`] finds it.
+/// A marker that precedes the cause in openraft's error messages, so that [`error_text`] can find it.
 const CAUSE_PREFIX: &str = "storage: ";
 
 /// The cause of a storage error. Unlike openraft's own type, it does not add the name of a Rust type to the text.

@@ -23,7 +23,8 @@ const MAX_READ_BYTES: usize = 1 << 20;
 /// Free space in the file's queue to wait for before a rejected change is tried again, in bytes.
 const RETRY_SPACE: usize = 4096;
 
-/// What openraft waits for in its log. It handles no message and sends no heartbeat meanwhile.
+/// The disk operations that openraft is blocked on. While it is blocked, it handles no messages and sends no
+/// heartbeats.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LogActivity {
     /// Whether a vote or a term is being synced.
@@ -34,7 +35,7 @@ pub struct LogActivity {
     pub last_vote: Option<VoteSave>,
 }
 
-/// The sync of a vote for this or another server.
+/// When the sync of a vote finished, and how long it took.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VoteSave {
     pub ended: Instant,
@@ -57,16 +58,15 @@ impl LogStore {
         }
     }
 
-    /// Returns what openraft waits for.
     pub fn activity(&self) -> LogActivity {
         *self.activity.lock()
     }
 
     /// Writes the leader of the current term, without waiting for the disk.
     ///
-    /// Raft does not need to remember a leader, and a sync here would be one more in each election. openraft takes a
-    /// saved vote for proof that all earlier entries are on disk. That still holds: the term was synced after them, and
-    /// no entry is appended in a term before its leader is known.
+    /// Raft does not need to remember a leader, and a sync here would add to the cost of every election. openraft
+    /// treats a saved vote as proof that all earlier entries are on disk. That still holds: the term was synced after
+    /// them, and no entry is appended in a term before its leader is known.
     async fn note_leader(&self, term: Term, server: ServerId) -> io::Result<()> {
         while let Err(reason) = self.store.note_leader(term, server) {
             self.wait_for_space(reason).await?;

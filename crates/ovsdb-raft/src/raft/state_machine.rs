@@ -1,4 +1,4 @@
-//! openraft's state machine on a replica of the database.
+//! Implements openraft's state machine on top of the database replica.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -19,7 +19,6 @@ use crate::file::{Position, SnapshotMeta, Store, StoreError};
 use crate::replica::Replica;
 use ovsdb_util::blocking::{block_if_large, run_blocking};
 
-/// Snapshot of openraft.
 pub type Snapshot = openraft::Snapshot<Term, Membership, Arc<DatabaseSnapshot>>;
 type Meta = openraft::SnapshotMeta<Term, Membership>;
 type StoredMembership = openraft::StoredMembership<Term, Membership>;
@@ -82,15 +81,15 @@ fn applied_state_of(snapshot: &SnapshotMeta) -> AppliedState {
     }
 }
 
-/// openraft's state machine on a replica of the database.
+/// openraft's state machine, backed by the database replica.
 pub struct StateMachine {
     replica: Arc<dyn Replica>,
     store: Arc<Store>,
     shared: Arc<SharedState>,
     /// Last snapshot that was requested. Several members may need the same one.
     latest: Weak<DatabaseSnapshot>,
-    /// Snapshot in the file, while the replica is ahead of the applied entries. After the file was reopened, the
-    /// replica may contain entries that the file lacks or has replaced.
+    /// The file's snapshot, kept only while the replica is ahead of the entries that openraft has applied. After the
+    /// file was reopened, the replica may contain entries that the file lacks or has replaced.
     file_snapshot: Option<Arc<DatabaseSnapshot>>,
 }
 
@@ -232,8 +231,8 @@ fn meta(meta: &SnapshotMeta, members_at: Position) -> io::Result<Meta> {
     })
 }
 
-/// Converts a snapshot to openraft's type. OVSDB's snapshots do not contain which entry set the members. If
-/// `members_at` is `None`, the position of the snapshot is used.
+/// Converts a snapshot to openraft's type. OVSDB's snapshots do not record which entry set the members. If `members_at`
+/// is `None`, the position of the snapshot is used.
 pub fn snapshot_of(
     snapshot: Arc<DatabaseSnapshot>,
     members_at: Option<Position>,

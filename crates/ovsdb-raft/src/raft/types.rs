@@ -65,16 +65,16 @@ pub type Membership = openraft::Membership<ServerId, BasicNode>;
 /// Term and index of an entry. Use [`log_id`] and [`position_of`] to convert it.
 pub type LogId = openraft::LogId<Term>;
 
-/// Returns openraft's ID of the entry with a term and an index.
+/// Returns openraft's log ID for a term and an index.
 ///
 /// openraft requires a new leader's term to be later than that of every entry. In OVSDB, the initial snapshot has the
-/// term of the first leader. So openraft sees that snapshot in term 0, which keeps the order of all IDs.
+/// term of the first leader. So openraft sees that snapshot in term 0, which preserves the order of all IDs.
 pub fn log_id(term: Term, index: Index) -> LogId {
     let is_first = Position { term, index } == Position::FIRST;
     LogId::new(if is_first { 0 } else { term }, index)
 }
 
-/// Returns the position of an entry in files and messages.
+/// Converts openraft's log ID to the position that files and messages use.
 pub fn position_of(id: LogId) -> Position {
     if id == LogId::new(0, Position::FIRST.index) {
         Position::FIRST
@@ -115,7 +115,6 @@ pub struct ApplyResponse {
     pub index: Index,
 }
 
-/// Log entry of openraft.
 pub type RaftEntry = openraft::Entry<Term, EntryPayload<ProposalCommand, Membership>>;
 
 /// Converts an entry from openraft's type.

@@ -1,6 +1,6 @@
 //! Status of a member.
 //!
-//! Its `Display` output is that of `cluster/status` in `ovsdb-server`, line by line. As JSON, the status is part of a
+//! Its `Display` output matches `cluster/status` in `ovsdb-server` line by line. As JSON, the status is part of a
 //! database's report. Times are milliseconds before the status was requested.
 
 mod text;
@@ -12,7 +12,8 @@ use crate::entry::{Index, ServerId, Term};
 use crate::file::replay::DEFAULT_ELECTION_TIMER;
 use crate::wire::ClusterId;
 
-/// The text in [`MemberStatus::troubles`] of a member that lacks what was committed when it found its leader.
+/// The text in [`MemberStatus::troubles`] while a member still lacks entries that were committed before it found its
+/// leader.
 pub const CATCHING_UP: &str = "catching up with the leader; clients use other members until then";
 
 /// Status of a cluster's member at one moment.
@@ -62,12 +63,12 @@ pub struct MemberStatus {
     /// Damage that keeps the server from using its file. `None` if there is none.
     #[serde(default)]
     pub damage: Option<FileDamage>,
-    /// The hosts that a server without a cluster cannot ask, and why. Empty for all other servers.
+    /// The hosts that a server without a cluster cannot contact, each with the reason. Empty for all other servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub obstacles: Vec<(String, JoinObstacle)>,
 }
 
-/// Why a server cannot ask another one to be added.
+/// Why a server cannot send its join request to another host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JoinObstacle {
@@ -85,7 +86,7 @@ pub enum JoinObstacle {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileDamage {
     pub error: String,
-    /// The command that lets the member continue with the readable part. `None` if it cannot.
+    /// The command that lets the member continue with the readable part of the file, or `None` if that is not possible.
     pub command: Option<String>,
     /// The end of the log in the readable part. `None` if the member cannot continue with it.
     pub readable: Option<ReadableLog>,
@@ -107,13 +108,13 @@ pub struct ReadableLog {
 pub enum MemberState {
     /// The server has yet to join.
     Joining,
-    /// The server is a member, and has known a leader since its last lost election.
+    /// The server is a member. It is connected to a quorum, or is still starting up or catching up.
     Member,
     Leaving,
     Left,
     /// The server's disk has failed, or contained invalid data.
     Failed,
-    /// The server is a member, but its last election ended without a leader. It tries again.
+    /// The server is a member, but is not connected to a quorum.
     Disconnected,
 }
 
@@ -141,7 +142,7 @@ pub struct Election {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ElectionReason {
-    /// The member received no heartbeat of a leader during its election timer.
+    /// The member's election timer expired without a heartbeat from a leader.
     Timeout,
     /// The leader has transferred its leadership to the member.
     LeadershipTransfer,
@@ -188,12 +189,13 @@ pub struct ServerStatus {
     pub vote: Option<ServerId>,
     /// Progress of the server's log. Only a leader knows it.
     pub progress: Option<PeerLogProgress>,
-    /// Time since the server's last message, in milliseconds. `None` for the reporting member itself.
+    /// Time since the server's last message, in milliseconds. `None` if there was none, and for the reporting member
+    /// itself.
     pub last_message: Option<u64>,
 }
 
 impl ServerStatus {
-    /// Returns the status of a server of which nothing else is known.
+    /// Creates a status with only an ID, an address and a phase.
     pub fn new(id: ServerId, address: &str, phase: Phase) -> ServerStatus {
         ServerStatus {
             id,
@@ -212,7 +214,7 @@ impl ServerStatus {
 pub enum Phase {
     /// The server is a permanent member.
     Stable,
-    /// The server receives the existing log.
+    /// The server is receiving the existing log.
     CatchingUp,
     /// The server has received the log, and waits for another change of members to finish.
     CaughtUp,
@@ -273,7 +275,7 @@ impl MemberStatus {
         entries_after(self.log.applied, self.log.end)
     }
 
-    /// Returns the short name of a server for people: usually the first digits of its ID.
+    /// Returns a server's short display name: usually the first digits of its ID.
     pub fn short_name(&self, server: ServerId) -> String {
         if server == self.server_id {
             return short_name(&self.address, server);

@@ -1,7 +1,7 @@
 //! A clustered file in use: the log entries in memory, and all changes to the file.
 //!
-//! No function that changes the file waits for the disk. Readers see a change at once. Its `done` callback runs on the
-//! log's thread when the change and all earlier ones are on disk. Changes that arrive during a sync share the next one.
+//! Changes never block on the disk, and readers see them at once. A change's `done` callback runs on the log's thread
+//! when the change and all earlier ones are on disk. Changes that arrive during a sync share the next one.
 //!
 //! After a failure, all changes are rejected, because the state in memory may be ahead of the file. The owner must drop
 //! the store and open the file again.
@@ -29,7 +29,7 @@ pub use open::ClusterFile;
 pub use replace::{DataWriter, ReplaceCallback};
 pub use write::TermRecord;
 
-/// Reason why a change was rejected. Nothing has changed then.
+/// Reason why a change was rejected. A rejected change has no effect.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// Too many changes are waiting for the disk. [`Store::on_space`] reports when to try again.
@@ -74,7 +74,7 @@ struct Inner {
     state: Mutex<StoreState>,
     /// Notified when the store may have stopped being [busy](StoreError::Busy).
     replaced: Notify,
-    /// Index up to which entries are no longer sent to followers, or 0 if all are.
+    /// Entries up to this index are no longer sent to followers. 0 if no entry is retired.
     retired: AtomicU64,
 }
 
@@ -100,13 +100,13 @@ impl Store {
         self.state().identity.clone()
     }
 
-    /// Returns `None` while a joining server has not heard of its cluster.
+    /// Returns the cluster ID, or `None` until a joining server has learned it.
     pub fn cluster_id(&self) -> Option<Uuid> {
         self.state().identity.cluster_id
     }
 
-    /// Sets the ID of the cluster that the server is joining, unless it is known. Returns false if another ID is known.
-    /// The file contains the ID from the first snapshot on.
+    /// Sets the ID of the cluster that the server is joining, unless it is already known. Returns false if a different
+    /// ID is known. The ID is written to the file with the first snapshot.
     pub fn set_cluster_id(&self, cluster_id: Uuid) -> bool {
         *self.state().identity.cluster_id.get_or_insert(cluster_id) == cluster_id
     }
@@ -152,7 +152,7 @@ impl Store {
         self.state().entries.range(range, max_bytes)
     }
 
-    /// Returns the lowest index after which the entries in memory up to `index` have at most `max_bytes` together.
+    /// Returns the lowest `start` such that the in-memory entries in `(start, index]` total at most `max_bytes`.
     pub fn start_of_last_bytes(&self, index: Index, max_bytes: usize) -> Index {
         self.state().entries.start_of_last_bytes(index, max_bytes)
     }
@@ -198,7 +198,8 @@ impl Store {
             .unwrap_or(DEFAULT_ELECTION_TIMER)
     }
 
-    /// Returns the election timer once all entries are committed, in milliseconds. `None` if it does not change.
+    /// Returns the election timer that will apply once all entries are committed, in milliseconds, or `None` if no
+    /// change is pending.
     pub fn next_election_timer(&self) -> Option<u64> {
         let last = self.ends().1.index;
         let next = self.state().entries.election_timer_at(last)?;
@@ -213,7 +214,7 @@ impl Store {
         status
     }
 
-    /// Returns the error for which all writes are rejected, or `None` if they are accepted.
+    /// Returns the failure that blocks all writes, or `None` if there is none.
     pub fn failure(&self) -> Option<Arc<LogError>> {
         let failed = self.state().failed.clone();
         failed.or_else(|| self.inner.log.failure())
@@ -224,7 +225,7 @@ impl Store {
         self.inner.log.check();
     }
 
-    /// Notes that the entries up to `through` are to be purged even if a follower is still receiving them.
+    /// Marks the entries up to `through` for purging, even if a follower is still receiving them.
     pub fn retire_through(&self, through: Index) {
         self.inner.retired.fetch_max(through, Ordering::Relaxed);
     }

@@ -22,7 +22,7 @@ pub struct ClusterFile {
     end: LogEnd,
     replayed: Replayed,
     counters: Arc<Counters>,
-    /// Whether this process has just created the file, which is therefore on disk with its name.
+    /// Whether this process has just created the file, in which case the file and its directory are already synced.
     is_new: bool,
 }
 
@@ -55,7 +55,7 @@ impl ClusterFile {
         ClusterFile { counters, ..self }
     }
 
-    /// Creates a new file. There must be none at that path.
+    /// Creates a new file. Fails if the path already exists.
     pub fn create(
         fs: Arc<dyn FileSystem>,
         lock: Lock,
@@ -96,8 +96,8 @@ impl ClusterFile {
         self.end.torn.as_ref()
     }
 
-    /// Saves a copy of the incomplete last record next to the file and returns a message about both
-    /// ([`TornRecord::save`]). Returns `None` if the last record is complete. Blocks.
+    /// Saves a copy of the incomplete last record next to the file and returns a message to log ([`TornRecord::save`]).
+    /// Returns `None` if the last record is complete. Blocks.
     pub fn save_torn(&self) -> Option<String> {
         self.torn().map(|torn| torn.save(self.path()))
     }

@@ -1,21 +1,21 @@
-//! Replaces the snapshot in the file: by a newer one of this server's own state, or by one of the leader.
+//! Replaces the file's snapshot, either with a newer local one (compaction) or with one from the leader.
 //!
 //! The new file is written while the old log is in use. If the old log does not contain the last entry of the leader's
-//! snapshot, new entries and commit indexes wait until the new file is in place: after the old entries, they would be
-//! wrong.
+//! snapshot, new entries and commit indexes wait until the new file is in place, because they would be invalid after
+//! the old entries.
 //!
 //! # Why a crash loses nothing
 //!
-//! Until the rename the old file is valid and has all that was confirmed. The new file consists of the snapshot, a
-//! `LogTail`, and a copy of what the old file has received since. The tail is taken and the replacement is queued under
-//! the store's lock, which each change holds too. So a change is either in the tail or in the copy.
+//! Until the rename the old file is valid and contains everything that was acknowledged. The new file consists of the
+//! snapshot, a `LogTail`, and a copy of what the old file has received since. The tail is taken and the replacement is
+//! queued under the store's lock, which each change holds too. So a change is either in the tail or in the copy.
 //!
-//! The tail has the term and the vote besides the entries. Without them, a server that restarts on the new file could
-//! vote a second time in its term.
+//! The tail also contains the term and the vote. Without them, a server that restarts on the new file could vote a
+//! second time in its term.
 //!
 //! Terms and votes never wait for the new file. They are valid after either log, so they go to the old file and are
-//! copied. The callbacks of changes that do wait run only after they are in the new file, so no entry is confirmed that
-//! a crash could take back with the rename.
+//! copied. The callbacks of changes that do wait run only after they are in the new file, so a crash that undoes the
+//! rename cannot lose an acknowledged entry.
 
 use std::sync::{Arc, MutexGuard};
 
@@ -104,8 +104,8 @@ impl Store {
         Ok(())
     }
 
-    /// Installs the first snapshot of a joining server, from the leader of `term`. The new file has that term too, which
-    /// saves the sync for it.
+    /// Installs a joining server's first snapshot, sent by the leader of `term`. The new file also records that term,
+    /// which saves a separate sync.
     pub fn install_first(
         &self,
         term: Term,
@@ -117,7 +117,7 @@ impl Store {
         self.install(meta, data, done)
     }
 
-    /// Returns a future that is ready when a replacement has ended after this call.
+    /// Returns a future that completes the next time a replacement finishes.
     pub fn replaced(&self) -> impl Future<Output = ()> {
         self.inner.replaced.notified()
     }
@@ -186,8 +186,8 @@ impl Inner {
             }
             return self.submit_held(state);
         };
-        // After a failed compaction, the old log stays in use. But a log that the leader's snapshot was to replace is
-        // no longer in memory, so the store has failed.
+        // After a failed compaction, the old log stays in use. But if the leader's snapshot was replacing the whole
+        // log, the old entries are already gone from memory, so the store has to fail.
         let Some(held) = state.held.take() else {
             return;
         };
@@ -198,8 +198,8 @@ impl Inner {
 
     /// Submits the changes that were waiting for the new log.
     ///
-    /// The caller keeps the lock from the end of the replacement on. Otherwise the next installation could begin in
-    /// between, and the changes that wait for its file would be written to this one.
+    /// The caller must hold the lock from the moment the replacement ends. Otherwise the next installation could begin
+    /// in between, and the changes held for that installation's file would be written to this one.
     fn submit_held(self: &Arc<Self>, mut state: MutexGuard<'_, StoreState>) {
         let Some(held) = state.held.take() else {
             return;
@@ -236,7 +236,7 @@ impl Inner {
     }
 }
 
-/// Returns the properties of a snapshot at `index`, according to the log.
+/// Builds the metadata for a snapshot at `index` from the log.
 fn own_snapshot(state: &StoreState, index: Index) -> Result<SnapshotMeta, StoreError> {
     let Some(snapshot) = &state.snapshot else {
         return Err(invalid("the server has not joined a cluster"));

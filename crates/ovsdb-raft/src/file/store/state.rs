@@ -28,12 +28,13 @@ pub(super) struct StoreState {
     pub(super) replacing: Option<Index>,
     /// Changes that must wait until a whole new log is in place. `None` if changes are written directly.
     pub(super) held: Option<HeldWrites>,
-    /// Error for which all changes are rejected, if the log itself does not report one.
+    /// A failure that blocks all changes, for cases that the log itself does not report.
     pub(super) failed: Option<Arc<LogError>>,
 }
 
 impl StoreState {
-    /// Checks what holds after each change. Files and changes that would break it are rejected with errors before.
+    /// Asserts the invariants that hold after each change. Files and changes that would violate them are rejected
+    /// earlier, with an error.
     pub(super) fn debug_check(&self) {
         let snapshot = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
         let (preceding, last) = (self.entries.preceding(), self.entries.last());
@@ -58,7 +59,7 @@ impl StoreState {
         );
     }
 
-    /// Moves to `term` if it is newer, without a vote and a leader, like a replay of the file.
+    /// Advances to `term` if it is newer, and clears the vote and the leader, as a replay of the file would.
     pub(super) fn note_term(&mut self, term: Term) {
         if term > self.term {
             (self.term, self.vote, self.leader) = (term, None, None);

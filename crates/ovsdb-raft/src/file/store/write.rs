@@ -13,7 +13,7 @@ use crate::file::record::{LEFT, Record, RecordBody, write_entry};
 /// Approximate size of a record without an entry, in bytes.
 const SMALL_RECORD_SIZE: usize = 150;
 
-/// Information about a term that a server saves.
+/// A term, vote or leader that a server saves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TermRecord {
     /// The term has begun, and the server has not voted in it.
@@ -41,7 +41,7 @@ impl TermRecord {
     }
 }
 
-/// Logs that a change is valid in, while a leader's snapshot replaces the whole log.
+/// Which log a change may be written to while a leader's snapshot is replacing the whole log.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum WriteScope {
     /// Only the new log, after its snapshot.
@@ -185,7 +185,8 @@ impl Store {
     }
 
     /// Sets the index up to which entries are committed. It is written with the next entries or by
-    /// [`Store::write_commit`]: after a restart, the server learns it from the other members anyway.
+    /// [`Store::write_commit`]. The delay is harmless: after a restart, the server learns it from the other members
+    /// anyway.
     pub fn commit(&self, index: Index) -> Result<(), StoreError> {
         let state = &mut *self.state();
         let last = state.entries.last().index;

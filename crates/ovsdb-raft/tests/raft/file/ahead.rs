@@ -1,4 +1,5 @@
-//! A replica that has applied entries which its file lacks: other members committed them while this disk was full.
+//! A replica that has applied entries that its file lacks, because other members committed them while this server's
+//! disk was full.
 
 use std::sync::Arc;
 

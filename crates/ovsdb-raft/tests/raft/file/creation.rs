@@ -1,4 +1,4 @@
-//! The parameters of new files.
+//! Validation of the parameters for new files.
 
 use ovsdb_engine::Version;
 use ovsdb_raft::file::{Identity, NewClusterSpec, NewLogFile, Position};

@@ -43,7 +43,7 @@ impl ObservedState {
         }
     }
 
-    /// Returns whether a file in this state can be what a store in the state `store` has left.
+    /// Returns whether a store in the state `store` could have left a file in this state.
     pub fn can_result_from(&self, store: &ObservedState) -> bool {
         let start = self.start.0;
         let known = start == store.start.0 || store.log.get(&start) == Some(&self.start.1);

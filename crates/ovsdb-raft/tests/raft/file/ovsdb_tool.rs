@@ -1,4 +1,4 @@
-//! Stands in for the checks by `ovsdb-tool`, which `cargo test` must not need.
+//! No-op stand-ins for the `ovsdb-tool` checks, because `cargo test` must not depend on that program.
 //!
 //! `tests/system/ovn/raft/file` runs the tests that call these functions a second time, with the real program.
 

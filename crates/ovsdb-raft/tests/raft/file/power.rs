@@ -28,7 +28,7 @@ struct StoreHistory {
     store: Option<Store>,
     /// States of the store after each change.
     history: Vec<HistoryEntry>,
-    /// States without the snapshot that is being installed.
+    /// The states that the file can have if the snapshot that is being installed is lost.
     history_without_install: Vec<HistoryEntry>,
     installing: Option<bool>,
     changes: u64,

@@ -144,7 +144,7 @@ fn new_cluster_starts_one_term_before_its_snapshot() {
         replay.finish().term
     };
     let first = Position::FIRST;
-    // So its first leader leads in the term of the snapshot, as in `ovsdb-server`.
+    // A new cluster starts at term 0, so its first leader gets the snapshot's term, as in `ovsdb-server`.
     assert_eq!(term(first, &[1], &[]), 0);
     assert_eq!(term(first, &[1], &[RecordBody::Term(4)]), 4);
     assert_eq!(term(first, &[2], &[]), 1);

@@ -1,4 +1,4 @@
-//! Single cases of a file in use.
+//! Individual scenarios for a `Store`.
 
 use std::sync::{Arc, mpsc};
 
@@ -211,7 +211,7 @@ fn leader_does_not_replace_entries_in_its_file() {
         (4, None, 1)
     );
 
-    // The last entry is just becoming part of the snapshot.
+    // The last entry is part of a snapshot that is still being written.
     let path = dir.path().join("c.db");
     let store = start(&path);
     append(&store, &rows(3, 8..=12));

@@ -172,14 +172,14 @@ async fn votes_and_pre_votes_contain_the_right_term() {
     ask(ic_db, request(12, 7, false), None);
 }
 
-/// Otherwise a crash could revoke a term or a vote that other members rely on.
+/// If a reply did not wait, a crash could revoke a term or a vote that other members rely on.
 #[tokio::test(flavor = "multi_thread")]
 async fn replies_wait_for_the_disk() {
     let mut member = Member::start().await;
     member.legacy.send("append_request", heartbeat(5));
     assert_eq!(member.legacy.reply(), appended(5, 7, 0, 8, "OK"));
     member.block_vote(6);
-    // This request gets no reply at all, as its election would void the vote.
+    // This pre-vote request gets no reply at all, because a new election would cancel the vote that is being synced.
     member.legacy.send("vote_request", request(6, 7, true));
     let snapshot = json!({"term": 5, "last_index": 7, "last_term": 4, "last_eid": id(0x700).to_string(),
         "last_servers": {id(1).to_string(): format!("tcp:{}", member.addresses[0])}, "election_timer": 1000,
@@ -202,7 +202,7 @@ async fn blocked_sync_is_slow_at_first_and_then_a_failure_until_it_returns() {
     let began = Instant::now();
     member.block_vote(6);
     let failure = || member.node.file_status().and_then(|status| status.failed);
-    // The disk is slow after one second, until it counts as hanging.
+    // The disk counts as slow after one second, and as stalled after `STALL_TIME`.
     std::thread::sleep(Duration::from_millis(1100));
     let is_slow = member.node.is_busy(id(1)) == Some(true);
     assert!(is_slow || began.elapsed() >= ovsdb_file::STALL_TIME);
@@ -288,9 +288,11 @@ async fn issue_with_a_peer_is_cleared_by_a_valid_message() {
     wait_until("the end of the issue", || troubles().is_empty());
 }
 
-/// openraft does not see that write. The member would answer heartbeats for ever, but take no entry.
+/// openraft does not see the write of the commit index. Without reopening the file, the member would answer heartbeats
+/// forever, but accept no entries.
 ///
-/// With a second worker, the member could close the file while a stalled thread still holds the heartbeat's reply.
+/// With a second worker thread, the member could close the file while a stalled thread still holds the heartbeat's
+/// reply.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn failed_write_of_the_commit_index_reopens_the_file() {
     let mut member = Member::start().await;

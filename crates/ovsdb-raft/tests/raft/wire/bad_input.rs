@@ -98,7 +98,7 @@ impl Pair {
 async fn wait_for_end(stream: &mut TcpStream) {
     let mut rest = Vec::new();
     let end = tokio::time::timeout(DEADLINE, stream.read_to_end(&mut rest)).await;
-    // Unread data turns the end into a connection reset.
+    // The read may fail, because closing a socket with unread data resets the connection.
     let _ = end.expect("the connection is closed");
 }
 

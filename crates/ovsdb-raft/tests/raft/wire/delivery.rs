@@ -146,7 +146,7 @@ async fn concurrent_senders_preserve_their_order() {
         let peers = peers.clone();
         tokio::spawn(async move {
             for number in 0..MESSAGES_PER_SENDER {
-                // Most messages are written directly. Some long ones are queued and fill the socket.
+                // Most messages are short. A few long ones fill the socket buffer, so that the send queue backs up.
                 let length = match (number + sender) % 97 {
                     0 => 200_000,
                     rest => rest * 7,

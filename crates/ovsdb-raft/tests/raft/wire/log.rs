@@ -35,12 +35,12 @@ async fn rejections_are_logged_with_a_rate_limit() {
         .with_writer(move || writer.clone())
         .finish();
     tracing::subscriber::set_global_default(subscriber).expect("the only one");
-    // Another thread may have found a log statement disabled meanwhile.
+    // Another thread may already have cached a log statement as disabled.
     tracing::callsite::rebuild_interest_cache();
     let start = Instant::now();
     let address = reserve("127.0.0.1");
     let members = Servers::new();
-    // The name separates its lines from those of other tests.
+    // The database name distinguishes this test's log lines from those of other tests.
     let member = LocalMember {
         db: "logged".into(),
         ..local(1, address)
