@@ -1,4 +1,4 @@
-//! Carries out schema conversions in a cluster. `core::conversion` decides about each step.
+//! Carries out schema conversions in a cluster. `core::conversion` decides each step.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +25,7 @@ use super::core::conversion::{Conversion, ConversionEvent, ConversionStep, Conve
 use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::CommitCallback;
 
-/// Interval at which a committed conversion checks the applied index. Not each entry causes a notification.
+/// Interval for polling the applied index once a conversion is committed. Not every entry triggers a notification.
 const INDEX_INTERVAL: Duration = Duration::from_millis(50);
 
 impl ClusteredDatabase {
@@ -45,7 +45,7 @@ impl ClusteredDatabase {
         self.convert_if(schema, |_| Ok(())).await
     }
 
-    /// Converts the data like [`ClusteredDatabase::convert`] if `check` accepts the rows that are converted.
+    /// Like [`ClusteredDatabase::convert`], but converts only if `check` accepts the current data.
     pub async fn convert_if(
         &self,
         schema: Arc<Schema>,
@@ -186,7 +186,7 @@ impl ClusteredDatabase {
             loop {
                 let changed = self.service.database_changes().notified();
                 tokio::pin!(changed);
-                // Changes count from here on, so that none is missed after the check.
+                // Register for notifications before the check, so that no later change is missed.
                 changed.as_mut().enable();
                 if self.version().is_some_and(|version| condition(&version)) {
                     return;
@@ -204,8 +204,8 @@ impl ClusteredDatabase {
         }
     }
 
-    /// Waits for a future. Returns false if `timeout` passes in which no long message from or to the leader makes
-    /// progress. The converted data is one message, which takes any time on a slow link.
+    /// Waits for a future. Returns false if no long message from or to the leader has made progress for `timeout`. The
+    /// converted data is a single message, which can take arbitrarily long on a slow link.
     async fn unless_stalled(&self, timeout: Duration, wait: impl Future) -> bool {
         tokio::pin!(wait);
         while tokio::time::timeout(timeout, &mut wait).await.is_err() {
@@ -301,12 +301,13 @@ async fn run_step(
         ConversionStep::AwaitSchema(timeout) => {
             let mut checked: Option<Arc<Schema>> = None;
             let has_arrived = |version: &Version| {
-                // Each commit calls this, and only a new schema is worth a comparison.
+                // This runs after every commit, so compare the schema only if it has changed.
                 let previous = checked.replace(version.schema().clone());
                 previous.is_none_or(|it| !Arc::ptr_eq(&it, version.schema()))
                     && is_converted(version, schema)
             };
-            // The schema is never seen if the next conversion is applied together with it, or a snapshot replaces both.
+            // Also wait for the index: the schema never becomes visible if the next conversion is applied in the same
+            // batch, or if a snapshot replaces both.
             let index = replies.borrow().index;
             tokio::select! {
                 biased;
@@ -320,7 +321,7 @@ async fn run_step(
                 .await;
         }
         ConversionStep::AwaitLeader(timeout) => {
-            // A change of the leadership ends any step.
+            // A leadership change cancels any step, including this sleep.
             tokio::time::sleep(timeout).await;
             return ConversionEvent::Ready;
         }
@@ -398,7 +399,7 @@ async fn convert_at_legacy_leader(
     ConversionEvent::DataSent(prereq)
 }
 
-/// Returns the error of `ovsdb-server` for a schema with an ephemeral column, or `None` if it has none.
+/// Returns `ovsdb-server`'s error message for a schema with an ephemeral column, or `None` if there is no such column.
 fn ephemeral_column_error(schema: &Schema) -> Option<String> {
     schema.tables.iter().find_map(|table| {
         let mut columns = table.columns.iter();

@@ -28,9 +28,9 @@ use crate::commit_log::LossKind;
 /// Delay before transactions are sent again to a leader that has not accepted them.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after a receipt for which the leader counts as receiving a long message.
+/// Time after the leader's last receipt during which it is assumed to be still receiving a long message.
 const RECEIPT_VALIDITY: Duration = Duration::from_millis(500);
-/// Maximum number of events that are handled before messages are sent. Messages with several transactions cost less.
+/// Maximum number of events handled before messages are sent. Batching transactions into one message is cheaper.
 const MAX_EVENTS: usize = 256;
 
 /// Handles events until the member stops.
@@ -101,8 +101,8 @@ impl ClusteredDatabase {
             Event::Continue => {}
             Event::Tick => self.core().tick(),
             Event::ResumeReplies => self.core().requests.resume(),
-            // Each request that is still on its way may be rejected too. Sending all transactions again for each
-            // rejection would fill a slow link with copies, faster than it carries them.
+            // Every request that is still in flight may be rejected too. Resending all transactions for each rejection
+            // would queue copies faster than a slow link can carry them.
             Event::Retry if self.is_leader_receiving() => {}
             Event::Retry => self.core().retry_rejected(),
         }
@@ -161,7 +161,7 @@ impl ClusteredDatabase {
         let lost = proposals.into_iter().filter_map(|proposal| proposal.lost);
         for job in lost.filter_map(|lost| lost(loss)) {
             match (self.database.get(), job.text.is_empty()) {
-                // It can only fail, and needs no leader for that.
+                // A job without text cannot be forwarded. It can only fail, which needs no leader.
                 (Some(database), true) => {
                     database.requeue(job);
                     database.run_queue();
@@ -204,7 +204,8 @@ impl ClusteredDatabase {
             self.forwarded.remove(&job);
             database.requeue(job);
         }
-        // A transaction that was executed here for an `ovsdb-server` can only be in this server's log, as the first one.
+        // If a transaction that was executed here for an `ovsdb-server` is still in flight, it must be proposed first:
+        // it is valid only directly after the version that it was executed on.
         database.become_leader(term, core.legacy.in_flight().cloned());
         core.role.taken_over(term);
     }

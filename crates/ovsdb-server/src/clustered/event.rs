@@ -8,7 +8,7 @@ use super::log_data::ProposalContent;
 use super::protocol::ForwardResult;
 use crate::job::Job;
 
-/// Something that the core has to know.
+/// An input for the core.
 pub(super) enum Event {
     /// The database has executed a transaction as the leader.
     Executed(InFlightProposal, Option<ProposalContent>),
@@ -20,8 +20,8 @@ pub(super) enum Event {
     FollowerResult(FollowerResult),
     /// The member's leadership has changed, or the database has its first data.
     LeadershipChanged,
-    /// Everything that the database has forwarded is known to the core, so that this server can execute it as the leader
-    /// in this term.
+    /// The core has received every job that the database forwarded, so this server can start executing them as the
+    /// leader in this term.
     TakeOver(u64),
     /// There may be something to send.
     Continue,
@@ -42,9 +42,9 @@ pub(super) struct FollowerResult {
 }
 
 impl ClusteredDatabase {
-    /// Sends an event. Its order among all others is kept.
+    /// Sends an event to the driver, which handles events in order.
     pub(super) fn post(&self, event: Event) {
-        // After the end, the database has ended all transactions.
+        // Sending fails only after shutdown, when the database has already ended all transactions.
         let _ = self.events.send(event);
     }
 }

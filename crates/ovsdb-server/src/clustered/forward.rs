@@ -28,7 +28,8 @@ impl ClusteredDatabase {
             let Some((leader, _)) = core.role.leader() else {
                 return false;
             };
-            // A leader rejects all that a joining server forwards, and the copies would delay that server's replies.
+            // The leader rejects everything that a joining server forwards, and the retries would delay that server's
+            // replies.
             let is_member = node.is_member(node.identity().server_id);
             let committed = database.committed();
             let unsupported = (database.policy()).filter(|_| !self.has_feature(leader, GUARD));
@@ -120,7 +121,7 @@ impl ClusteredDatabase {
             let queue = &mut core.forwarding;
             queue.answer(incarnation, term, result.number, result.index, results);
         }
-        // Entries that were applied before these results came did not resolve them.
+        // The entries that these results depend on may already be applied.
         let applied = self.applied.load(Ordering::Acquire);
         self.resolve_all(core.forwarding.applied(applied));
         self.continue_work(&core);

@@ -1,6 +1,6 @@
-//! The transactions that are on their way to the leader, by session.
+//! Tracks the forwarded transactions of each session.
 //!
-//! The database asks for them while it holds its writer lock, so they have a lock of their own.
+//! The database queries them while it holds its writer lock, so they have a separate lock.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,8 @@ impl ForwardedSessions {
         self.0.lock().remove(&(job.key.session, job.order));
     }
 
-    /// Returns whether an earlier transaction of the job's session is on its way. Later ones must not count: two that
-    /// are blocked would send each other to the leader without end.
+    /// Returns whether an earlier transaction of the job's session has been forwarded and is unresolved. Later ones
+    /// must not count, or two blocked transactions would cause each other to be forwarded forever.
     pub(super) fn has_before(&self, job: &Job) -> bool {
         let earlier = (job.key.session, 0)..(job.key.session, job.order);
         self.0.lock().range(earlier).next().is_some()

@@ -1,4 +1,4 @@
-//! Finds the [interruptions](crate::abandonment) that the member's leadership does not show.
+//! Detects the [interruptions](crate::abandonment) that do not show up as a leadership change.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +13,8 @@ pub(super) async fn watch(clustered: Arc<ClusteredDatabase>) {
         loop {
             let leader = clustered.leadership.borrow().leader;
             let node = clustered.node.get().zip(leader);
-            // A follower reports its leader for another election timer, and longer if it cannot win a pre-vote.
+            // A follower keeps reporting a lost leader for one more election timer, or longer if it cannot win a
+            // pre-vote.
             let is_missing =
                 node.is_some_and(|(node, it)| node.is_silent(it) || !node.is_connected(it));
             (clustered.interruptions.lock()).tick(is_missing, Instant::now());

@@ -15,8 +15,8 @@ use super::log_data::log_data;
 use crate::database::{Database, ExecutedTransaction};
 use crate::job::Job;
 
-/// Executes a transaction on the committed version. Returns it if it has changes. Otherwise its session has the results,
-/// or the database keeps the job.
+/// Executes a transaction on the committed version, and returns it if it has changes. Otherwise the results go to its
+/// session, or the job goes back to the database.
 pub(super) fn execute(
     database: &Database,
     forwarded: &ForwardedSessions,

@@ -46,6 +46,6 @@ pub(super) fn log_data(changes: &Changes, comment: Option<&str>) -> Bytes {
         data.extend_from_slice(b"null");
     }
     data.push(b']');
-    // The entry stays in memory until a compaction, which counts only its length.
+    // Drop spare capacity: the entry stays in memory until a compaction, which accounts only for its length.
     data.into_boxed_slice().into()
 }

@@ -24,7 +24,7 @@ pub(super) fn recover(resolution: ForwardResolution) -> ForwardResolution {
     let ForwardResolution::ResultsLost(mut job, execution) = resolution else {
         return resolution;
     };
-    // The session had its locks when the transaction was sent, which is what counts for the leader.
+    // What matters to the leader is that the session held its locks when the transaction was sent.
     let owns_lock = std::mem::replace(&mut job.owns_lock, Arc::new(|_| true));
     let outcome = block_if_large(job.text.len(), || match &execution.after {
         Some(after) => execute_as_logged(&job, &execution, after),
@@ -34,13 +34,14 @@ pub(super) fn recover(resolution: ForwardResolution) -> ForwardResolution {
     match (outcome, execution.after.is_some()) {
         (Some(Outcome::Done { reply, .. }), true) => ForwardResolution::Done(job, reply.finish()),
         (_, true) => ForwardResolution::ResultsLost(job, execution),
-        // The leader may have executed it on an older version. But this one precedes all later transactions of the
-        // session too, so the client cannot tell.
+        // The leader may have executed it on an older version. But this version also precedes all later transactions of
+        // the session, so the client cannot tell the difference.
         (Some(Outcome::Done { reply, changes, .. }), false) if changes.is_empty() => {
             ForwardResolution::Done(job, reply.finish())
         }
         (Some(Outcome::Blocked { .. }), false) => ForwardResolution::Again(job),
-        // Another transaction has come between. This one must not have an effect now, after later ones of its session.
+        // Another transaction has changed the data in between. This one must not take effect now, because later
+        // transactions of its session have already been executed.
         (_, false) => {
             let details = "transaction changed nothing, and its results were lost with the leader";
             ForwardResolution::Refused(job, Error::new(Tag::IoError, details))

@@ -69,7 +69,7 @@ pub struct ClusteredDatabase {
     service: Arc<Service>,
     name: String,
     server: Uuid,
-    /// The database. It is set when the first snapshot is there.
+    /// The database, which is set when the first snapshot is available.
     database: OnceLock<Arc<Database>>,
     node: OnceLock<Arc<Node>>,
     /// Index of the last applied entry, or 0 before the first one.
@@ -114,11 +114,11 @@ impl ClusteredDatabase {
         &self.name
     }
 
-    /// Starts a member on its file, and serves its database in `service` as soon as it has data. The member is in
-    /// `members` before that, so that its database is never taken for a standalone one. Must be called in a runtime.
-    /// It takes part in the [hand-over](crate::hand_over) if `settings` announce that.
+    /// Starts a member on its file, and serves its database in `service` as soon as it has data. The member is added to
+    /// `members` first, so that its database is never mistaken for a standalone one. Must be called in a runtime. It
+    /// takes part in the [hand-over](crate::hand_over) if `settings` announce that.
     ///
-    /// The future is boxed, so that it is compiled here and not once more in each program that awaits it.
+    /// The future is boxed, so that it is compiled here and not again in each crate that awaits it.
     pub fn start(
         service: Arc<Service>,
         members: Arc<LocalMembers>,
@@ -207,7 +207,7 @@ impl ClusteredDatabase {
         self.database.get()
     }
 
-    /// Returns the member's leadership and its changes.
+    /// Returns a receiver that watches the member's leadership.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
     }
@@ -227,10 +227,10 @@ impl ClusteredDatabase {
         }
     }
 
-    /// Takes the database away from the clients of a server that is no longer a member, so that they go to another one.
-    /// The member still reports its status.
+    /// Stops serving the database after this server has left the cluster, so that clients go to another member. The
+    /// member still reports its status.
     pub fn withdraw(&self) {
-        // An update that is under way would add the row to `_Server` again.
+        // A concurrent update would add the row to `_Server` again.
         let _updating = self.updating_row.lock();
         if !self.stop.is_cancelled() {
             self.stop.cancel();

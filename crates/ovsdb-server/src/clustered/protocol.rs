@@ -22,8 +22,8 @@ pub const TRANSACTIONS: &str = "transactions";
 /// Kind of the message with a [`ForwardReply`].
 pub const ANSWERS: &str = "answers";
 
-/// Results in the place of those that the leader has dropped. A follower computes them from its log. One of an earlier
-/// version gives them to its client, so they are the error that `ovsdb-server` has for an unknown outcome.
+/// Placeholder for results that the leader has dropped. A follower recomputes the results from its log. Older followers
+/// pass the placeholder to the client, so it is `ovsdb-server`'s error for an unknown outcome.
 pub const DROPPED_RESULTS: &[u8] =
     br#"[{"error":"cluster error","details":"results lost; the transaction may be committed"}]"#;
 
@@ -49,7 +49,7 @@ pub struct ClientPermissions {
     pub read_only: bool,
     /// RBAC role of the client. `None` means that it may change everything.
     pub role: Option<Arc<RbacRole>>,
-    /// The client as a policy knows it. `None` for a local one.
+    /// The client's identity for the policy, or `None` for a local client.
     pub sender: Option<Sender>,
 }
 
@@ -164,7 +164,7 @@ fn write_uuid(out: &mut Vec<u8>, uuid: &Uuid) {
     out.extend_from_slice(b"\",");
 }
 
-/// Writes an array with an array for each item. `write_item` writes the elements of the latter.
+/// Writes an array of arrays, one per item. `write_item` writes the elements of an inner array.
 fn write_list<T>(out: &mut Vec<u8>, items: &[T], write_item: impl Fn(&mut Vec<u8>, &T)) {
     write::array(out, items, |out, item| {
         out.push(b'[');

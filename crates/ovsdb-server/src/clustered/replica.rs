@@ -66,7 +66,7 @@ impl Replica for ClusteredDatabase {
 
     fn version(&self) -> Option<(Index, Version)> {
         let database = self.database.get()?;
-        // Both belong together only while no entry is being applied.
+        // Hold the core's lock, because the index and the version disagree while an entry is being applied.
         let _core = self.core();
         let applied = self.applied.load(Ordering::Acquire);
         Some((applied, database.committed().version.clone()))
@@ -75,7 +75,7 @@ impl Replica for ClusteredDatabase {
     fn leadership_changed(&self, leadership: &Leadership) {
         (self.interruptions.lock()).set_leadership(leadership, Instant::now());
         self.leadership.send_replace(leadership.clone());
-        // The first report follows the committed entries of the file.
+        // The first report arrives after the file's committed entries have been applied.
         if self.database.get().is_some() {
             self.service.set_starting(false);
         }
@@ -126,7 +126,7 @@ impl ClusteredDatabase {
             let own = core.proposals.commit(*eid);
             match own.first().map(|proposal| proposal.term) {
                 Some(term) => {
-                    // The results contain this index.
+                    // Update the index first, because the callbacks put it into the results for followers.
                     self.applied.fetch_max(entry.index, Ordering::AcqRel);
                     own.into_iter().for_each(|proposal| (proposal.done)(Ok(())));
                     if !core.role.is_leader_in(term)
@@ -175,7 +175,8 @@ impl ClusteredDatabase {
         Ok(())
     }
 
-    /// Resolves what earlier terms have left open. An entry of a later term shows which of their entries are committed.
+    /// Resolves the transactions left over from earlier terms. Once an entry of a later term is applied, it is known
+    /// which of them were committed.
     fn term_applied(&self, core: &mut Core, term: u64) {
         if core.role.entry_applied(term) {
             let proposals = core.proposals.term_ended(term);
@@ -187,7 +188,7 @@ impl ClusteredDatabase {
         }
     }
 
-    /// Serves the database, which has its first data now.
+    /// Starts serving the database, now that it has its first data.
     fn serve(&self, version: Version) {
         let Some(itself) = self.itself.upgrade() else {
             return;
@@ -203,7 +204,7 @@ impl ClusteredDatabase {
         };
         match self.service.add_with(version, Box::new(itself), &status) {
             Some(database) => {
-                // It is only set here, and only once.
+                // This cannot fail: the database is set only here, and only once.
                 let _ = self.database.set(database);
                 self.post(Event::LeadershipChanged);
             }

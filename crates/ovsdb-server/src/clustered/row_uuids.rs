@@ -18,8 +18,8 @@ pub(super) fn derived(id: Uuid, term: u64) -> impl FnMut() -> Uuid {
     }
 }
 
-/// Returns the UUID in `logged` for each row that has another UUID in `own`, where both are changes of one transaction.
-/// This is for a leader of an earlier version, which chooses UUIDs at random.
+/// Maps the UUIDs of new rows in `own` to their counterparts in `logged`. Both are changes of the same transaction.
+/// This is for a leader that runs an older release, which chooses UUIDs at random.
 ///
 /// Rows are paired by their values. The pairs can be wrong if rows differ only in references from or to other new
 /// rows, so the caller has to check them.

@@ -35,7 +35,7 @@ use crate::policy::Oversight;
 /// waiting for the result.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Delay before results are sent again that did not fit into a follower's send queue.
+/// Delay before resending results that did not fit into a follower's send queue.
 const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A request from a follower: the sender, the message's data, and the memory reserved for it.
@@ -52,7 +52,7 @@ struct FollowerCallbacks {
     memory: Option<JobMemory>,
 }
 
-/// Results that count as memory of clients until the follower has received them.
+/// Results that count toward client memory until the follower has received them.
 struct KeptResults {
     json: Vec<u8>,
     _memory: Reservation,
@@ -89,7 +89,7 @@ impl crate::job::JobCallbacks for FollowerCallbacks {
         }
         self.memory.iter().for_each(JobMemory::release);
         let mut memory = self.clustered.followers_account.reservation();
-        // They are in a message as well until they are sent.
+        // Count them twice, because the reply message holds a copy until it is sent.
         memory.count(2 * results.len());
         let results = Bytes::from_owner(KeptResults {
             json: results,
@@ -118,7 +118,8 @@ impl ClusteredDatabase {
     /// Queues a follower's request for [`execute_all`], as the calling task also has to send heartbeats. A request that
     /// finds the queue full is rejected, and the follower sends it again.
     ///
-    /// So is one that an outage may have held up. Its client may have given up since, which only the follower can see.
+    /// A request that an outage may have delayed is also rejected. Its client may have given up in the meantime, which
+    /// only the follower can see.
     pub(super) fn receive_transactions(&self, from: Uuid, data: Bytes, held: MessageMemory) {
         let is_queued = self.node.get().is_some_and(|it| !it.may_be_delayed(from))
             && (self.queued_requests.try_send((from, data.clone(), held))).is_ok();
@@ -132,7 +133,7 @@ impl ClusteredDatabase {
         self.node.get().is_some_and(|node| node.is_member(server))
     }
 
-    /// Logs a warning that a peer can cause, unless there are too many of them.
+    /// Logs a warning that a peer can trigger, subject to a rate limit.
     pub(super) fn warn_limited(&self, text: impl FnOnce() -> String) {
         if self.node.get().is_some_and(|node| node.may_log()) {
             tracing::warn!(db = &*self.name, "{}: {}", self.name, text());
@@ -184,7 +185,8 @@ impl ClusteredDatabase {
         requests.add_result(done.follower, done.incarnation, done.term, done.result);
     }
 
-    /// Makes the follower send all transactions again. It can know the new leader before that leader has applied its log.
+    /// Rejects a request, so that the follower resends all its transactions. A follower can learn of a new leader
+    /// before that leader has applied its log.
     fn reject(&self, from: Uuid, request: &ForwardRequest) {
         if self.is_member(from) {
             self.core().requests.reject(from, request);
@@ -207,7 +209,7 @@ impl ClusteredDatabase {
             true => node.send(to, &message),
             false => self.send_reply(node, to, &message),
         });
-        // With a lost connection the follower repeats its request. It does not notice a full queue.
+        // After a lost connection, the follower resends its request. It cannot detect a full queue, so retry here.
         if matches!(sent, Some(Err(SendError::QueueFull))) && self.core().requests.pause(to, reply)
         {
             let events = self.events.clone();

@@ -41,7 +41,6 @@ pub(super) async fn keep_up_to_date(clustered: Arc<ClusteredDatabase>) {
 }
 
 impl ClusteredDatabase {
-    /// Updates the database's row in `_Server`.
     pub(super) fn update_row(&self, cluster: Option<Uuid>) {
         let _updating = self.updating_row.lock();
         if self.stop.is_cancelled() {
@@ -56,15 +55,15 @@ impl ClusteredDatabase {
         let status = Status {
             model: Model::Clustered,
             connected: leadership.connected && schema.is_some(),
-            // A leader without a quorum cannot know its successor: clients have to look for it.
+            // A leader without a quorum may have been replaced without knowing it, so clients must look elsewhere.
             leader: leadership.leading.is_some() && leadership.connected,
             schema,
             cluster,
             server: Some(self.server),
             index: (applied > 0).then(|| i64::try_from(applied).unwrap_or(i64::MAX)),
         };
-        // The clients of a leader that has exited arrive before the election begins. If its successor told them that it
-        // does not lead, they would come back only after the other servers, with a longer pause before each.
+        // When a leader exits, its clients arrive here before the election begins. If the future leader told them that
+        // it is not the leader, they would try all other servers first, with a growing backoff.
         let follows = leadership.leader.is_some() && !leadership.is_leader_gone;
         let has_leader = leadership.leading.is_some() || follows;
         self.service.set_leaderless(&self.name, !has_leader);

@@ -1,5 +1,5 @@
-//! Messages and state machines of transaction forwarding between ovn-ic-db members, for tests and fuzzers that need no
-//! cluster, and the speed of a simulated leader.
+//! Exposes the forwarding messages and state machines to tests and fuzzers that run without a cluster, and lets
+//! simulations slow down a leader.
 
 use std::cell::Cell;
 use std::time::Duration;

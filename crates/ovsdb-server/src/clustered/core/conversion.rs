@@ -10,7 +10,7 @@ use ovsdb::{Error, Tag, Uuid};
 
 /// Maximum duration of a conversion, with all attempts. After it, the client receives an error.
 const CONVERSION_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time that a committed conversion may take to arrive from the leader. After it, the client is answered anyway.
+/// Time to wait for a committed conversion to arrive from the leader. After that, the client gets its reply anyway.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -43,10 +43,10 @@ pub enum ConversionStep {
     Finish(Result<(), Error>),
 }
 
-/// The end of a step.
+/// The outcome of a step.
 #[derive(Debug)]
 pub enum ConversionEvent {
-    /// The next attempt is due: at the start, after a change of the leadership, or after a wait for one.
+    /// The next attempt is due: at the start, after a leadership change, or after waiting for one.
     Ready,
     /// The request was sent to the leader.
     RequestSent,
@@ -101,7 +101,8 @@ impl Conversion {
                 self.is_committed = true;
                 ConversionStep::AwaitSchema(ARRIVAL_TIMEOUT)
             }
-            // A leader before 0.3.0 reports no index, so a schema that the next one replaces at once goes unnoticed.
+            // A leader older than 0.3.0 reports no index, so the schema goes unnoticed if another conversion replaces
+            // it immediately.
             ConversionEvent::Inconclusive if self.is_committed => ConversionStep::Finish(Ok(())),
             _ if now >= self.deadline => ConversionStep::Finish(Err(Error::new(
                 Tag::TimedOut,
@@ -120,7 +121,7 @@ impl Conversion {
     }
 }
 
-/// The conversions in progress. A further one of either kind is rejected.
+/// The conversions in progress. A second conversion of the same kind is rejected.
 #[derive(Debug, Default)]
 pub struct Conversions {
     /// ID of the conversion for a client of this server.

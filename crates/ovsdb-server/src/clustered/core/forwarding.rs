@@ -50,8 +50,8 @@ use crate::locks::SessionId;
 
 pub use self::leader_change::LoggedExecution;
 
-/// Length of results, in bytes, from which on the leader is told at once that they have arrived. It keeps them until
-/// the next request otherwise, and they count as memory of its clients.
+/// Total size of received results, in bytes, at which the follower acknowledges them immediately. Otherwise the leader
+/// keeps them until the next request, and they count toward its client memory.
 const ACKNOWLEDGE_BYTES: usize = 1 << 20;
 
 /// Position of a job among all jobs of the database, see [`Job::order`].
@@ -84,7 +84,6 @@ pub enum ForwardResolution {
 }
 
 impl ForwardResolution {
-    /// Returns the transaction's job.
     pub fn job(&self) -> &Job {
         match self {
             ForwardResolution::Done(job, _)
@@ -111,9 +110,9 @@ pub struct ForwardQueue {
     resend: BTreeSet<u64>,
     /// Transactions with a result, by the log index that the result needs.
     answered: BTreeSet<(u64, JobOrder)>,
-    /// Term in which the transactions of `numbers` were sent. None are sent in another term before these have ended.
+    /// Term in which the transactions in `numbers` were sent. Nothing is sent in another term until they are resolved.
     sent_term: u64,
-    /// Highest number that the applied part of the log has, or 0.
+    /// Highest transaction number seen in the applied log, or 0 if there is none.
     last_seen: u64,
     /// Whether the connection to the leader of `sent_term` was lost after its last result.
     is_leader_gone: bool,
@@ -208,7 +207,7 @@ impl ForwardQueue {
         self.rejected |= incarnation == self.incarnation;
     }
 
-    /// Returns whether the leader has rejected a request. Nothing should be sent for a moment then.
+    /// Returns whether the leader has rejected a request. If so, the caller should wait briefly before sending more.
     pub fn has_rejection(&self) -> bool {
         self.rejected
     }
@@ -311,7 +310,7 @@ impl ForwardQueue {
         resolutions
     }
 
-    /// Removes and returns the first transaction if it uses row versions, and no transaction is open at a leader.
+    /// Removes and returns the first transaction if it uses row versions and no sent transaction is unresolved.
     pub fn take_local(&mut self) -> Option<Job> {
         let (order, first) = self
             .entries
@@ -325,7 +324,7 @@ impl ForwardQueue {
         self.remove(order).map(|entry| entry.job)
     }
 
-    /// Removes and returns the transactions that were not sent, because another way is open to them.
+    /// Removes and returns the unsent transactions, so that they can be executed on this server instead.
     pub fn take_unsent(&mut self) -> Vec<Job> {
         self.unacknowledged = 0;
         let unsent: Vec<JobOrder> = self.unsent.iter().copied().collect();

@@ -29,7 +29,7 @@ pub struct LegacyQueue {
     /// Jobs to execute, by their order.
     queue: BTreeMap<u64, Job>,
     in_flight: Option<ExecutedForLeader>,
-    /// Whether the leader has to get the transaction in flight, for the first time or again.
+    /// Whether the in-flight transaction must be sent to the leader, for the first time or again.
     is_unsent: bool,
     /// Whether the leader has rejected the transaction in flight.
     is_rejected: bool,
@@ -93,7 +93,7 @@ impl LegacyQueue {
         job.key.client_session()
     }
 
-    /// Returns the message with the transaction in flight, if the leader has to get it.
+    /// Returns the message for the in-flight transaction, if it must be sent.
     pub fn next_message(&mut self) -> Option<ExecuteCommandRequest> {
         if !std::mem::take(&mut self.is_unsent) {
             return None;
@@ -110,8 +110,8 @@ impl LegacyQueue {
         self.is_unsent = self.in_flight.is_some();
     }
 
-    /// Handles the next transaction of the log, which decides about the one in flight. Returns that job with its results
-    /// if it is this one. Otherwise the job is in the queue again.
+    /// Resolves the in-flight transaction, given the ID of the next transaction in the log. If the IDs match, returns
+    /// the job and its results. Otherwise requeues the job.
     pub fn applied(&mut self, id: Uuid) -> Option<(Job, Vec<u8>)> {
         let transaction = self.in_flight.take()?;
         self.is_unsent = false;
@@ -123,8 +123,8 @@ impl LegacyQueue {
         None
     }
 
-    /// Handles the leader's reply. It decides nothing, as the log does that. But a leader that has rejected the
-    /// transaction can accept it later.
+    /// Handles the leader's reply. Only the log determines the outcome, but a rejection is recorded for a retry,
+    /// because the leader may accept the transaction later.
     pub fn reply(&mut self, reply: &ExecuteCommandReply) {
         let is_rejected = !matches!(
             reply.status,

@@ -1,4 +1,4 @@
-//! What a clustered database does with transactions and when: pure state machines, without I/O, locks or timers.
+//! The transaction logic of a clustered database: pure state machines, without I/O, locks or timers.
 //!
 //! [`Core`] is the whole state, and one lock protects it. Each method reports an event, and returns what the caller has
 //! to do. `tests/core` shows the rules as scripts.
@@ -44,7 +44,7 @@ pub(super) struct Core {
     pub(super) conversions: Conversions,
     /// The leader that has received the last forwarded transactions, if any.
     forwarded_to: Option<Uuid>,
-    /// Order of the last transaction that was executed here for its row versions, and the number of its executions.
+    /// Order of the last transaction that was executed locally because it uses row versions, and its attempt count.
     local_attempts: (u64, u32),
 }
 
@@ -63,7 +63,7 @@ impl Core {
         }
     }
 
-    /// Follows a change of the member's leadership. Returns the database's new role, if it has changed.
+    /// Handles a leadership change. Returns the database's new role, if it has changed.
     pub(super) fn update_role(&mut self, leadership: &Leadership) -> Option<DatabaseRole> {
         let leading = leadership.leading;
         // After a lost proposal, nothing more can be committed in its term.
@@ -76,7 +76,7 @@ impl Core {
     /// Handles the loss of the connection to another server.
     pub(super) fn disconnected(&mut self, server: Uuid) {
         self.requests.disconnected(server);
-        // The role may have no leader any more, for the same reason.
+        // Check `forwarded_to`, because the disconnection may already have cleared the leader in `role`.
         if self.forwarded_to == Some(server) {
             self.forwarding.leader_disconnected();
         }
@@ -86,7 +86,7 @@ impl Core {
         }
     }
 
-    /// Handles the end of a second.
+    /// Handles the tick that occurs once per second.
     pub(super) fn tick(&mut self) {
         self.requests.tick(self.role.first_open_term());
     }

@@ -36,8 +36,8 @@ pub(in crate::clustered) struct InFlightProposal {
 #[derive(Default)]
 pub(in crate::clustered) struct InFlightProposals {
     items: VecDeque<InFlightProposal>,
-    /// Highest term in which proposals were lost, or may have been; 0 if there is none. What was executed in this term
-    /// or an earlier one may be based on them.
+    /// Highest term in which proposals were or may have been lost, or 0 if there is none. Transactions executed in this
+    /// term or an earlier one may depend on the lost proposals.
     lost_term: u64,
 }
 
@@ -69,8 +69,8 @@ impl InFlightProposals {
         self.lost_term != 0 && term <= self.lost_term
     }
 
-    /// Removes and returns the first proposal, if it has this ID, and those that have only waited for it. Returns nothing
-    /// if the transaction is another server's.
+    /// If the first proposal has this ID, removes and returns it along with the no-op proposals that were waiting for
+    /// it. Returns nothing if the transaction is another server's.
     ///
     /// Only the first proposal has to be compared. Proposals enter the log in their order, a log that has an entry has
     /// all entries before it, and entries are applied in order.

@@ -6,10 +6,11 @@
 //! - The leader remembers the numbers of a follower's transactions, and keeps their results. Each request contains the
 //!   first number without a received result, so the leader can forget all smaller ones.
 //! - A follower's numbers have no gaps, and the leader accepts them only in sequence. Whatever is rejected, dropped or
-//!   lost, no later transaction overtakes it. A number that the follower has withdrawn holds the later ones up only until
-//!   the earlier ones are answered.
-//! - A reply without results asks the follower to repeat all that is unanswered. It follows a rejection, and a lost
-//!   connection: the follower may have seen that end first, and repeated its requests while replies still went there.
+//!   lost, no later transaction overtakes it. If the follower withdraws a number, the gap blocks later numbers only
+//!   until the earlier ones are answered.
+//! - A reply without results asks the follower to resend all unanswered transactions. It is sent after a rejection, and
+//!   also after a lost connection: the follower may have noticed the loss first, and resent its requests while the
+//!   leader was still replying on the old connection.
 //! - Numbers belong to one incarnation of a follower, which is one run of its process, and to one term.
 //!
 //! # Events and decisions
@@ -35,7 +36,7 @@ use super::super::protocol::{
 
 /// Maximum number of results in a reply. Further ones are in the next reply.
 const MAX_REPLY_RESULTS: usize = 512;
-/// Length of the results in a reply, in bytes, from which on no further result is added.
+/// Total size of the results in a reply, in bytes, at which no more are added.
 const MAX_REPLY_BYTES: usize = 1 << 20;
 /// Maximum number of transactions of a follower that are remembered. When reached, further ones are rejected until the
 /// follower has received results.
@@ -45,9 +46,9 @@ const MAX_REMEMBERED: usize = 1 << 16;
 const MAX_REMEMBERED_BYTES: usize = 256 << 20;
 /// Maximum number of incarnations per server. A further one replaces the one with the oldest request.
 const MAX_INCARNATIONS: usize = 8;
-/// Number of ticks without a request or a result after which a follower may have exited. Its results are dropped then.
+/// Number of ticks without a request or result after which a follower is presumed gone and its results are dropped.
 const MAX_IDLE_TICKS: u32 = 3;
-/// Total length of a follower's transactions and results, in bytes, up to which they are kept even then.
+/// An idle follower's results are kept if they and its transactions total at most this many bytes.
 const MAX_IDLE_BYTES: usize = 64 << 10;
 
 /// A server and its incarnation.
@@ -57,7 +58,7 @@ type FollowerKey = (Uuid, Uuid);
 #[derive(Debug, Default)]
 struct FollowerState {
     term: u64,
-    /// Position of the last request among the requests of all followers.
+    /// Sequence number of the follower's last request, counted across all followers.
     last_request: u64,
     /// First number whose result the follower may not have.
     first_unanswered: u64,
@@ -104,7 +105,7 @@ impl FollowerState {
         last.map_or(self.first_unanswered, |(last, _)| last + 1)
     }
 
-    /// Frees the results. The numbers stay, as a follower that was only cut off repeats them.
+    /// Frees the results but keeps the numbers, because a follower that was only partitioned will resend them.
     fn drop_results(&mut self) {
         self.accepted.values_mut().for_each(|length| *length = 0);
         for result in self.results.values_mut() {
@@ -126,8 +127,8 @@ fn length(result: &ForwardResult) -> usize {
 /// The forwarded transactions of all followers.
 #[derive(Debug, Default)]
 pub struct FollowerRequests {
-    /// A request of an ended process can arrive after those of the next one, so a server can have several
-    /// incarnations.
+    /// State per incarnation. A server can have several, because a request from an exited process can arrive after
+    /// those from its successor.
     followers: BTreeMap<FollowerKey, FollowerState>,
     /// Number of received requests.
     requests: u64,
@@ -211,7 +212,8 @@ impl FollowerRequests {
         }
     }
 
-    /// Frees what no follower asks for. This server executes nothing of terms before `first_term` any more.
+    /// Forgets terms before `first_term`, in which this server no longer executes anything, and frees the results of
+    /// idle followers.
     pub fn tick(&mut self, first_term: u64) {
         self.followers.retain(|_, it| it.term >= first_term);
         for follower in self.followers.values_mut() {
@@ -245,8 +247,8 @@ impl FollowerRequests {
         true
     }
 
-    /// Takes back a reply that could not be sent, and sends that follower no results until [`resume`](Self::resume).
-    /// Returns whether this has begun a pause.
+    /// Requeues a reply that could not be sent, and pauses replies to that follower until [`resume`](Self::resume).
+    /// Returns whether this started a new pause.
     pub fn pause(&mut self, to: Uuid, reply: &ForwardReply) -> bool {
         match self.followers.get_mut(&(to, reply.incarnation)) {
             Some(follower) if follower.term == reply.term => {

@@ -1,6 +1,6 @@
 //! Which server executes the database's transactions: this one, the leader, or none while there is no leader.
 //!
-//! [`RoleState`] is the only place that knows.
+//! [`RoleState`] is the only record of this.
 
 use ovsdb::Uuid;
 
@@ -29,9 +29,9 @@ pub struct RoleState {
 }
 
 impl RoleState {
-    /// Follows a change of the leadership: `own_term` is the term in which this server leads, `leader` another leader and
-    /// its term. Returns the database's new role, or `None` if it keeps its role: then its writer must not be reset, as it
-    /// has proposals in flight.
+    /// Handles a leadership change. `own_term` is the term in which this server leads; `leader` is another leader and
+    /// its term. Returns the database's new role, or `None` if the role is unchanged. In that case the writer must not
+    /// be reset, because it has proposals in flight.
     pub fn update(
         &mut self,
         own_term: Option<u64>,
@@ -54,14 +54,14 @@ impl RoleState {
         (self.role.replace(role) != Some(role)).then_some(role)
     }
 
-    /// The database executes transactions from now on, if this server is still the leader in `term`.
+    /// Records that the database now executes transactions, provided that this server is still the leader in `term`.
     pub fn taken_over(&mut self, term: u64) {
         if self.is_leader_in(term) {
             self.executing_term = Some(term);
         }
     }
 
-    /// An entry of this term was applied. Returns whether it is the first one of a later term.
+    /// Records that an entry of `term` was applied. Returns whether it is the first entry of a new term.
     pub fn entry_applied(&mut self, term: u64) -> bool {
         let is_later = term > self.applied_term;
         self.applied_term = self.applied_term.max(term);

@@ -1,10 +1,11 @@
 //! What a follower sends to its leader next.
 //!
 //! Transactions keep their order when the leader changes, even between this server, an ovn-ic-db member and an
-//! `ovsdb-server`. So nothing is sent while the outcome of transactions on another of these ways is open.
+//! `ovsdb-server`. So nothing is sent on one of these paths while transactions on another are unresolved.
 //!
-//! Each member gives rows its own `_version`, and neither the log nor a snapshot has it. So a transaction that uses it is
-//! executed where its client has read it, and any leader gets its changes as an `ovsdb-server` does.
+//! Each member gives rows its own `_version`, and neither the log nor a snapshot has it. So a transaction that uses it
+//! is executed on the member from which its client read it. The leader then receives only the changes, as an
+//! `ovsdb-server` leader would.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -18,8 +19,8 @@ use super::Core;
 use super::forwarding::ForwardResolution;
 use crate::job::Job;
 
-/// Maximum number of executions of a transaction that uses row versions, each of which another commit has preceded. Then
-/// it fails, as all later transactions of this server wait for it.
+/// Maximum number of attempts for a transaction that uses row versions and keeps losing the race with other commits. At
+/// the limit it fails, because it blocks all later transactions on this server.
 const MAX_LOCAL_ATTEMPTS: u32 = 100;
 
 /// How the leader can be reached.
@@ -27,14 +28,14 @@ const MAX_LOCAL_ATTEMPTS: u32 = 100;
 pub struct LeaderConnection {
     /// Whether the leader is an `ovsdb-server`.
     pub is_legacy: bool,
-    /// Whether the leader would not apply the policy that is enforced. Like an `ovsdb-server` it then gets only changes,
-    /// but transactions that it was forwarded before may have to be sent again.
+    /// Whether a policy is enforced that the leader does not support. Like an `ovsdb-server`, the leader then gets only
+    /// changes, but transactions that were already forwarded to it may have to be sent again.
     pub lacks_policy: bool,
     /// The connection, or `None` if there is none.
     pub link: Option<ConnectionId>,
 }
 
-/// What to do for the transactions that wait for the leader.
+/// The next action for the transactions that are waiting for the leader.
 pub enum SendStep {
     /// Put these transactions into the queue for an `ovsdb-server`.
     QueueForLegacy(Vec<Job>),
@@ -48,7 +49,7 @@ pub enum SendStep {
     Forward(ConnectionId, Option<ForwardRequest>, Vec<ForwardResolution>),
     /// Try again after a delay.
     Retry,
-    /// Nothing before the next event.
+    /// Do nothing until the next event.
     Wait,
 }
 

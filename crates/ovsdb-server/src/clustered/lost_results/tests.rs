@@ -17,7 +17,7 @@ const ID: Uuid = Uuid::from_u128(7);
 const TERM: u64 = 3;
 const ROWS: &str =
     r#"{"op":"insert","table":"P","row":{"n":1}},{"op":"insert","table":"P","row":{"n":2}}"#;
-/// Has a reference to a later insert, a row that is garbage, one that is deleted again, and a chosen UUID.
+/// Covers a reference to a later insert, a garbage-collected row, a deleted row and a client-chosen UUID.
 const EVERYTHING: &str = r#"{"op":"assert","lock":"lost"},
     {"op":"select","table":"P","where":[],"columns":["_uuid","n"]},
     {"op":"insert","table":"P","row":{"n":3,"children":["set",[["named-uuid","a"],["named-uuid","b"]]]}},

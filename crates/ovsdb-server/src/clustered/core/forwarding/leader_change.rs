@@ -20,8 +20,8 @@ use crate::job::Job;
 
 /// Maximum number of leaders that receive a transaction. If none has executed it, the client gets an error.
 const MAX_LEADERS: u8 = 5;
-/// Maximum number of those leaders that may have exited. Then the client gets an error. Any transaction can be in
-/// flight when a leader crashes, so one is no evidence against it.
+/// Maximum number of those leaders that may have exited. At the limit, the client gets an error. Any transaction can be
+/// in flight when a leader crashes, so a single crash does not show that the transaction caused it.
 const MAX_GONE_LEADERS: u8 = 2;
 /// Number of scanned rows above which a transaction is expensive, unless the database is large.
 const MAX_CHEAP_ROWS: usize = 100_000;
@@ -36,7 +36,7 @@ pub(super) enum LogEvidence {
     Executed(Box<LoggedExecution>),
 }
 
-/// The place in the log at which the leader has executed a transaction.
+/// The position in the log at which the leader executed a transaction.
 pub struct LoggedExecution {
     pub id: Uuid,
     /// Term in which the transaction was executed.
@@ -49,7 +49,7 @@ pub struct LoggedExecution {
 
 /// The leaders that have received a transaction and lost their leadership without executing it.
 ///
-/// The transaction may be the cause. Without limits it would end or depose one leader after the other.
+/// The transaction may be the cause. Without limits, it could crash or depose one leader after another.
 #[derive(Default)]
 pub(super) struct Attempts {
     leaders: u8,
@@ -63,7 +63,7 @@ impl Attempts {
         debug_assert!(self.leaders < MAX_LEADERS && self.gone < MAX_GONE_LEADERS);
         self.leaders += 1;
         self.gone += u8::from(is_gone);
-        // In a cluster of three, the second leader that exits takes the majority with it.
+        // A cluster of three loses its quorum if a second leader exits.
         let why = if is_gone && is_expensive(job, version) {
             "it scans many rows, and the leader that received it has failed".to_owned()
         } else if self.gone >= MAX_GONE_LEADERS {
@@ -78,8 +78,8 @@ impl Attempts {
     }
 }
 
-/// Returns whether a transaction reads far more rows than the database has. It is judged without an execution, which
-/// could end this server too.
+/// Returns whether a transaction scans far more rows than the database has. This is estimated without executing the
+/// transaction, which could crash this server too.
 fn is_expensive(job: &Job, version: &Version) -> bool {
     let cheap = MAX_CHEAP_ROWS.max(version.row_count().saturating_mul(MAX_CHEAP_SCANS));
     // After a conversion the transaction is canceled anyway.
@@ -162,8 +162,8 @@ impl ForwardQueue {
         resolutions
     }
 
-    /// Decides on the transactions that were sent in earlier terms, after the entry at `index` was applied, which is of
-    /// `term` and has left the data at `version`. The log gets no more entries of earlier terms.
+    /// Resolves the transactions that were sent before `term`. Called after applying the entry at `index`, which
+    /// belongs to `term` and produced `version`. No entry of an earlier term can follow it in the log.
     pub fn term_ended(
         &mut self,
         term: u64,
@@ -176,7 +176,8 @@ impl ForwardQueue {
         }
         let mut resolutions = self.applied(index);
         resolutions.extend(self.take_executed());
-        // Later transactions of a session could only be executed after the unknown one, and so perhaps out of order.
+        // Also give up the session's later transactions: executing them after one with an unknown outcome could break
+        // their order.
         let entries = self.entries.values();
         let hidden = entries.filter(|entry| matches!(entry.evidence, LogEvidence::Hidden));
         let sessions: BTreeSet<_> = hidden.map(|entry| entry.job.key.session).collect();

@@ -52,7 +52,7 @@ impl ForwardQueue {
                 continue;
             }
             let entry = order.and_then(|order| self.entries.get(&order));
-            // A transaction of another term is not sent again before `term_ended` has decided on it.
+            // A transaction from another term is not sent again until `term_ended` has resolved it.
             if let Some(entry) = entry.filter(|entry| entry.sent == Some((term, number))) {
                 if !fits(&request, bytes, entry) {
                     return (Some(request), resolutions);
@@ -111,8 +111,8 @@ impl ForwardQueue {
         (is_due.then_some(request), resolutions)
     }
 
-    /// Removes the transaction of a request that is longer than a member accepts, and returns an error as its result.
-    /// Such a request has only one transaction, see `MAX_REQUEST_BYTES`.
+    /// Removes the transaction of a request that exceeds the message size limit, and fails it with an error. Such a
+    /// request has only one transaction; see `MAX_REQUEST_BYTES`.
     pub fn too_long(&mut self, message: &ForwardRequest, length: usize) -> Vec<ForwardResolution> {
         let details = format!("a transaction of {length} bytes is too long for the leader");
         let error = Error::new(Tag::ResourcesExhausted, details);

@@ -101,12 +101,12 @@ fn numbers_are_accepted_only_in_sequence() {
         let new = requests.receive(id(1), &request(11, 3, first_unanswered, numbers));
         (Vec::from_iter(new), asks_to_repeat(&mut requests))
     };
-    // 2 to 4 have found the queue full, and 3 finds it full again.
+    // Requests 2 to 4 were dropped because the queue was full, and 3 is dropped a second time.
     assert_eq!(receive(1, &[1, 5]), (vec![1], true));
     assert_eq!(receive(1, &[1, 2]), (vec![2], false));
     assert_eq!(receive(1, &[4, 5]), (vec![], true));
     assert_eq!(receive(1, &[3, 4, 5]), (vec![3, 4, 5], false));
-    // The follower has withdrawn 6. That is certain when it has the results before it.
+    // The follower has withdrawn 6. The leader can be sure of that once the earlier results are acknowledged.
     assert_eq!(receive(5, &[7]), (vec![], true));
     assert_eq!(receive(7, &[7]), (vec![7], false));
 }
