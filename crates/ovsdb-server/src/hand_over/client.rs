@@ -11,10 +11,12 @@ use crate::policy::Peer;
 use crate::remote_context::SessionOptions;
 use crate::report::CertificateReport;
 
-/// A client as the follower sees it. Unknown members are ignored, so a new one that limits a client needs a feature.
+/// A client as the follower sees it. Unknown fields are ignored, so a new field that restricts a client needs an
+/// announced feature.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VouchedClient {
-    /// `None` for a client on a Unix socket, which may do everything. So the member must not be missing.
+    /// `None` for a client on a Unix socket, which has full access. The field is therefore required: a missing one must
+    /// not be read as `None`.
     #[serde(deserialize_with = "required")]
     pub(crate) address: Option<SocketAddr>,
     tls: bool,
@@ -65,7 +67,7 @@ impl VouchedClient {
     }
 
     pub fn to_json(&self) -> Bytes {
-        // Strings, numbers and addresses can always be written.
+        // Serializing strings, numbers and addresses cannot fail.
         serde_json::to_vec(self).unwrap_or_default().into()
     }
 

@@ -9,8 +9,8 @@ use tokio::io::Interest;
 
 use crate::memory::Reservation;
 
-/// Maximum number of bytes that are read but not written. Nothing more is read meanwhile, so that a slow receiver slows
-/// the sender.
+/// Maximum number of bytes read but not yet written. Reading pauses until they are written, so a slow receiver applies
+/// backpressure to the sender.
 const BUFFER_SIZE: usize = 64 << 10;
 
 thread_local! {
@@ -42,11 +42,11 @@ impl<'a> Pipe<'a> {
         }
     }
 
-    /// Copies until the input ends, or the receiver has taken nothing for `patience`. `may_send` is asked before each
-    /// write, with the bytes that it has not seen yet. Cancel safe.
+    /// Copies until the input ends, or the receiver has accepted no bytes for `patience`. `may_send` is called before
+    /// each write, with the bytes that it has not seen yet. Cancel safe.
     ///
     /// # Errors
-    /// If one of the connections fails, or `may_send` does.
+    /// If one of the connections fails, or `may_send` returns an error.
     pub(crate) async fn run(
         &mut self,
         patience: Option<Duration>,
@@ -120,10 +120,10 @@ pub(crate) enum CopyEnd {
     Stalled,
 }
 
-/// Where the bytes of a write are from.
+/// The kind of read that produced the bytes of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReadState {
-    /// A read that has taken all that there was.
+    /// A read that returned all available bytes.
     Drained,
     /// A read that has filled the buffer.
     Partial,

@@ -8,16 +8,17 @@ use ovsdb::Uuid;
 use ovsdb::json::Json;
 use ovsdb::jsonrpc::{Framer, envelope};
 
-/// Maximum number of bytes up to the end of the reply about `_Server`, which contains the schemas.
+/// Maximum number of bytes to scan for the `_Server` reply, which contains the schemas. Beyond it, no notice is sent.
 const MAX_OPENING: usize = 256 << 10;
 
-/// How the leader's replies, updates and probes end.
+/// The suffixes of the leader's replies, updates and probes.
 ///
-/// Parsing all messages would cost more than copying them. If the stream breaks off after the same bytes within a message,
-/// the notice is a syntax error, and the client just sees a failed connection.
+/// Matching suffixes avoids parsing every message, which would cost more than copying it. If the stream happens to
+/// break off after such bytes in the middle of a message, the notice causes a syntax error, and the client just sees a
+/// failed connection.
 const MESSAGE_ENDS: [&[u8]; 3] = [br#","error":null}"#, b"}]}", br#","params":[]}"#];
 
-/// What the leader's bytes have shown so far.
+/// Tracks the leader's output to decide whether a notice can be sent.
 pub(crate) enum DisconnectNotice {
     /// The reply about `_Server` is still to come.
     Opening { replies: Box<Framer>, length: usize },
@@ -37,7 +38,7 @@ impl DisconnectNotice {
         }
     }
 
-    /// Follows the next bytes from the leader.
+    /// Processes the next bytes from the leader.
     pub(crate) fn observe(&mut self, bytes: &[u8]) {
         if let Self::Opening { replies, length } = self {
             *length += bytes.len();
@@ -77,7 +78,7 @@ impl DisconnectNotice {
         }
     }
 
-    /// Returns the notice, or `None` if it cannot follow the bytes so far.
+    /// Returns the notice, or `None` if it cannot be sent at this point in the stream.
     pub(crate) fn message(&self) -> Option<Vec<u8>> {
         let Self::Ready {
             row,

@@ -1,4 +1,4 @@
-//! The hand-overs that have failed while their leader stayed in office.
+//! Tracks hand-overs that failed although the leader did not change.
 
 use std::io;
 use std::ops::Range;
@@ -7,11 +7,12 @@ use std::time::Duration;
 use ovsdb::Uuid;
 use tokio::time::Instant;
 
-/// Number of consecutive failures from which they are reported.
+/// Number of consecutive failures at which they are reported.
 const MIN_FAILURES: u32 = 2;
-/// Time after the last failure at which the report ends. A zone without another address retries every 8 s.
+/// Time for which failures are still reported after the last one. A zone without another address retries every 8 s.
 const REPORT_TIME: Duration = Duration::from_secs(30);
-/// Time without attempts after repeated timeouts. Each one delays a client that could use another member.
+/// Time for which hand-overs are suspended after repeated timeouts. Each attempt delays a client that could use another
+/// member.
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// The consecutive failures at one leader.
@@ -51,7 +52,7 @@ impl Failures {
         self.at(leader).is_some()
     }
 
-    /// Returns whether clients should be spared another attempt for now.
+    /// Returns whether hand-overs to this leader are suspended because of repeated timeouts.
     pub(super) fn is_paused(&self, leader: Uuid, now: Instant) -> bool {
         let error = self.repeated_within(leader, PAUSE, now);
         error.is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)

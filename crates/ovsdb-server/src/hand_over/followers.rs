@@ -1,4 +1,4 @@
-//! Decides when the leader gives up the sessions that a follower has handed over.
+//! Decides when the leader closes the sessions that a follower has handed over.
 //!
 //! A follower that hangs closes nothing, and its kernel keeps the connections alive. Its clients go to another member,
 //! and would wait there for the locks of their own earlier sessions.
@@ -10,11 +10,12 @@ use ovsdb::Uuid;
 
 /// Interval of [`Followers::check`].
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Number of checks in a row at which a follower must be silent. Its clients give it up after 5 to 10 s. Checks are counted
-/// instead of time, because all members seem silent to a leader that was paused.
+/// Number of consecutive checks at which a follower must be silent before its sessions are closed. Its clients give up
+/// on it after 5 to 10 s. Checks are counted instead of time, because all members seem silent to a leader that was
+/// paused.
 const MAX_SILENT_CHECKS: u32 = 5;
 
-/// What the leader knows of a follower.
+/// The state of the leader's contact with a follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Contact {
     Heard,
@@ -40,7 +41,7 @@ impl Followers {
 
     /// Records that a member has handed a session over.
     pub(super) fn add(&mut self, id: Uuid, address: String) {
-        // It replaces a member that had the same address, and whose connections have ended with its process.
+        // Forget any earlier member at this address: its connections ended when its process exited.
         self.0.retain(|_, it| it.address != address);
         let follower = Follower {
             address,
@@ -67,7 +68,8 @@ impl Followers {
 mod tests {
     use super::*;
 
-    /// Returns the checks at which a follower is given up. Each letter is a check, and `+` also a new session.
+    /// Returns the checks at which a follower's sessions are closed. Each character is one check; `+` also adds a
+    /// session.
     fn given_up_at(checks: &str) -> Vec<usize> {
         let mut followers = Followers::default();
         let is_given_up = |(_, letter): &(usize, char)| {

@@ -26,7 +26,7 @@ pub(crate) struct FollowerLink {
 }
 
 impl FollowerLink {
-    /// Returns whether what arrives now may have been held up by an outage.
+    /// Returns whether input that arrives now may have been delayed by an outage.
     pub(crate) fn is_interrupted(&self) -> bool {
         let node = self.node.upgrade();
         node.is_some_and(|it| it.is_silent(self.follower) || it.may_be_delayed(self.follower))
@@ -34,7 +34,7 @@ impl FollowerLink {
 }
 
 impl HandOver {
-    /// Takes the sessions that members hand over, until this member stops.
+    /// Accepts the sessions that members hand over, until this member stops.
     pub(super) async fn take_sessions(
         self: Arc<Self>,
         service: Arc<Service>,

@@ -1,8 +1,8 @@
-//! Remembers the clients of the Python library that need the leader.
+//! Remembers which Python library clients are leader-only.
 //!
-//! All of them open their sessions alike: those that are leader-only, those that are not, and those that only watch
-//! `_Server` and must see the member itself. Only the first kind leaves a working follower as soon as it has read its role.
-//! It comes back under the same ID, and is handed over from then on.
+//! All Python clients open their sessions in the same way, whether they are leader-only, accept any member, or only
+//! watch `_Server` and must see the member itself. Only a leader-only client leaves a healthy follower as soon as it
+//! has read the follower's role. It reconnects under the same ID, and is handed over from then on.
 
 use std::collections::VecDeque;
 

@@ -1,10 +1,11 @@
 //! A follower hands the sessions of OVSDB's client libraries over to the leader.
 //!
 //! These libraries leave a member that is not the leader. So the follower copies the session's bytes both ways, and the
-//! leader serves it like any other: `_Server`, locks and reads are the leader's. Nothing else knows of this.
+//! leader serves it like any other: `_Server`, locks and reads are the leader's. The hand-over is transparent to the
+//! rest of the server.
 //!
 //! `opening` recognizes such a session, `route` decides where it is served, `client` is what the leader learns of the
-//! client, `leader` starts its session there, and `followers` says when the leader gives it up. `session/handed_over.rs`
+//! client, `leader` starts its session there, and `followers` says when the leader closes it. `session/handed_over.rs`
 //! carries this out at the follower.
 
 mod client;
@@ -63,7 +64,8 @@ pub(crate) struct LeaderConnection {
 }
 
 impl HandOver {
-    /// Makes a member hand sessions over while it follows, and take them while it leads, until `stop` is cancelled.
+    /// Hands sessions over while the member is a follower, and accepts them while it is the leader, until `stop` is
+    /// cancelled.
     pub(crate) fn start(
         service: &Arc<Service>,
         node: &Arc<Node>,
@@ -89,7 +91,8 @@ impl HandOver {
         self.leadership.borrow().leading.is_some()
     }
 
-    /// Connects a client to the leader, after an election if need be. Returns `None` if it is served here.
+    /// Connects a client to the leader, waiting for an election if necessary. Returns `None` if the client is to be
+    /// served locally.
     pub(crate) async fn connect(
         &self,
         service: &Service,
@@ -166,7 +169,8 @@ impl HandOver {
 }
 
 impl Service {
-    /// Returns why this follower cannot hand sessions over to a leader that takes them, or `None` if nothing shows that.
+    /// Returns why this follower cannot hand sessions over to a leader that supports them, or `None` if no failure is
+    /// known.
     pub fn hand_over_failure(&self) -> Option<String> {
         let member = self.hand_over.lock().clone()?;
         let leader = followed_leader(&member.leadership.borrow())?;
@@ -189,7 +193,8 @@ async fn open(node: &Node, leader: Uuid, client: &VouchedClient) -> io::Result<L
         io::Error::other("limit of clients reached; raise the limit of open files")
     })?;
     let stream = node.peers().hand_over(leader, client.to_json()).await?;
-    // The client repeats a write without a reply elsewhere, so it must not arrive when a broken link has healed.
+    // A client that gets no reply retries its write elsewhere, so buffered bytes must not reach the leader after a
+    // broken link recovers.
     stream.reset_on_close();
     Ok(LeaderConnection {
         stream,

@@ -15,7 +15,7 @@ use ovsdb::jsonrpc::{Framer, Message};
 use crate::report::behavior::LibraryMonitor;
 use crate::server_database;
 
-/// Maximum length of the requests up to that for the role, in bytes. Longer ones are not a library's.
+/// Maximum size of the requests up to and including the role request, in bytes. No library sends a longer opening.
 const MAX_OPENING: usize = 16 << 10;
 /// The columns that libovsdb selects. Early versions lack the last one.
 const LIBOVSDB_COLUMNS: [&str; 4] = ["name", "model", "leader", "sid"];
@@ -71,11 +71,11 @@ fn is_libovsdb_select(operation: Json<'_>) -> bool {
         && operation.member("columns").is_some_and(has_columns)
 }
 
-/// How far a session's handled requests are those of a library.
+/// How far a session's requests so far match a library's opening sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Opening {
     Start,
-    /// The client has listed the databases, and has shown interest in none but `_Server`.
+    /// The client has listed the databases, and has requested no schema except that of `_Server`.
     Listed,
     /// The next requests decide.
     SchemaRead(Library),
@@ -87,7 +87,7 @@ impl Opening {
     /// Returns the state after a request that this member has handled.
     pub(crate) fn after(self, method: &str, params: Json<'_>) -> Opening {
         match (self, method) {
-            // A library probes a member that is slow to start.
+            // A library sends inactivity probes if the member is slow to start.
             (_, "echo") => self,
             (Opening::Start, "get_schema") if names_server(params) => {
                 match (params.len(), params.element(1).and_then(uuid)) {
@@ -105,7 +105,7 @@ impl Opening {
         }
     }
 
-    /// Returns the library whose request for the role may be next.
+    /// Returns the library whose role request may come next.
     pub(crate) fn library(self) -> Option<Library> {
         match self {
             Opening::SchemaRead(library) => Some(library),
@@ -117,17 +117,17 @@ impl Opening {
 /// What follows the request for the schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Continuation {
-    /// The library's request for the role.
+    /// The library's role request.
     Role,
-    /// The same, behind a request for a lock.
+    /// A lock request, followed by the role request.
     LockAndRole,
-    /// A request for a lock, behind which that for the role may yet arrive.
+    /// A lock request, which the role request may still follow.
     Lock,
     /// Another message, or no complete one.
     Other,
 }
 
-/// Reads the bytes that a session has not handled, after the request for the schema.
+/// Classifies the unprocessed input that follows the schema request.
 pub fn continuation(library: Library, input: &[u8]) -> Continuation {
     let mut messages = Framer::default();
     messages.push(&input[..input.len().min(MAX_OPENING)]);

@@ -1,8 +1,8 @@
-//! Passes a client's requests on to the leader, unless the client has [given up](crate::abandonment) on them.
+//! Forwards a client's requests to the leader, unless the client has [given up](crate::abandonment) on them.
 //!
-//! A request that is written is not yet out of the follower's hands. During an outage its kernel keeps the bytes, and
-//! delivers them when the link is back, however late that is. Only a reset discards them. So the follower goes on checking
-//! after the client's end of input, until the leader has closed the session.
+//! Writing a request to the socket does not deliver it. During an outage the follower's kernel keeps the bytes, and
+//! delivers them when the link is back, however late that is. Only a reset discards them. So the follower keeps
+//! checking after the client's end of input, until the leader has closed the session.
 
 use std::convert::Infallible;
 use std::io;
@@ -14,7 +14,7 @@ use super::copy::{CopyEnd, Pipe, ReadState};
 use crate::abandonment::AbandonmentCheck;
 use crate::host_check::is_retransmitting;
 
-/// Interval of checks while the leader takes no bytes, and after the client's end of input.
+/// Interval between checks while the leader is not reading, and after the client's end of input.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The direction from the client to the leader.
@@ -26,7 +26,7 @@ pub(crate) struct Requests<'a> {
 }
 
 impl Requests<'_> {
-    /// Copies the requests, and then their end.
+    /// Copies the requests, and shuts down the sending side after the client's end of input.
     ///
     /// # Errors
     /// If a connection fails, or the client has given up.
@@ -47,13 +47,14 @@ impl Requests<'_> {
 
     /// Returns whether the requests that have not reached the leader must be discarded.
     pub(crate) fn is_abandoned(&self) -> bool {
-        // The kernel notices an outage long before the election timer does, and also one of this connection alone.
+        // The kernel notices an outage long before the election timer does, even one that affects only this connection.
         let is_stuck = self.leader.tcp().is_some_and(is_retransmitting);
         is_stuck && self.check.mailbox.has_client_closed()
             || self.check.is_abandoned(Instant::now())
     }
 
-    /// Checks bytes that this member may have held for long, for example while it was paused.
+    /// Fails if the client has abandoned the bytes about to be written. This member may have held them for a long time,
+    /// for example while it was paused.
     fn before_write(&mut self, state: ReadState) -> io::Result<()> {
         let now = Instant::now();
         if state != ReadState::Held {

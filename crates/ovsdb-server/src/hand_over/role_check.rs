@@ -1,4 +1,4 @@
-//! Notices clients that read the server's role first, and whether they stay.
+//! Detects clients that begin by reading the server's role, and whether they stay connected afterwards.
 
 use ovsdb::json::Json;
 
@@ -10,9 +10,9 @@ pub(crate) enum RoleCheck {
     Start,
     /// The client has read the role, and has done nothing since.
     Read,
-    /// It has gone on afterwards.
+    /// The client has sent further requests after reading the role.
     Accepted,
-    /// It has begun with something else.
+    /// The client began with a different request.
     Skipped,
 }
 
@@ -23,7 +23,8 @@ impl RoleCheck {
             (RoleCheck::Accepted | RoleCheck::Skipped, _)
             | (_, "list_dbs" | "get_schema" | "get_server_id" | "set_db_change_aware" | "lock")
             | (RoleCheck::Start, "echo") => self,
-            // That includes a probe: a client that leaves after one does so for lack of replies.
+            // Even a probe counts: a client that leaves after a probe does so because it got no reply, not because of
+            // the role.
             (RoleCheck::Read, _) => RoleCheck::Accepted,
             _ if reads_role(method, params) => RoleCheck::Read,
             _ => RoleCheck::Skipped,
@@ -45,7 +46,7 @@ fn reads_role(method: &str, params: Json<'_>) -> bool {
     request.is_some_and(|it| it.member("columns").is_none_or(has_leader))
 }
 
-/// Returns whether a `select` has the form of Kube-OVN's leader checker, which wants nothing but the answer.
+/// Returns whether a `select` looks like that of Kube-OVN's leader checker, which only reads the role and then leaves.
 fn is_leader_checker(select: Json<'_>) -> bool {
     let has_one = |name| select.member(name).is_some_and(|it| it.len() == 1);
     has_one("columns") && has_one("where")

@@ -7,7 +7,7 @@ use ovsdb_raft::replica::Leadership;
 
 use crate::service::LEADER_TIMEOUT;
 
-/// Maximum time until the leader has confirmed a session. Then it is served here. The client sends a probe after 5 s.
+/// Time to wait for the leader to confirm a session before serving it locally. The client sends a probe after 5 s.
 pub(super) const MAX_OPENING_TIME: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub(super) enum Route {
     /// This member serves the session. If it does not lead, the client learns that, and tries another one.
     Here,
     Leader(Uuid),
-    /// The decision waits for a change of the leadership, until [`LEADER_TIMEOUT`] at the latest.
+    /// Wait for a leadership change, for at most [`LEADER_TIMEOUT`].
     Wait,
 }
 
@@ -23,7 +23,7 @@ pub(super) enum Route {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Failure {
     pub(super) leader: Uuid,
-    /// Whether an earlier session has failed there too, and has waited for an election in vain.
+    /// Whether an earlier session also failed at this leader, and then waited for an election that did not happen.
     pub(super) is_repeated: bool,
 }
 
@@ -34,7 +34,7 @@ pub(super) fn followed_leader(leadership: &Leadership) -> Option<Uuid> {
     leadership.leader.filter(|_| follows)
 }
 
-/// Decides about a session that has `waited` so far.
+/// Routes a session that has already waited for `waited`.
 pub(super) fn route(
     leadership: &Leadership,
     takes_sessions: impl FnOnce(Uuid) -> bool,
@@ -50,7 +50,8 @@ pub(super) fn route(
             Route::Leader(leader)
         }
         Some(leader) if failed == Some(leader) && is_repeated => Route::Here,
-        // A leader that fails has often just exited. A client that is turned away now pauses for a second or more.
+        // A failed hand-over often means that the leader has just exited. A client that is turned away now would back
+        // off for a second or more.
         _ if waited < LEADER_TIMEOUT => Route::Wait,
         _ => Route::Here,
     }
@@ -62,7 +63,7 @@ mod tests {
 
     const LEADER: Uuid = Uuid::from_u128(1);
 
-    /// Decides for a member that is described by words, after some milliseconds.
+    /// Routes a session after `waited` milliseconds, for a member in the state that the words in `state` describe.
     fn decide(state: &str, waited: u64) -> Route {
         let is = |word| state.split(' ').any(|it| it == word);
         let leadership = Leadership {

@@ -1,4 +1,4 @@
-//! What the service's [policy](crate::policy) means for a session.
+//! Applies the service's [policy](crate::policy) to a session.
 
 use std::sync::Arc;
 
@@ -14,24 +14,27 @@ use crate::service::Service;
 /// A client that is subject to the policy.
 pub(super) struct Supervised {
     pub(super) peer: Arc<Peer>,
-    /// The access at the last check. It only shows a change: requests go by the rules of the moment.
+    /// The access at the last check. It is used only to detect a change; requests are checked against the current
+    /// rules.
     access: Access,
-    /// Whether the client has connected before the database had its rules, so that it must be admitted again.
+    /// Whether the client connected before the rules were available, so that its admission must be checked again.
     is_provisional: bool,
 }
 
 impl Supervised {
-    /// Asks the policy about a new session. Returns `None` if the policy does not apply to it. `is_held` is whether its
-    /// remote waits for current rows, as that of a joining member does.
+    /// Checks a new session against the policy. Returns `None` if the policy does not apply to it. `is_held` is whether
+    /// its remote is waiting for up-to-date rows, as on a joining member.
     pub(super) fn admit(
         service: &Service,
         session: SessionId,
         is_held: bool,
     ) -> Option<Supervised> {
         let peer = service.peer_of(session).flatten()?;
-        // A member that starts has its snapshot before the later entries of its file.
+        // A starting member serves its snapshot before it applies the later entries in its file, so its rules may be
+        // stale.
         let is_starting = service.is_starting();
-        // The policy records refusals, which would be false before the port has current rules and its TLS.
+        // Skip the check while the remote is held. The policy records refusals, which would be spurious until the port
+        // has current rules and TLS settings.
         let rules = service.policy_and_rules().filter(|_| !is_held);
         let is_provisional = is_starting || rules.is_none();
         let access = match rules {
@@ -56,8 +59,8 @@ impl Session {
         self.supervised.as_ref().is_some_and(|it| it.is_provisional)
     }
 
-    /// Asks the policy again about a client that has connected too early. Returns false if its request must wait, or
-    /// if it is denied, which ends the session.
+    /// Repeats the admission check for a client that connected before the rules were available. Returns false if its
+    /// request must wait, or if it is denied, which ends the session.
     pub(super) fn confirm_admission(&mut self) -> bool {
         if self.is_held() {
             return false;
@@ -83,8 +86,8 @@ impl Session {
         access.unwrap_or(Access::Open)
     }
 
-    /// Ends the session if the client has become another one. It stays when enforcement begins or ends, so that clients
-    /// that keep the rules do not notice that.
+    /// Ends the session if the client's access has changed. When enforcement merely begins or ends, the session stays
+    /// open unless it breaks the rules, so that well-behaved clients notice nothing.
     pub(super) fn check_access(&mut self) -> Result<(), SessionExit> {
         let now = self.access();
         let Some(client) = &mut self.supervised else {
@@ -101,7 +104,7 @@ impl Session {
         if !must_end {
             return Ok(());
         }
-        // The client may have changed the rules itself, and waits for that reply.
+        // The client may have changed the rules itself, and be waiting for the reply to that transaction.
         self.send_answers();
         self.send()?;
         let why = "the access rules for this client have changed";

@@ -1,4 +1,4 @@
-//! Records what a session does in its entry of the registry. Transactions of ordinary clients take no lock for it.
+//! Records a session's behavior in its registry entry. For transactions of ordinary clients, this takes no lock.
 
 use std::time::Instant;
 
@@ -11,7 +11,7 @@ use super::Session;
 use crate::counters::SessionEnd;
 use crate::report::behavior::{LibraryMonitor, bounded};
 
-/// What a session knows of its recorded behavior without a lock.
+/// The session's local copy of parts of its recorded behavior, which it can read without a lock.
 #[derive(Default)]
 pub(super) struct BehaviorFlags {
     /// Whether the client uses Open vSwitch's library.
@@ -20,7 +20,7 @@ pub(super) struct BehaviorFlags {
     is_rejected: bool,
     /// The recorded comment as JSON text. Empty if it was too long.
     comment: Vec<u8>,
-    /// The last one of the recorded comments of commits.
+    /// The most recently recorded commit comment.
     commit_comment: String,
 }
 
@@ -51,7 +51,7 @@ impl Session {
         self.registration.record(|it| it.comment = kept.to_owned());
     }
 
-    /// Records the comment that the session's commits after the version `sequence` have, if it is another one.
+    /// Records the comment for the session's commits after version `sequence`, if it differs from the previous one.
     pub(super) fn record_commit_comment(&mut self, transaction: &Transaction, sequence: u64) {
         let comment = bounded(transaction.comments().last().unwrap_or_default());
         if comment == self.behavior.commit_comment {
@@ -70,7 +70,7 @@ impl Session {
         }
     }
 
-    /// Records why the session is dropped, if that is the fault of a client on the network.
+    /// Records why the session was dropped, if a network client is at fault.
     pub(super) fn record_failure(&self, end: SessionEnd, why: &str) {
         let host = client_host(&self.peer);
         // Clients that exit without ending TLS cause I/O errors.

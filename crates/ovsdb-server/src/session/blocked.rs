@@ -12,9 +12,9 @@ pub(super) struct BlockedTransaction {
     /// ID of the request as JSON.
     pub(super) id: Vec<u8>,
     pub(super) served: Arc<ServedDatabase>,
-    /// Arrival of the request, from which on timeouts count.
+    /// When the request arrived. Timeouts are measured from this time.
     arrived: Instant,
-    /// End of the `wait` that blocks. `None` if it has no timeout, or if that has expired.
+    /// Deadline of the blocking `wait`. `None` if it has no timeout, or if the timeout has expired.
     deadline: Option<Instant>,
 }
 

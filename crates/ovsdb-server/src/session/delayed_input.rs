@@ -1,8 +1,8 @@
-//! The leader's check of requests that an outage may have held up in a session that was handed over.
+//! The leader's check for requests in a handed-over session that an outage may have delayed.
 //!
-//! A follower discards the requests of a client that has given up. It cannot do so while it is paused, and it may not
-//! notice an outage of one direction. So the leader gives the end of the connection time to follow such requests. A client
-//! that is still there only waits a little longer.
+//! A follower discards the requests of a client that has given up. But it cannot do so while it is paused, and it may
+//! not notice a one-way outage. So before the leader handles such requests, it waits to see whether the connection
+//! closes. A client that is still connected only waits a little longer.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ impl Session {
             && link.is_some_and(FollowerLink::is_interrupted)
     }
 
-    /// Handles no request until the follower is back. The sessions of one that stays silent are disconnected.
+    /// Suspends request handling until the follower responds again. If it stays silent, its sessions are disconnected.
     ///
     /// # Errors
     /// If the session ends meanwhile.

@@ -1,4 +1,4 @@
-//! What other tasks tell a session through its mailbox.
+//! Handles the events and flags that other tasks put into a session's mailbox.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ impl Session {
         {
             self.after_conversion();
         }
-        // A database that is added brings its rules.
+        // A newly added database may contain the policy's rules.
         if flags & (ACCESS | CONVERSION) != 0 {
             self.check_access()?;
         }
@@ -45,7 +45,7 @@ impl Session {
             self.is_closing = true;
         }
         if flags & DISCONNECT != 0 {
-            // A client repeats a transaction whose reply it has not received.
+            // Send pending replies first, because a client repeats a transaction whose reply it has not received.
             self.send()?;
             return Err(SessionExit::Closed(SessionEnd::Server));
         }

@@ -1,10 +1,9 @@
-//! Reasons for the end of a session.
+//! Why a session ends, and what is logged about it.
 
 use std::io;
 
 use crate::counters::SessionEnd;
 
-/// The reason for the end of a session.
 pub(super) enum SessionExit {
     /// The client or the server has closed the connection normally.
     Closed(SessionEnd),

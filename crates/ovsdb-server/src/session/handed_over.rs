@@ -21,7 +21,7 @@ use crate::hand_over::{HandOver, LeaderConnection, VouchedClient};
 use crate::host_check::HostCheck;
 use crate::mailbox::{DISCONNECT, SHUTDOWN};
 
-/// Maximum time for which a request for a lock waits for the library's monitor. Then it is answered here.
+/// Maximum time that a lock request waits for the library's monitor request. After that, it is answered locally.
 const MONITOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for which the leader's messages are still passed on after this member has decided to end a session. A client
 /// repeats a transaction whose reply it has not received.
@@ -30,7 +30,7 @@ const GRACE_TIME: Duration = Duration::from_millis(100);
 const LINGER_TIME: Duration = Duration::from_millis(500);
 
 impl Session {
-    /// Hands the session over if its next requests are the library's, and there is a leader to take it.
+    /// Hands the session over if its next requests match the library's opening and a leader can accept it.
     ///
     /// # Errors
     /// When a session that was handed over has ended.
@@ -66,7 +66,8 @@ impl Session {
         VouchedClient::of(&self.stream, &self.peer, &self.remote.options())
     }
 
-    /// Returns whether the next requests show that the client may need the leader. Reads on if the first one asks for a lock.
+    /// Returns whether the next requests show that the client may need the leader. If the first one is a lock request,
+    /// reads more input to decide.
     async fn needs_leader(
         &mut self,
         library: Library,
@@ -78,7 +79,7 @@ impl Session {
                 Continuation::Role if let Library::Python(id) = library => {
                     return Ok(member.leader_only.lock().contains(id));
                 }
-                // A client with a lock is no mere watcher, and must not own this member's lock even for a moment.
+                // A client that requests a lock is not just watching, and must not own this member's lock even briefly.
                 Continuation::Role | Continuation::LockAndRole => return Ok(true),
                 Continuation::Lock if !member.is_leading() && !self.end_of_input => {}
                 _ => return Ok(false),
@@ -91,7 +92,7 @@ impl Session {
         }
     }
 
-    /// Copies bytes both ways, and returns why that has ended.
+    /// Copies bytes in both directions until the session ends, and returns the reason.
     async fn copy(
         &mut self,
         library: Library,
@@ -114,7 +115,8 @@ impl Session {
             check,
             drained_at: self.drained_at,
         };
-        // The leader drops a client that does not read after this time, but its end of file waits behind its replies.
+        // The leader drops a client that has not read for this long, but its end of file would be stuck behind the
+        // unread replies. So apply the same timeout here.
         let patience = client.options().probe_interval.map(|it| it * 2);
         let closed = SessionExit::Closed(SessionEnd::Server);
         let mut notice = match library {
@@ -143,13 +145,14 @@ impl Session {
         }
         let last_replies = async {
             let _ = replies.run(None, &mut observe).await;
-            // The sessions of a leader that has exited end just before this member knows why.
+            // When a leader exits, its sessions close just before this member detects the exit.
             if !stream.has_peer_closed() {
                 member.leader_lost(leader.leader).await;
             }
         };
         let _ = timeout(GRACE_TIME, last_replies).await;
-        // A client that a working leader has dropped must back off, or it might return in a tight loop.
+        // Send the notice only if the leader is lost. A client that a healthy leader has dropped must back off, or it
+        // might reconnect in a tight loop.
         if !member.follows(leader.leader)
             && replies.is_flushed()
             && let Some(message) = notice.message()
@@ -169,10 +172,10 @@ impl Session {
                 () = sleep_until(deadline.unwrap_or_else(Instant::now).into()), if deadline.is_some() => {}
             }
             let flags = self.mailbox.take(&mut Vec::new());
-            // libovsdb has its schema from this member, which may have been behind the leader.
+            // libovsdb got its schema from this member, which may have been behind the leader.
             let has_old_schema = self.library == Some(Library::Libovsdb)
                 && has_other_schemas(&self.service, &self.schemas);
-            // The leader goes by the options that it was told.
+            // The leader keeps using the options from the hand-over, so end the session if they change.
             if has_old_schema
                 || flags & (DISCONNECT | SHUTDOWN) != 0
                 || flags != 0 && self.as_vouched().as_ref() != Some(client)

@@ -1,4 +1,4 @@
-//! The first rows of a monitor: all of them, or the changes since the client's last transaction.
+//! Builds the initial reply to a monitor request: all rows, or the changes since the client's last transaction.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::memory::{Account, SharedBuffer};
 use crate::monitors::{SharedMonitor, Viewer};
 use crate::service::ServedDatabase;
 
-/// Length of a row in an update, in bytes. It only estimates whether a reply has to wait for memory.
+/// Typical size of a row in an update, in bytes. It is used only to estimate whether a reply must wait for memory.
 const TYPICAL_ROW_SIZE: usize = 400;
 
 /// Data for the reply to a monitor request.
@@ -24,8 +24,8 @@ pub(super) struct InitialReply {
     pub(super) updates: SharedBuffer,
 }
 
-/// Returns the initial rows, or only the changes since a transaction that the history still contains. Returns
-/// `None` if the schema has changed. Fails if the memory is refused to `account`.
+/// Returns the initial rows, or only the changes since a transaction that the history still contains. Returns `None` if
+/// the schema has changed. Fails if `account` is denied the memory.
 pub(super) async fn initial_reply(
     served: &ServedDatabase,
     shared: &SharedMonitor,

@@ -41,7 +41,7 @@ impl Session {
         if let Err(error) = checked {
             return self.error(id, &error);
         }
-        // The lock table has the name twice.
+        // The lock table stores the name twice.
         let (before, size) = (self.memory.locks.bytes(), LOCK_SIZE + 2 * name.len());
         let is_unlock = request.method == "unlock";
         if !is_unlock && let Err(error) = self.memory.locks.try_resize(before + size) {

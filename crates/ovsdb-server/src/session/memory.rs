@@ -1,4 +1,4 @@
-//! What a session counts in its account itself. Its outbox, its mailbox, its jobs and its monitors count their own.
+//! Accounts for a session's own memory. Its outbox, mailbox, jobs and monitors do their own accounting.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::outbox::Outbox;
 
 /// Memory of an idle session with its small buffers, in bytes.
 const SESSION_SIZE: usize = 8 << 10;
-/// Length from which on handling a message counts, in bytes.
+/// Message length in bytes at or above which the memory for handling the message is accounted.
 pub(super) const LARGE_MESSAGE: usize = 16 << 10;
 /// Upper bound of the memory for handling a part of a message, as a multiple of its text and index. It may be unescaped,
 /// made valid UTF-8, parsed, brought into its canonical form and repeated in a reply.
@@ -23,7 +23,7 @@ const HANDLING_FACTOR: usize = 8;
 
 /// The reservations of a session.
 pub(super) struct SessionMemory {
-    /// For the session itself, what TLS has encrypted but not sent, and the IDs and replies of its pending transactions.
+    /// Covers the session itself, encrypted but unsent TLS data, and the IDs and replies of pending transactions.
     pending: Reservation,
     input: Reservation,
     /// For the names of the locks that the client has requested.
@@ -43,8 +43,8 @@ impl SessionMemory {
     }
 }
 
-/// Returns the memory that handling a message may take, in bytes. The operations of a transaction are left out, as
-/// they count while they are parsed, and so are the parameters of an echo, which count in the outbox.
+/// Returns the memory that handling a message may take, in bytes. This excludes a transaction's operations, which are
+/// accounted during parsing, and an echo's parameters, which are accounted in the outbox.
 fn handling_memory(message: Json<'_>) -> usize {
     let counted_later = match (message.member("method"), message.member("params")) {
         (Some(method), Some(params)) if method.is_string("echo") => params.memory(),
@@ -77,7 +77,8 @@ impl Session {
         self.memory.input.count(bytes);
     }
 
-    /// Counts the copy that appending `more` bytes to the input makes of it, if any, until the input is counted again.
+    /// Accounts for the temporary copy that is made if appending `more` bytes reallocates the input buffer. The next
+    /// `count_input` releases it.
     pub(super) fn count_input_copy(&mut self, more: usize) {
         if self.input.unhandled() >= LARGE_MESSAGE && !self.input.has_room_for(more) {
             let bytes = self.input.memory() + self.input.unhandled();
@@ -102,7 +103,7 @@ impl Session {
         self.memory.pending.count(bytes);
     }
 
-    /// Takes the responsibility for the versions that the monitors have seen, as long as no updates are sent.
+    /// Charges the session for the old versions that its monitors hold while a full outbox delays their updates.
     pub(super) fn count_old_versions(&mut self) {
         if self.outbox.len() < HIGH_WATER {
             self.memory.old_versions.clear();
@@ -111,13 +112,13 @@ impl Session {
         }
     }
 
-    /// Forgets these versions, because the monitors have moved on.
+    /// Releases the shares of old versions, because the monitors are moving to newer ones.
     pub(super) fn release_old_versions(&mut self) {
         self.memory.old_versions.clear();
     }
 
-    /// Frees the buffers and monitors of a session that has ended. Removing its jobs can take long, and other clients
-    /// may already be using the memory.
+    /// Frees the buffers and monitors of a session that has ended. This is done early because removing its jobs can be
+    /// slow, and the memory may already have been granted to other clients.
     pub(super) fn free_memory(&mut self) {
         self.account().close();
         (self.input, self.outbox) = (Framer::default(), Outbox::default());

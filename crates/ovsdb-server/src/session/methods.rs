@@ -91,8 +91,9 @@ impl Session {
         Handled::Yes
     }
 
-    /// Returns whether a request only asks how this server is, once. Such a request does not wait for a member that
-    /// starts: members that start together ask each other so, and operators want to know what it waits for.
+    /// Returns whether a request is a one-off query about this server's status. Such a request does not wait for a
+    /// starting member: members that start together query each other this way, and operators want to see what a member
+    /// is waiting for.
     fn is_about_server(&self, request: &Request<'_>) -> bool {
         match request.method {
             "transact" => reads_server_database(request),
@@ -115,7 +116,7 @@ impl Session {
             let details = format!("{method} request params must begin with <db-name>");
             return Err(Error::syntax(params, details));
         };
-        // Another thread may have added the database since the request was found not to be held.
+        // Check admission again: another thread may have added the database since the request passed the hold check.
         let served = self.service.served(&name).filter(|it| it.is_offered());
         let is_admitted = !self.remote.is_held() && !self.is_provisional();
         let served = served.filter(|served| served.reserved || is_admitted);
@@ -132,7 +133,7 @@ impl Session {
         })
     }
 
-    /// Returns the same database, or sends the error and returns `None`.
+    /// Like `find_database`, but on failure sends the error and returns `None`.
     pub(super) fn lookup(&mut self, request: &Request<'_>) -> Option<Arc<ServedDatabase>> {
         let found = self.find_database(request);
         found

@@ -80,7 +80,7 @@ struct Request<'a> {
     last: bool,
 }
 
-/// Who a client is: as its connection shows, or as the member says that has handed it over.
+/// A client's identity, taken from its connection or from the member that handed it over.
 pub(crate) struct Introduction {
     /// `None` for a local client.
     pub(crate) peer: Option<Peer>,
@@ -126,7 +126,7 @@ struct Session {
     /// Last such time before the unhandled requests were read.
     sent_after: Instant,
     memory: SessionMemory,
-    /// A job that is submitted as soon as the memory of its large message is free.
+    /// A job that is submitted as soon as its large message has been freed.
     deferred_job: Option<Submission>,
     /// Whether the next request waits for the replies to preceding transactions.
     stalled: bool,
@@ -147,7 +147,7 @@ struct Session {
     monitors: Monitors,
     /// Schemas of the databases when the client connected.
     schemas: Vec<Arc<Schema>>,
-    /// Whether the client has come while a member starts, and has learned nothing of its database yet.
+    /// Whether the client connected while a member was starting, and has learned nothing about its database yet.
     is_early: bool,
     /// Whether the client has enabled `set_db_change_aware`.
     change_aware: bool,
@@ -282,8 +282,8 @@ impl Drop for SessionGuard {
 }
 
 impl Session {
-    /// Does all that is possible without waiting. Returns true if work may be left, because the time slice ended
-    /// or the outbox was full.
+    /// Does all the work that is possible without waiting. Returns true if work may remain, because the time slice
+    /// ended or the outbox was full.
     async fn step(
         &mut self,
         readable: bool,
@@ -308,8 +308,9 @@ impl Session {
             self.handle_mailbox(events)?;
             self.send()?;
             self.send_answers();
-            // A request that had to wait, before this turn or in it, may be able to continue by now. Nothing else
-            // would wake the session for it: its bytes were read, and the events that it waited for were handled.
+            // A request that had to wait, before or during this turn, may be able to continue now. Nothing else would
+            // wake the session for it: its bytes are already read, and the events that it waited for are already
+            // handled.
             let is_incomplete = handled == 0 && !was_held && !self.stalled;
             let is_exhausted = self.input.unhandled() == 0 || is_incomplete;
             if is_exhausted || !self.can_handle_request() {
@@ -334,8 +335,8 @@ impl Session {
         self.count_pending();
         let before = self.outbox.len();
         let progress = self.outbox.send(&self.stream)?;
-        // Data that the socket accepts at once does not prove that the client reads. Data from an earlier turn
-        // does, as the socket's buffer is soon full otherwise.
+        // Data that the socket accepts immediately does not prove that the client is reading. Progress on a backlog
+        // does, because the socket's buffer would otherwise soon be full.
         if progress && self.backlog {
             self.probe.drained(Instant::now());
             self.service.memory.backlog_read(before - self.outbox.len());
@@ -386,7 +387,6 @@ impl Session {
         }
     }
 
-    /// Returns whether the client's remote is read-only at the moment.
     fn is_read_only(&self) -> bool {
         self.remote.options().read_only
     }

@@ -54,7 +54,7 @@ impl Monitors {
         self.all.iter().position(|monitor| monitor.id == id)
     }
 
-    /// Makes an account responsible for the versions that the monitors have seen.
+    /// Charges `account` for the versions that the monitors last saw.
     pub(super) fn share_versions(&self, account: &Arc<Account>) -> Vec<Share> {
         let runs = self.all.chunk_by(|a, b| Arc::ptr_eq(&a.seen, &b.seen));
         let share =
@@ -77,7 +77,7 @@ impl SessionMonitor {
         self.viewer.as_ref().map(Viewer::sight)
     }
 
-    /// Returns the ID by which the client knows the last commit that it has.
+    /// Returns the ID of the client's last commit, translated for its sight.
     fn last_id(&self) -> Uuid {
         let id = self.seen.version.id();
         self.sight().map_or(id, |sight| sight.translate(id))
@@ -157,7 +157,7 @@ impl Session {
             let viewer = monitor.viewer.as_mut();
             match shared.catch_up(database, seen, &now, account, viewer, deliver) {
                 Ok(commit) => monitor.seen = commit,
-                // An update has no error, and the client must not continue without it.
+                // An update notification cannot carry an error, and the client must not continue without the update.
                 Err(error) => {
                     account.evict_for(&error);
                     is_complete = false;
@@ -211,7 +211,7 @@ impl Session {
             };
             if since.is_some_and(|it| !self.may_resume(&served.database, request.params, it)) {
                 self.is_closing = true;
-                // Otherwise the client would seem to have refused this server.
+                // Record the monitor anyway, or the client would appear to have rejected this server.
                 return self.record_monitor(request.params);
             }
             let mut memory = self.account().reservation();

@@ -18,7 +18,7 @@ use crate::service::{ServedDatabase, Service};
 
 /// Maximum number of pending transactions per session. At the limit, no more requests are read.
 const MAX_PENDING: usize = 512;
-/// Size of all pending requests of a session, in bytes, from which on no more requests are read.
+/// Total size of a session's pending requests, in bytes, at which no more requests are read.
 const MAX_PENDING_BYTES: usize = 16 << 20;
 /// Maximum number of blocked transactions per session. Further transactions get an error.
 pub(super) const MAX_BLOCKED: usize = 10_000;
@@ -99,9 +99,9 @@ impl PendingTransactions {
         self.pending.is_empty() && self.unblocked.is_empty()
     }
 
-    /// Returns whether requests of other kinds must wait for earlier replies. As with `ovsdb-server`, they need
-    /// not wait for transactions of a replicated database. These can take any time, and a client that probes
-    /// the connection would take this server for dead.
+    /// Returns whether requests of other kinds must wait for earlier replies. As with `ovsdb-server`, they need not
+    /// wait for transactions of a replicated database. These can take arbitrarily long, and a client that probes the
+    /// connection would conclude that this server is dead.
     pub(super) fn is_blocking_requests(&self) -> bool {
         let is_blocking = |pending: &Pending| !pending.served.database.is_replicated();
         !self.unblocked.is_empty() || self.pending.iter().any(is_blocking)
@@ -225,7 +225,7 @@ impl PendingTransactions {
         self.blocked.set_timeout(number, timeout);
     }
 
-    /// Holds the reply to a refused transaction back. Like a blocked transaction, it holds up no other reply.
+    /// Delays the reply to a refused transaction. Like a blocked transaction, it does not hold up other replies.
     pub(super) fn delay(&mut self, number: u64, results: Vec<u8>, counted: Counted) {
         self.block(number, None);
         self.memory += results.len();
@@ -287,7 +287,7 @@ impl PendingTransactions {
         self.pending.iter().any(|p| p.id == id.source())
     }
 
-    /// Executes transactions again whose timeout has expired. They end with "timed out".
+    /// Re-executes the blocked transactions whose timeout has expired. They end with "timed out".
     pub(super) fn retry_expired(&mut self, now: Instant, session: SessionId) {
         while let Some((number, blocked)) = self.blocked.next_expired(now) {
             blocked.served.database.retry(JobKey { session, number });

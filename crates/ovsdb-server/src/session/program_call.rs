@@ -13,7 +13,7 @@ use crate::program_methods::{MethodCall, MethodHandler, MethodResult};
 use crate::server_database;
 
 impl Session {
-    /// Starts a call. Its reply keeps its place among those to other requests.
+    /// Starts a call. Its reply is sent in order with the replies to other requests.
     pub(super) fn call_program(&mut self, request: &Request<'_>, handler: MethodHandler) {
         let Some(served) = self.service.served(server_database::NAME) else {
             return self.unknown_method(request.id.source());

@@ -64,7 +64,7 @@ impl Session {
         let was_stalled = std::mem::take(&mut self.stalled);
         let mut input = std::mem::take(&mut self.input);
         let mut handled = 0;
-        // The requests that may lead to a hand-over are looked at before they are handled.
+        // Pause before requests that may trigger a hand-over, so that they are inspected before they are handled.
         let must_pause = |it: Opening| it.library().is_some() || time_slice.is_over();
         while self.wants_input() && (handled == 0 || !must_pause(self.opening)) {
             let available = input.unhandled();

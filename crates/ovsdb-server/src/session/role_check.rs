@@ -1,4 +1,4 @@
-//! Follows a session's [check of the server's role](crate::hand_over::role_check), and records its outcome.
+//! Tracks a session's [check of the server's role](crate::hand_over::role_check), and records its outcome.
 
 use ovsdb::json::Json;
 
@@ -8,7 +8,7 @@ use crate::hand_over::opening::Library;
 use crate::hand_over::role_check::RoleCheck;
 
 impl Session {
-    /// Takes note of a request that this server has handled.
+    /// Updates the opening and the role check after this server has handled a request.
     pub(super) fn follow_opening(&mut self, method: &str, params: Json<'_>) {
         self.opening = self.opening.after(method, params);
         let before = self.role_check;
@@ -19,8 +19,8 @@ impl Session {
         self.library = self.opening.library().or(self.library);
         if self.role_check == RoleCheck::Read {
             self.library = self.library.filter(|it| it.reads_role(method, params));
-            // A client that has left before the reply has not done so because of it. A script that asks the member on its
-            // own host is a health check.
+            // A client that left before the reply cannot have left because of it. A script that queries the member on
+            // its own host is a health check.
             if self.stream.has_peer_closed() || self.library.is_none() && self.is_on_this_host() {
                 self.role_check = RoleCheck::Skipped;
             }

@@ -68,7 +68,8 @@ impl Client {
 
 type Interruption = Box<dyn FnOnce() + Send>;
 
-/// A log that finishes no proposal by itself. It can interrupt a session that asks whether a request has to wait for it.
+/// A log that never finishes a proposal by itself. It can run a callback in the middle of a session's turn, when the
+/// session checks whether a request must wait.
 #[derive(Clone, Default)]
 struct LateLog {
     is_replicated: bool,
@@ -194,7 +195,7 @@ async fn only_change_aware_client_sees_other_databases_in_server() {
         aware.exchange(&monitor).await;
         unaware.exchange(&monitor).await;
         unaware.exchange(&[insert(1)]).await;
-        // The change comes after the session has looked at its flags, and before the reply, which updates precede.
+        // Make the change after the session has checked its flags, but before it flushes updates ahead of the reply.
         log.interrupt_next_request(move || change(&service));
         let echo = request("echo", "echo", json!([]));
         let received = unaware.exchange(&[echo]).await;

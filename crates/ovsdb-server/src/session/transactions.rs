@@ -139,7 +139,7 @@ impl Session {
             order: 0,
             forwarded_in_term: None,
         };
-        // If more requests are in flight, they are better committed together by the log's thread.
+        // If more requests are in flight, let the log's thread commit them as a group.
         let commits_inline = request.last && self.transactions.is_single();
         if request.length < LARGE_MESSAGE {
             submit(&served, job, commits_inline);
@@ -277,7 +277,6 @@ impl Session {
         Handled::Yes
     }
 
-    /// Handles a transaction that blocks in a `wait`.
     pub(super) fn transaction_blocked(&mut self, number: u64, timeout: Option<u64>) {
         self.transactions.block(number, timeout);
         self.send_answers()
@@ -381,9 +380,9 @@ impl Session {
     }
 }
 
-/// Returns the text of a transaction for another server, which may reject a text that is not UTF-8 as a whole.
-/// Invalid bytes in a comment are replaced, as that has no effect. With an invalid value the transaction fails
-/// on any server: the text is empty then, and the transaction is not forwarded.
+/// Returns the text of a transaction for forwarding. The other server may reject the whole text if it is not valid
+/// UTF-8, so invalid bytes in a comment are replaced, which is harmless. Invalid bytes in a value make the transaction
+/// fail on any server, so the result is then empty and the transaction is not forwarded.
 fn text_to_forward(params: &[u8], transaction: &Transaction) -> Bytes {
     match std::str::from_utf8(params) {
         Ok(_) => Bytes::copy_from_slice(params),
