@@ -1,4 +1,4 @@
-//! Accounts, which hold memory for one client, and reservations, which are parts of an account.
+//! Memory accounting. An account tracks one client's memory, and a reservation is one part of an account.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,7 +12,8 @@ use super::eviction::SMALL;
 use super::shared::Shares;
 use super::{ClientMemory, Limit};
 
-/// Unit in which [`Reservation::count`] counts, in bytes. Ordinary requests and replies are shorter, and cost nothing.
+/// Granularity of [`Reservation::count`], in bytes. Ordinary requests and replies are smaller, so they need no
+/// accounting.
 const COUNTING_UNIT: usize = 4 << 10;
 
 /// The holder of an account.
@@ -21,7 +22,7 @@ pub(super) enum Holder {
     Session(Box<dyn Fn() + Send + Sync>),
     /// The clients of all followers, whose transactions this server executes. They cannot be disconnected from here.
     Followers,
-    /// No client in particular: sessions share the memory.
+    /// Memory that sessions share, which belongs to no single client.
     Shared,
 }
 
@@ -36,7 +37,7 @@ pub(crate) struct Account {
     /// Sum of the account's reservations in bytes.
     pub(super) used: AtomicUsize,
     pub(super) shares: Mutex<Shares>,
-    /// Time since which the account has held more than [`SMALL`] or any share, if it does.
+    /// When the account began to hold more than [`SMALL`] or any share. Meaningful only while it still does.
     pub(super) large_since: Mutex<Instant>,
     /// Reason for the session's eviction. Empty unless it has to be disconnected.
     eviction: OnceLock<String>,
@@ -110,14 +111,14 @@ impl Account {
         self.eviction.get().map(String::as_str)
     }
 
-    /// Has the session disconnected because of a limit. Does nothing for other holders.
+    /// Evicts the session because of a limit. Does nothing for other holders.
     pub(crate) fn evict(&self, limit: Limit) {
         if self.eviction().is_none() && self.disconnect(self.reason(limit)) {
             self.memory.refusals.count(limit);
         }
     }
 
-    /// Has the session disconnected after a refusal that cannot be reported to the client.
+    /// Evicts the session after a refusal that cannot be reported to the client.
     pub(crate) fn evict_for(&self, refusal: &Error) {
         self.disconnect(refusal.details.clone().unwrap_or_default());
     }
@@ -142,7 +143,7 @@ impl Account {
         limit.reason(self.memory.limit(limit))
     }
 
-    /// Counts and logs that a request has reached a limit, and returns the error for the client.
+    /// Counts and logs a request that has reached a limit, and returns the error for the client.
     pub(super) fn refuse(&self, limit: Limit) -> Error {
         if let Some(reason) = self.eviction() {
             return Error::new(Tag::ResourcesExhausted, reason);
@@ -185,10 +186,12 @@ impl Reservation {
         self.bytes
     }
 
-    /// Changes the size for memory that is not allocated yet. If that exceeds a limit, the size stays as it is.
+    /// Resizes the reservation before the memory is allocated. If that would exceed a limit, fails and keeps the old
+    /// size.
     pub(crate) fn try_resize(&mut self, bytes: usize) -> Result<(), Error> {
         let before = self.bytes;
-        // Such a size must not be in the sum even for a moment, where it would have other sessions evicted.
+        // An oversized request must not be added to the total even briefly, because it would get other sessions
+        // evicted.
         if bytes > self.account.memory.limit(Limit::Session) {
             return Err(self.account.refuse(Limit::Session));
         }
@@ -198,7 +201,7 @@ impl Reservation {
         })
     }
 
-    /// Changes the size for memory that cannot be refused. If that exceeds a limit, the session is evicted.
+    /// Resizes the reservation for memory that cannot be refused. If that exceeds a limit, the session is evicted.
     pub(crate) fn resize(&mut self, bytes: usize) {
         if let Err(limit) = self.change(bytes) {
             self.account.evict(limit);
@@ -214,7 +217,7 @@ impl Reservation {
         }
     }
 
-    /// Changes the size without a look at the limits, for memory that another reservation has covered until now.
+    /// Sets the size without checking the limits, for memory that another reservation has covered until now.
     pub(super) fn set(&mut self, bytes: usize) {
         let held = std::mem::replace(&mut self.bytes, bytes);
         let change = bytes.wrapping_sub(held);
@@ -222,7 +225,7 @@ impl Reservation {
             return;
         }
         let account = &self.account;
-        // The sums wrap around, which subtracts if the reservation has shrunk.
+        // Wrapping addition subtracts if the reservation has shrunk.
         let total = account.memory.used.fetch_add(change, Ordering::Relaxed);
         let before = account.used.fetch_add(change, Ordering::Relaxed);
         debug_assert!(

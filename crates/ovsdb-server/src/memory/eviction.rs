@@ -1,8 +1,9 @@
-//! Which client gives way when all sessions together exceed their limit.
+//! Chooses which client to refuse or evict when the total memory limit is exceeded.
 //!
-//! Caches are freed first. Then the greediest client gives way: if that is the one that asks for memory, it is refused.
-//! Otherwise it is evicted, which means disconnected, and the one that asks continues at once. It must not wait, as it
-//! may hold a lock that the evicted session needs to end. So the limit is exceeded for a moment, by a bounded amount.
+//! Caches are freed first. Then the greediest client is chosen. If it is the one requesting memory, the request is
+//! refused. Otherwise it is evicted (disconnected), and the requester continues immediately. The requester must not
+//! wait, because it may hold a lock that the evicted session needs in order to end. The limit is therefore exceeded
+//! briefly, by a bounded amount.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -13,13 +14,14 @@ use super::{Account, ClientMemory, Limit, PRESSURE_HANDLER};
 
 /// Memory of an ordinary session, in bytes. A session that holds no more is evicted only after all larger ones.
 pub(super) const SMALL: usize = 32 << 10;
-/// Memory of an idle session, in bytes. A session that holds no more is not evicted for another one.
+/// Memory of an idle session, in bytes. A session that holds at most this much is never evicted to make room for
+/// another.
 const IDLE: usize = 12 << 10;
-/// Maximum factor by which memory weighs more because it has been held for long.
+/// Maximum factor by which the holding time increases a client's greed.
 const MAX_AGE_FACTOR: u64 = 16;
 
-/// Returns how greedy a client is. Each second of holding memory counts, so that among clients with equal replies
-/// those that do not read give way to a new one.
+/// Returns a client's greed: its memory, weighted by how long it has been held. Among clients with equally large
+/// replies, those that do not read are therefore evicted before a new one.
 fn greed(bytes: usize, held_for: Duration) -> u64 {
     (bytes as u64).saturating_mul(MAX_AGE_FACTOR.min(1 + held_for.as_secs()))
 }
@@ -34,20 +36,20 @@ impl Account {
 }
 
 impl ClientMemory {
-    /// Decides on a reservation that has grown to `bytes`. Returns the limit that it exceeds, if any.
+    /// Checks a reservation that has grown to `bytes`. Returns the limit that it exceeds, if any.
     pub(super) fn admit(&self, account: &Account, bytes: usize) -> Result<(), Limit> {
         let total = self.limit(Limit::Total);
         let used = account.used.load(Ordering::Relaxed);
         let (is_small, has_limit) = match account.holder {
             Holder::Session(_) => (used <= SMALL, true),
-            // The account is that of many clients, so only the size of a request tells them apart.
+            // Many clients share this account, so judge by the size of the individual request.
             Holder::Followers => (bytes <= SMALL, bytes > SMALL),
             Holder::Shared => (bytes <= SMALL, false),
         };
         if account.eviction().is_some() || has_limit && used > Limit::Session.part_of(total) {
             return Err(Limit::Session);
         }
-        // Growing buffers leave as much freed memory behind as they hold, and more when requests follow each other.
+        // A growing buffer leaves behind as much freed memory as it holds, and consecutive requests leave even more.
         if bytes > SMALL
             && self.used() > total / 4
             && let Some(handler) = PRESSURE_HANDLER.get()
@@ -78,13 +80,14 @@ impl ClientMemory {
         caches.iter().for_each(|cache| cache.shrink());
     }
 
-    /// Returns the accounts of all clients. The lock is released before any of them is dropped, which takes it, too.
+    /// Returns the accounts of all clients. The lock is released before any account is dropped, because dropping one
+    /// takes the same lock.
     pub(super) fn client_accounts(&self) -> Vec<Arc<Account>> {
         let accounts = self.accounts.lock();
         accounts.values().filter_map(Weak::upgrade).collect()
     }
 
-    /// Evicts sessions until the others are within `total`. Fails as soon as `asking` is the greediest.
+    /// Evicts sessions, greediest first, until the rest fit into `total`. Fails if `asking` would be next.
     fn evict_greediest(&self, total: usize, asking: Option<&Account>) -> Result<(), Limit> {
         if self.used() <= total {
             return Ok(());
@@ -100,7 +103,8 @@ impl ClientMemory {
             } else if bytes > SMALL {
                 candidates.push((greed, bytes, account));
             } else if bytes > IDLE && matches!(account.holder, Holder::Session(_)) {
-                // Thousands of these can fill the memory, too. Age does not count: zones hold their monitors for long.
+                // Thousands of small sessions can also fill the memory. Ignore their age, because zones keep their
+                // monitors for a long time.
                 candidates.push((bytes as u64, bytes, account));
             }
         }
@@ -113,7 +117,7 @@ impl ClientMemory {
             if asking.is_some_and(|asking| std::ptr::eq(asking, &**account)) {
                 return Err(Limit::Total);
             }
-            // Less greedy sessions must not pay for what cannot be evicted.
+            // Do not evict less greedy sessions to compensate for an account that cannot be evicted.
             if !matches!(account.holder, Holder::Session(_)) {
                 break;
             }

@@ -1,12 +1,12 @@
-//! The limits of a message, a request, a session and all sessions, which follow from one setting.
+//! The memory limits per message, per request, per session and in total, all derived from one setting.
 
 use ovsdb::jsonrpc::limits::MAX_CLIENT_MESSAGE;
 use ovsdb_util::counters::CounterLabel;
 
-/// Default limit of all sessions with small databases, in bytes. With the program itself, and with what the allocator
-/// has not returned yet, a server then stays below 1 GiB.
+/// Default total limit with small databases, in bytes. This keeps a server below 1 GiB, including the program itself
+/// and memory that the allocator has not returned yet.
 const DEFAULT_LIMIT: usize = 640 << 20;
-/// Smallest limit of all sessions, in bytes.
+/// Minimum total limit, in bytes.
 pub const MIN_LIMIT: usize = 16 << 20;
 /// Default limit as a multiple of the size of large databases. As JSON, rows take up to twice their size, and one
 /// reply may take half of the limit.
@@ -17,18 +17,18 @@ const PROGRAM_MEMORY: usize = 128 << 20;
 /// What the limits depend on, besides the size of the databases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemoryConfig {
-    /// Limit of all sessions in bytes, as set by the operator. `None` selects the default.
+    /// Total limit in bytes, as set by the operator. `None` selects the default.
     pub limit: Option<usize>,
     /// Memory limit of the process's cgroup in bytes. `None` if there is none.
     pub cgroup: Option<usize>,
 }
 
 impl MemoryConfig {
-    /// Returns the limit of all sessions beside databases of this size, in bytes.
+    /// Returns the total limit, given the size of the databases. Both are in bytes.
     pub(super) fn total(&self, databases: usize) -> usize {
         self.limit.unwrap_or_else(|| {
             let wanted = DEFAULT_LIMIT.max(databases.saturating_mul(DATABASE_FACTOR));
-            // A quarter is for the log of a cluster, the history, and memory that is freed but still resident.
+            // Reserve a quarter for the Raft log, the history, and memory that is freed but still resident.
             let available =
                 |cgroup: usize| cgroup.saturating_sub(PROGRAM_MEMORY + databases) / 4 * 3;
             let available = self.cgroup.map_or(usize::MAX, available);
@@ -40,18 +40,18 @@ impl MemoryConfig {
 /// A limit on the memory of clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Limit {
-    /// Of one message from a client.
+    /// The limit for one message from a client.
     Message,
-    /// Of the results of one request, or one update of a monitor.
+    /// The limit for the results of one request, or for one monitor update.
     Results,
-    /// Of all that one session holds.
+    /// The limit for everything that one session holds.
     Session,
-    /// Of all sessions together.
+    /// The limit for all sessions together.
     Total,
 }
 
 impl Limit {
-    /// Returns the value of this limit if that of all sessions is `total`, in bytes.
+    /// Returns this limit in bytes, given the total limit.
     pub(super) fn part_of(self, total: usize) -> usize {
         match self {
             // A session must have room for a message and for a copy of it, such as its parsed form or its echo.

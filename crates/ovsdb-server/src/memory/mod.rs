@@ -1,10 +1,12 @@
-//! The memory that clients make the server hold: requests, their results and changes, updates, monitors and locks.
+//! Accounting for the memory that the server holds on behalf of clients: requests, their results and changes, updates,
+//! monitors and locks.
 //!
 //! All of it is counted in one [`ClientMemory`], which the services of a process share. Each session has an
 //! `Account` there, and whatever holds bytes for it holds a `Reservation` of that account. Bytes that sessions share
 //! count once (`shared.rs`). The rows of the databases do not count, and neither do entries that a follower applies.
 //!
-//! Below the limit, counting takes two atomic additions and no lock. Above it, `eviction.rs` decides who gives way.
+//! Below the limit, counting takes two atomic additions and no lock. Above it, `eviction.rs` chooses the client to
+//! refuse or evict.
 
 mod account;
 mod eviction;
@@ -35,9 +37,9 @@ pub fn set_pressure_handler(handler: fn()) {
     let _ = PRESSURE_HANDLER.set(handler);
 }
 
-/// Memory that only saves work, and is freed before any client is refused.
+/// A cache whose memory is freed before any client is refused.
 pub(crate) trait Cache: Send + Sync {
-    /// Frees what can be freed without waiting for a lock. The caller may hold any.
+    /// Frees whatever can be freed without waiting for a lock, because the caller may hold any lock.
     fn shrink(&self);
 }
 
@@ -85,7 +87,7 @@ impl ClientMemory {
 
     /// Notes that the size of a database has changed, in bytes.
     pub(crate) fn database_resized(&self, before: usize, after: usize) {
-        // The sum wraps around, which subtracts if the database has shrunk.
+        // Wrapping addition subtracts if the database has shrunk.
         let change = after.wrapping_sub(before);
         self.database_size.fetch_add(change, Ordering::Relaxed);
     }

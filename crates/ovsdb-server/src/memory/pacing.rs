@@ -13,13 +13,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{ClientMemory, Limit};
 
-/// Expected size from which on a reply waits for its turn, in bytes.
+/// Expected size at or above which a reply waits for its turn, in bytes.
 const LARGE_REPLY: usize = 128 << 10;
 /// Maximum number of large replies that are encoded at the same time. Further ones wait.
 const MAX_ENCODING: usize = 4;
 /// Interval at which a waiting reply checks for free memory.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// Time in which clients must read [`MIN_PROGRESS`]. Otherwise replies stop waiting, and the greediest gives way.
+/// Time within which clients must read [`MIN_PROGRESS`] bytes. Otherwise replies stop waiting, and the greediest client
+/// is refused or evicted.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of bytes that count as progress.
 const MIN_PROGRESS: usize = 1 << 20;
@@ -62,22 +63,22 @@ impl ClientMemory {
         self.pacing.read.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Returns the number of bytes that single clients hold.
+    /// Returns the number of bytes that clients hold individually, excluding shared memory.
     fn unshared(&self) -> usize {
         let accounts = self.client_accounts();
         let used = accounts.iter().map(|it| it.used.load(Ordering::Relaxed));
         used.sum()
     }
 
-    /// Waits until a reply of about `bytes` fits, or until waiting is of no use. The caller keeps the result while it
-    /// encodes the reply.
+    /// Waits until a reply of about `bytes` fits, or until waiting no longer helps. The caller holds the returned
+    /// permit while it encodes the reply.
     pub(crate) async fn wait_for_turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
         if bytes < LARGE_REPLY {
             return None;
         }
         let fits_beside = |used: usize| {
             let total = self.limit(Limit::Total);
-            // The rest is for the other turns, and for requests that do not wait.
+            // Leave room for the other replies being encoded, and for requests that do not wait.
             used + bytes.min(total / 2) <= total / 4 * 3
         };
         let fits = || fits_beside(self.used());

@@ -1,6 +1,6 @@
 //! Memory that several sessions keep alive: updates of equal monitors, and old versions of a database.
 //!
-//! It counts once for the limit. When the greediest session is sought, each is responsible for an equal part.
+//! It counts toward the limit once. When choosing a session to evict, each sharer is charged an equal part.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::eviction::SMALL;
 use super::{Account, Reservation};
 
-/// Memory of a [`SharedBuffer`] and of its place in a cache, without its bytes.
+/// Memory overhead of a [`SharedBuffer`] and its cache entry, in bytes.
 const BUFFER_OVERHEAD: usize = 192;
 
 /// A reservation that sessions can take shares in.
@@ -40,7 +40,7 @@ impl SharedReservation {
         self.reservation.lock().resize(bytes);
     }
 
-    /// Makes an account responsible for a part, until the result is dropped.
+    /// Charges a part to `account` until the returned share is dropped.
     pub(crate) fn share(self: &Arc<Self>, account: &Arc<Account>) -> Share {
         self.shares.fetch_add(1, Ordering::Relaxed);
         let mut shares = account.shares.lock();
@@ -102,7 +102,7 @@ pub(crate) struct SharedBuffer {
 }
 
 impl SharedBuffer {
-    /// Counts bytes in a shared account. Their encoding has passed the limits.
+    /// Charges `bytes` to a shared account. The limits were already checked while the bytes were encoded.
     pub(crate) fn new(mut bytes: Vec<u8>, account: &Arc<Account>) -> SharedBuffer {
         if bytes.len() > SMALL {
             bytes.shrink_to_fit();

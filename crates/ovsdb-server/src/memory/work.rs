@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::{Account, Limit, Reservation};
 
-/// Memory of a job besides its operations, with its places in queues and its callbacks, in bytes.
+/// Memory of a job apart from its operations, including its queue entries and callbacks, in bytes.
 const JOB_SIZE: usize = 768;
 /// Memory of a blocked job for each of its entries in the index of awaited rows, in bytes.
 const AWAITED_SIZE: usize = 192;
@@ -30,7 +30,8 @@ pub(crate) enum ExecutedFor {
 impl ExecutedFor {
     /// Returns the number of copies of the results and of the record that one server holds at worst.
     ///
-    /// A follower can refuse neither a committed entry nor the results for its client. So the leader counts for it.
+    /// A follower can refuse neither a committed entry nor the results for its client. So the leader also reserves
+    /// memory for the follower's copies.
     fn copies(self) -> (usize, usize) {
         match self {
             ExecutedFor::Standalone => (1, 1),
@@ -41,7 +42,7 @@ impl ExecutedFor {
 }
 
 impl Reservation {
-    /// Does work with a meter that grows this reservation beyond `base` bytes.
+    /// Runs `work` with a meter that grows this reservation beyond `base` bytes.
     fn meter<T>(
         &mut self,
         base: usize,
@@ -68,7 +69,8 @@ impl Reservation {
     }
 }
 
-/// Does work whose memory counts in an account until it returns. The caller must count what it keeps of the result.
+/// Runs `work`, charging its memory to `account` until it returns. The caller must account for any result that it
+/// keeps.
 pub(crate) fn metered<T>(account: &Arc<Account>, work: impl FnOnce(&mut Meter<'_>) -> T) -> T {
     account
         .reservation()

@@ -16,8 +16,7 @@ use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
 use crate::memory::{Account, Cache};
 
-/// Interval at which cached initial data is dropped, and at which idle sessions release the old versions that they have
-/// seen last.
+/// Interval at which cached initial data is dropped and idle sessions release the old versions that they hold.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -177,7 +176,7 @@ impl MonitorRegistry {
                 let has_subscribers = Arc::strong_count(&shared) > 1;
                 if has_subscribers && shared.advance(&database, &now) {
                     self.wake(&shared);
-                    // Sessions can run in between.
+                    // Let the woken sessions run before the next monitor is encoded.
                     tokio::task::yield_now().await;
                 }
             }

@@ -41,7 +41,7 @@ struct State {
     since: u64,
     recent: VecDeque<Update>,
     bytes: usize,
-    /// Whether there are updates of which subscribers were not notified.
+    /// Whether there are updates of which subscribers have not been notified yet.
     has_new_updates: bool,
 }
 
@@ -61,7 +61,7 @@ impl State {
         true
     }
 
-    /// Returns whether a sight includes private rows that have changed after a version.
+    /// Returns whether any private rows visible to `sight` have changed since version `sequence`.
     fn has_private_after(&self, sequence: u64, sight: &Sight) -> bool {
         let updates = self.recent.iter().rev();
         let mut updates = updates.take_while(|it| it.sequence > sequence);
@@ -230,8 +230,8 @@ impl SharedMonitor {
     }
 
     /// Passes all updates since `seen` to `deliver`, each with its transaction's ID. Returns the commit up to which the
-    /// session is then up to date: `now` or a later one, unless `viewer` is outdated. Fails if the memory for an update
-    /// is refused to `session`.
+    /// session is then up to date: `now` or a later one, unless `viewer` is outdated. Fails if `session` is denied the
+    /// memory for an update.
     pub(crate) fn catch_up(
         &self,
         database: &Database,
@@ -286,8 +286,8 @@ impl SharedMonitor {
         Ok(updates.map(|updates| SharedBuffer::new(updates, &self.account)))
     }
 
-    /// Returns the initial data at a commit that is at least as new as this call, or `None` if the schema has
-    /// changed. Fails if the memory is refused to `session`.
+    /// Returns the initial data at a commit that is at least as new as this call, or `None` if the schema has changed.
+    /// Fails if `session` is denied the memory.
     pub(crate) async fn initial(
         &self,
         database: &Database,
@@ -312,7 +312,7 @@ impl SharedMonitor {
         Ok(initial.clone())
     }
 
-    /// Returns the initial data for a session that sees private rows. Fails if the memory is refused to it.
+    /// Returns the initial data for a session that sees private rows. Fails if the session is denied the memory.
     pub(crate) async fn own_initial(
         &self,
         sight: &Sight,
@@ -335,7 +335,7 @@ impl SharedMonitor {
         Ok(SharedBuffer::new(contents, &self.account))
     }
 
-    /// Returns the size of the tables that the initial data is from in bytes, or 0 if the schema has changed.
+    /// Returns the size in bytes of the monitored tables, or 0 if the schema has changed.
     fn initial_size(&self, database: &Database) -> usize {
         let version = &database.committed().version;
         match self.fits(version.schema()) {

@@ -1,7 +1,7 @@
-//! What one client's monitor shows of private rows.
+//! Tracks which private rows a client's monitor shows.
 //!
-//! All clients that a policy applies to share the monitor that hides every private row. Only when a commit changes
-//! private rows that a client may see does it get an update of its own.
+//! All clients under a policy share the monitor that hides every private row. A client gets its own update only when a
+//! commit changes private rows that it may see.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,15 +38,15 @@ impl Sight {
         owners.iter().any(|owner| self.includes(owner))
     }
 
-    /// Returns the monitor that shows this sight.
+    /// Returns a copy of `monitor` with this sight's filter.
     pub(crate) fn applied_to(&self, monitor: &Monitor) -> Monitor {
         monitor.clone().with_filter(self.filter.clone())
     }
 
     /// Translates a transaction's ID to the one that the client gets, and back.
     ///
-    /// A client resumes by naming the last ID, and its rows are right only for the sight that it had then. With any
-    /// other sight the ID is not found, on any member, and the client gets the whole contents.
+    /// A client resumes from its last ID, but its cached rows are valid only for the sight that it had then. With any
+    /// other sight, no member recognizes the ID, so the client downloads the whole contents.
     pub(crate) fn translate(&self, id: Uuid) -> Uuid {
         match id.is_nil() {
             true => id,
@@ -55,15 +55,15 @@ impl Sight {
     }
 }
 
-/// Follows the sight of one client's monitor through the versions.
+/// Tracks the sight of one client's monitor from version to version.
 #[derive(Debug)]
 pub(crate) struct Viewer {
     policy: Arc<dyn Policy>,
     peer: Arc<Peer>,
     private: PrivateRows,
-    /// The sight of the rows that the client has.
+    /// The sight that the client's cached rows correspond to.
     sight: Arc<Sight>,
-    /// Whether the client's rows do not fit its present sight, so that it must start again.
+    /// Whether the client's cached rows no longer match its sight, so that it must start over.
     is_outdated: bool,
 }
 
@@ -107,15 +107,16 @@ impl Viewer {
         Sight::new(access.into_filter(|| Some(self.public().clone())))
     }
 
-    /// Takes the sight at the version that the client starts with, and returns it.
+    /// Sets the sight from the client's initial version, and returns it.
     pub(crate) fn start_at(&mut self, version: &Version) -> Arc<Sight> {
         self.sight = Arc::new(self.sight_at(version));
         Arc::clone(&self.sight)
     }
 
-    /// Returns the sight for the updates from `seen` to `last`, or `None` if the client must start again.
+    /// Returns the sight for the updates from `seen` to `last`, or `None` if the client must start over.
     ///
-    /// The sight can change at a version of which both sights show the same. That is so when enforcement begins or ends.
+    /// The sight can be switched at a version in which the old and the new sight show the same rows. This is the case
+    /// when enforcement begins or ends.
     pub(crate) fn advance(&mut self, seen: &Committed, last: &Committed) -> Option<Arc<Sight>> {
         let (before, rules) = (Arc::clone(&self.sight), self.private.rules);
         if std::ptr::eq(seen.version.table(rules), last.version.table(rules)) {

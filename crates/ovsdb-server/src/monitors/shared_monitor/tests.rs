@@ -30,7 +30,7 @@ fn session_that_starts_between_merged_changes_gets_the_rest() {
         };
         database.apply(change).expect("a valid record");
     };
-    // The history is shorter than this.
+    // Commit more transactions than the history holds.
     (0..200).for_each(|n| commit(&format!(r#"{{"n":{n}}}"#)));
     let between = database.committed();
     commit("null");
