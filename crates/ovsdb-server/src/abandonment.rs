@@ -1,9 +1,10 @@
 //! Decides whether a client may have given up on a request, so that a member must not act on it any more.
 //!
-//! A client that gets no reply closes its connection and repeats the request at another member. It may have undone the
-//! change there by the time that this member can reach a leader again. But a client that closes only its sending side
-//! still waits for its replies, and both look the same. So a request is abandoned only if its client has closed *and*
-//! the way to the leader was interrupted after the client can have sent it.
+//! A client that gets no reply closes its connection and repeats the request at another member. By the time this member
+//! reaches a leader again, the client may have undone the change through the other member. But a client that closes
+//! only its sending side still waits for its replies, and both look the same. So a request is abandoned only if its
+//! client has closed *and* contact with the leader was interrupted after the earliest time at which the client can have
+//! sent the request.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,12 +15,12 @@ use parking_lot::Mutex;
 
 use crate::mailbox::Mailbox;
 
-/// Time between two ticks from which on the process counts as paused.
+/// Minimum gap between two ticks that counts as a pause of the process.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
-/// Time after a pause in which new connections and their input may still be from that pause.
+/// Time after a pause during which new connections and their input may still date from the pause.
 const BACKLOG_TIME: Duration = Duration::from_secs(1);
 
-/// When a member's way to a leader was last interrupted.
+/// Tracks when a member's contact with a leader was last interrupted.
 #[derive(Debug)]
 pub struct Interruptions {
     /// The term, and the leader unless it is this server. `None` while transactions wait for a leader.
@@ -58,9 +59,9 @@ impl Interruptions {
         self.last_end = self.last_end.max(end);
     }
 
-    /// Records that the process runs. Must be called several times in [`MIN_PAUSE`].
+    /// Records that the process is running. Must be called several times per [`MIN_PAUSE`].
     ///
-    /// A process that continues after a pause reads its clients before it can know what has become of the leader.
+    /// A process that resumes after a pause reads client requests before it can know whether the leader has changed.
     pub(crate) fn tick(&mut self, is_leader_missing: bool, now: Instant) {
         if std::mem::replace(&mut self.is_leader_missing, is_leader_missing) {
             self.interrupt(now);
@@ -79,7 +80,7 @@ impl Interruptions {
     }
 }
 
-/// Shows whether one request is abandoned. Once it is, it stays so.
+/// Checks whether one request is abandoned. An abandoned request stays abandoned.
 #[derive(Debug)]
 pub struct AbandonmentCheck {
     pub(crate) mailbox: Arc<Mailbox>,
@@ -90,7 +91,7 @@ pub struct AbandonmentCheck {
 
 impl AbandonmentCheck {
     pub(crate) fn is_abandoned(&self, now: Instant) -> bool {
-        // In this order, as the second question takes a system call.
+        // Check for an interruption first, because the second check needs a system call.
         let is_interrupted = (self.interruptions.lock()).has_any_since(self.sent_after, now);
         is_interrupted && self.mailbox.has_client_closed()
     }

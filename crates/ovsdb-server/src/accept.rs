@@ -1,4 +1,4 @@
-//! How clients get their sessions.
+//! Accepts client connections and starts their sessions.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,8 +23,8 @@ impl Service {
     pub async fn accept(self: Arc<Self>, listener: Arc<Listener>, remotes: Arc<dyn RemoteLookup>) {
         let mut pending =
             PendingConnections::new(MAX_PENDING_CONNECTIONS).on(self.overflow_runtime().cloned());
-        // The listener keeps a descriptor for its next client. This future outlives the turns of the loop, so that it
-        // keeps its place among the listeners that wait.
+        // The listener reserves a descriptor for its next client. This future is kept across loop iterations, so that
+        // the listener does not lose its place in the queue for descriptors.
         let next_client = || async {
             let descriptor = listener.reserve_descriptor().await;
             (listener.accept().await, descriptor)
@@ -80,7 +80,7 @@ impl Service {
         self.begin_introduced(connection, introduction, remote, descriptor)
     }
 
-    /// Does the same for a client that may be another one than the other end of the connection.
+    /// Starts a session for the client in `introduction`, which need not be the connection's peer.
     pub(crate) fn begin_introduced(
         self: &Arc<Self>,
         connection: Connection,

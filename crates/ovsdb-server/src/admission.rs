@@ -17,9 +17,9 @@ use crate::counters::{ClientRejection, ServiceCounters};
 use crate::per_host_log_limit::PerHostLogLimit;
 use crate::remote_context::RemoteLookup;
 
-/// Maximum time until the first byte of a client. Then the connection is closed.
+/// Time to wait for a client's first byte before closing the connection.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum duration of a TLS handshake. Then the connection is closed.
+/// Time to wait for the TLS handshake to finish before closing the connection.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of connections per listener that are waiting for their first byte or TLS handshake.
 pub(crate) const MAX_PENDING_CONNECTIONS: usize = 512;
@@ -57,7 +57,6 @@ impl Admission {
         }
     }
 
-    /// Returns how connections without TLS are handled.
     pub fn plaintext(&self) -> Plaintext {
         self.plaintext
     }

@@ -32,7 +32,7 @@ pub struct Proposal {
     pub lost: Option<LossCallback>,
 }
 
-/// The reason for the loss of a proposal when another server became the leader.
+/// What is known about a proposal that was lost when another server became the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LossKind {
     /// The proposal was not committed and never will be.
@@ -52,9 +52,9 @@ pub trait CommitLog: Send + Sync {
     /// Accepts a proposal. Must not block on I/O. `done` may be called before this returns.
     fn propose(&self, proposal: Proposal);
 
-    /// Accepts a proposal like [`propose`](Self::propose), for a caller that can do I/O. If that is faster than
-    /// another thread, I/O is returned, which the caller must run at once and without holding a lock. It may
-    /// call the callbacks of several proposals.
+    /// Like [`propose`](Self::propose), for a caller that can do I/O. Returns the I/O if doing it inline is faster than
+    /// handing it to another thread. The caller must run it immediately and without holding a lock. The I/O may call
+    /// the callbacks of several proposals.
     fn propose_inline(&self, proposal: Proposal) -> Option<DeferredIo> {
         self.propose(proposal);
         None
@@ -68,7 +68,7 @@ pub trait CommitLog: Send + Sync {
     /// once. On an error, the log is unchanged.
     fn replace(&self, term: u64, version: Version, done: CommitCallback);
 
-    /// Returns the last commits that have led to the version that the database starts with.
+    /// Returns the most recent commits that led to the database's initial version.
     fn history(&self) -> History {
         History::default()
     }
@@ -79,7 +79,7 @@ pub trait CommitLog: Send + Sync {
         false
     }
 
-    /// Returns the interruptions of the way to a leader, or `None` if the log has no leader.
+    /// Returns the record of interruptions in contact with the leader, or `None` if this kind of log has no leader.
     fn interruptions(&self) -> Option<SharedInterruptions> {
         None
     }

@@ -40,7 +40,7 @@ pub type Watcher = Box<dyn Fn() + Send + Sync>;
 #[derive(Debug)]
 pub struct Committed {
     pub version: Version,
-    /// Memory that only this version holds, since it is no longer the newest.
+    /// Memory that only this version holds, once a newer one has been committed.
     memory: OnceLock<Arc<SharedReservation>>,
     private_owners: OnceLock<BTreeSet<String>>,
 }
@@ -54,8 +54,8 @@ impl Committed {
         })
     }
 
-    /// Returns the owners of the private rows. Only the first call scans the table, so all must pass a filter of the
-    /// database's policy.
+    /// Returns the owners of the private rows. The first call scans the table and caches the result, so every caller
+    /// must pass a filter from the database's policy.
     pub(crate) fn private_owners(&self, filter: &RowFilter) -> &BTreeSet<String> {
         self.private_owners.get_or_init(|| {
             let count = filter.tables().map(|it| self.version.table(it).len()).sum();
@@ -77,7 +77,8 @@ pub struct Database {
     commit_log: Box<dyn CommitLog>,
     watcher: Watcher,
     policy: OnceLock<Arc<dyn Policy>>,
-    /// Number of failed epochs. One failure often affects many proposals, but needs only one rollback.
+    /// One more than the last failed epoch, or 0 if none has failed. One failure often affects many proposals, but
+    /// needs only one rollback.
     failed_epochs: AtomicU64,
     /// Whether a task is scheduled that continues with the queue.
     is_continuation_scheduled: AtomicBool,
@@ -88,11 +89,11 @@ pub struct Database {
     weak_self: Weak<Database>,
 }
 
-/// Jobs that wait for their execution, by their order.
+/// Jobs waiting to be executed, keyed by their order.
 #[derive(Default)]
 struct Queue {
     jobs: BTreeMap<u64, Job>,
-    /// Number of all jobs so far. It is the order of the last one.
+    /// Number of jobs queued so far, which is also the order of the last one.
     count: u64,
 }
 
@@ -174,12 +175,11 @@ impl Database {
         self.committed.load_full()
     }
 
-    /// Returns the interruptions of the way to a leader, or `None` if the database has none to wait for.
+    /// Returns the record of interruptions in contact with the leader, or `None` if the database never waits for one.
     pub(crate) fn interruptions(&self) -> Option<SharedInterruptions> {
         self.commit_log.interruptions()
     }
 
-    /// Returns the counters of finished transactions.
     pub fn counters(&self) -> &TransactionCounters {
         &self.counters
     }
@@ -199,8 +199,8 @@ impl Database {
         read(&self.history.lock())
     }
 
-    /// Returns the sequence number of the version that the database has started with. Commits of the history up to it
-    /// were read from the file.
+    /// Returns the sequence number of the database's initial version. Commits in the history up to this number were
+    /// read from the file.
     pub fn first_sequence(&self) -> u64 {
         self.first_sequence
     }
@@ -265,7 +265,7 @@ impl Database {
     /// Makes a commit visible. `session` is the client's session that requested it, see
     /// [`PastCommit`](ovsdb_engine::PastCommit).
     fn publish(&self, commit: Arc<Commit>, session: Option<SessionId>) {
-        // In a cluster the order is that of the log, which other servers write.
+        // In a cluster, the log determines the order, and other servers write to it too.
         debug_assert!(
             self.is_replicated() || commit.version.sequence() > self.committed().version.sequence(),
             "commits are published in the order of their execution"
@@ -288,8 +288,7 @@ impl Database {
         let Some(database) = self.weak_self.upgrade() else {
             return;
         };
-        // This may be called by the thread that holds the writer's lock, so that another thread must
-        // wait for it.
+        // The calling thread may hold the writer's lock, so take the lock on another thread.
         std::thread::spawn(move || {
             let mut writer = database.writer();
             if writer.epoch == epoch {

@@ -33,8 +33,8 @@ pub struct StandaloneDatabase {
 }
 
 impl DatabaseHandle {
-    /// Returns whether this server is the database's leader, as the column `leader` in `_Server` shows it. The server
-    /// of a standalone database always is.
+    /// Returns whether this server is the database's leader, as the column `leader` in `_Server` shows it. This is
+    /// always true for a standalone database.
     pub fn leads(&self) -> bool {
         match self {
             DatabaseHandle::Standalone(_) => true,

@@ -13,7 +13,7 @@ use nix::{getsockopt_impl, libc, sockopt_impl};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
-/// Time without a response, while one is due, after which a host has failed.
+/// Time after which a host that owes a response is considered failed.
 const LIMIT: Duration = Duration::from_secs(12);
 /// Idle time before the first keepalive.
 const KEEPALIVE_TIME: Duration = Duration::from_secs(4);
@@ -60,7 +60,8 @@ pub(crate) fn unanswered(stream: &TcpStream) -> Option<Duration> {
 /// Returns whether the kernel has data that the host did not acknowledge within the retransmission timeout.
 pub(crate) fn is_retransmitting(stream: &TcpStream) -> bool {
     getsockopt(stream, TcpInfo).is_ok_and(|info| {
-        // Data that cannot even leave this host counts as probes. A single one may be a keepalive on its way.
+        // Data that cannot even leave this host is counted in `probes`. A single probe may just be a keepalive in
+        // flight.
         let [_, _, timeouts, probes] = info[0].to_ne_bytes();
         timeouts > 0 || probes > 1
     })
@@ -87,9 +88,9 @@ impl HostCheck {
         self.next
     }
 
-    /// Returns whether a host has failed. `unanswered` is the result of [`unanswered`] at `now`. A host that
-    /// was silent for long before data was sent to it gets time for a response: if the client's window is
-    /// closed, the kernel probes it less and less often.
+    /// Returns whether a host has failed. `unanswered` is the result of [`unanswered`] at `now`. A host that had long
+    /// been silent before data was sent to it gets extra time to respond: if the client's window is closed, the kernel
+    /// probes it less and less often.
     pub(crate) fn is_gone(&mut self, now: Instant, unanswered: Option<Duration>) -> bool {
         let silent = unanswered.is_some_and(|silence| silence >= LIMIT);
         let gone = silent && self.suspected;

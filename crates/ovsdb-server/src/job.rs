@@ -14,7 +14,6 @@ use crate::locks::{NO_SESSION, SessionId};
 use crate::memory::JobMemory;
 use crate::policy::{Oversight, Policy, filter_for};
 
-/// Identifies a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct JobKey {
     /// Session that submitted the job.
@@ -49,8 +48,8 @@ pub struct Job {
     /// Function that returns whether the session owns the lock with a name.
     pub owns_lock: Arc<dyn Fn(&str) -> bool + Send + Sync>,
     pub answer: Arc<dyn JobCallbacks>,
-    /// Text of the request's `params`, for forwarding. Empty if the database is not replicated, and if the
-    /// transaction can only fail, so that this server can execute it itself.
+    /// Text of the request's `params`, for forwarding. Empty if the database is not replicated, or if the transaction
+    /// can only fail and is therefore executed locally.
     pub text: Bytes,
     /// Transaction ID, if the submitter has chosen one.
     pub id: Option<Uuid>,
@@ -68,10 +67,10 @@ impl Job {
         self.read_only || self.role.is_some()
     }
 
-    /// Returns whether the job needs no execution any more. A job is still executed if its client disconnects
-    /// right after the request. After a longer delay the client may have sent the transaction to another
-    /// server. The caller that drops the job must report an [unknown](JobCallbacks::unknown) outcome, which ends a
-    /// session that still waits for it.
+    /// Returns whether the job should be dropped instead of executed. A job is still executed if its client disconnects
+    /// right after the request. After a longer delay the client may have sent the transaction to another server. The
+    /// caller that drops the job must report an [unknown](JobCallbacks::unknown) outcome, which ends a session that
+    /// still waits for it.
     pub(crate) fn is_abandoned(&self, now: Instant) -> bool {
         self.answer.is_over(now) || self.answer.is_gone() && now - self.arrived > MAX_ABANDONED_AGE
     }
@@ -81,7 +80,7 @@ impl Job {
         self.execute_under(version, false)
     }
 
-    /// Executes the transaction on a version of a database, which clients may only read if `read_only` is set.
+    /// Executes the transaction on a version of the database. If `read_only` is set, writes are rejected.
     pub(crate) fn execute_under(&self, version: &Version, read_only: bool) -> Outcome {
         self.execute_as(&self.transaction, version, read_only)
     }

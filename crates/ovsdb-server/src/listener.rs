@@ -126,7 +126,7 @@ impl Listener {
         }
     }
 
-    /// Returns the rules for TLS on new connections, or `None` if all are accepted as they are.
+    /// Returns the TLS admission rules for new connections, or `None` if all are accepted without checks.
     pub fn admission(&self) -> Option<&Arc<Admission>> {
         self.admission.as_ref()
     }
@@ -332,7 +332,7 @@ mod tests {
             "{error}"
         );
         let client = tokio::net::UnixStream::connect(&path).await.unwrap();
-        // The first connection is that of the failed attempt to listen.
+        // The first connection comes from the failed attempt to listen.
         let _ = first.accept().await.unwrap();
         assert!(
             echo_once(&first, Stream::Unix(client))

@@ -65,7 +65,7 @@ pub struct LockStatus {
     /// Locks that the session owns.
     pub held: Vec<String>,
     pub waiting: Vec<String>,
-    /// Locks that the session had stolen, and that were then stolen from it.
+    /// Locks that the session acquired with `steal`, and that were then stolen from it.
     pub lost: Vec<String>,
 }
 

@@ -56,7 +56,7 @@ impl SessionEvent {
     }
 }
 
-/// Events that the session has not taken yet. It may be busy for a while, so their memory counts.
+/// Events that the session has not fetched yet. The session may be busy for a while, so they count toward its memory.
 #[derive(Debug)]
 struct Events {
     all: Vec<SessionEvent>,
@@ -84,7 +84,7 @@ pub(crate) const OPTIONS: u8 = 8;
 const WORK: u8 = 16;
 /// Flag: the session has to give up its memory, see [`Account::eviction`].
 const EVICTED: u8 = 32;
-/// Flag: the policy may give the client another access.
+/// Flag: the client's access under the policy may have changed.
 pub(crate) const ACCESS: u8 = 64;
 
 /// The mailbox of a session. Adding an event or a flag wakes the session.
@@ -150,7 +150,7 @@ impl Mailbox {
         }
     }
 
-    /// Notes that monitors may have updates, and wakes the session unless it knows.
+    /// Records that monitors may have updates, and wakes the session unless it was already notified.
     pub(crate) fn notify_updates(&self) {
         if !self.updates.swap(true, Ordering::AcqRel) {
             self.raise(WORK);

@@ -1,4 +1,4 @@
-//! Memory statistics for `memory/show` (ovsdb-server(1)): the number of all items that can grow.
+//! Memory statistics for `memory/show` (ovsdb-server(1)): counts of everything that can grow.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use ovsdb_engine::{Row, Version};
 
 use crate::service::Service;
 
-/// Numbers by name.
+/// Counts by name.
 pub type MemoryStats = BTreeMap<&'static str, usize>;
 
 /// Statistics that are shown even if they are 0, as by `ovsdb-server`.
 const ALWAYS: [&str; 2] = ["monitors", "n-weak-refs"];
 
-/// Returns the statistics as one line, without most that are 0.
+/// Formats the statistics as one line, omitting most zeros.
 pub fn line(memory_stats: &MemoryStats) -> String {
     let shown = memory_stats
         .iter()

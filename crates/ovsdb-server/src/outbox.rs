@@ -10,21 +10,21 @@ use ovsdb_net::stream::Stream;
 
 use crate::memory::{Account, Reservation, Share, SharedBuffer};
 
-/// Size from which on buffers are queued as they are instead of copied, in bytes.
+/// Size at or above which a buffer is queued without being copied, in bytes.
 const COPY_BELOW: usize = 16 << 10;
 /// Capacity that an empty buffer keeps, in bytes.
 const EMPTY_CAPACITY: usize = 4 << 10;
 /// Maximum number of buffers in one write.
 const MAX_SLICES: usize = 16;
-/// Number of bytes after which other sessions get a turn to send. This halves the slowest write beside clients that
-/// fetch large replies.
+/// Number of bytes after which other sessions get a turn to send. This halves the worst-case write latency while other
+/// clients fetch large replies.
 const TURN_BYTES: usize = 256 << 10;
 
 /// A buffer that is freed when all of it is sent.
 #[derive(Debug)]
 struct Segment {
     bytes: Bytes,
-    /// Part of the buffer's memory if sessions share it; `None` if it counts for this outbox alone.
+    /// The session's share of the buffer's memory, or `None` if the buffer is charged to this outbox alone.
     share: Option<Share>,
 }
 
@@ -43,7 +43,7 @@ pub struct Outbox {
     segments: VecDeque<Segment>,
     /// Bytes after the segments.
     tail: Vec<u8>,
-    /// Number of bytes that were sent of the first segment, or of the tail if there is none.
+    /// Number of bytes already sent from the first segment, or from the tail if there are no segments.
     sent: usize,
     len: usize,
     /// Copy of all appended bytes. `None` while messages are not logged.
@@ -70,7 +70,8 @@ impl Outbox {
         }
     }
 
-    /// Counts the memory, with `more` bytes that are about to be appended. Returns whether they may be.
+    /// Updates the reservation to include `more` bytes that are about to be appended. Returns false if the session was
+    /// evicted.
     fn count(&mut self, more: usize) -> bool {
         let Some(memory) = &mut self.memory else {
             return true;
@@ -84,7 +85,6 @@ impl Outbox {
         self.len
     }
 
-    /// Returns whether no bytes are queued.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -94,7 +94,7 @@ impl Outbox {
         if !self.count(bytes.len()) {
             return;
         }
-        // In the tail, the next bytes would have a large buffer copied to one of twice its size.
+        // Keep large data out of the tail, where the next append would reallocate it at twice the size.
         if bytes.len() >= COPY_BELOW {
             return self.segment(Bytes::copy_from_slice(bytes), None);
         }
@@ -183,7 +183,7 @@ impl Outbox {
         self.segments.push_back(segment);
     }
 
-    /// Sends what the socket accepts, for one turn. Returns whether that was anything.
+    /// Sends as much as the socket accepts, for one turn. Returns whether any bytes were sent.
     pub fn send(&mut self, stream: &Stream) -> io::Result<bool> {
         let before = self.len;
         while self.len > before.saturating_sub(TURN_BYTES) {
@@ -234,8 +234,8 @@ impl Outbox {
             self.tail.clear();
             self.tail.shrink_to(EMPTY_CAPACITY);
         } else if self.tail.len() >= COPY_BELOW {
-            // If the tail kept growing while it is sent, a slow client might never reach its end, and it would keep all
-            // that was ever sent.
+            // If the tail kept growing while it is being sent, a slow client might never reach its end, and the bytes
+            // already sent would never be freed.
             self.seal_tail();
         }
     }

@@ -1,8 +1,8 @@
-//! The hook by which the program around a service decides what clients on the network may do.
+//! The hook through which the embedding program decides what network clients may do.
 //!
-//! A policy keeps its rules in the database, and each question comes with the version to answer it for. So a client's
-//! rights are never carried around and cannot be out of date: sessions and forwarded transactions only have its
-//! [`Peer`]. Clients on Unix sockets have none, and may do everything.
+//! A policy keeps its rules in the database, and each query names the version to evaluate. A client's rights are never
+//! cached, so they cannot be out of date: sessions and forwarded transactions carry only the client's [`Peer`]. Clients
+//! on Unix sockets have none, and may do everything.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use ovsdb_engine::{Amendments, Placeholder, Proposed, RowFilter, Version};
 pub use ovsdb_net::peer::Peer;
 use ovsdb_raft::wire::transport::PeerAdmission;
 
-/// What a client is to a policy.
+/// The access that a policy grants to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Access {
     /// The policy is not enforced on anyone.
@@ -21,7 +21,7 @@ pub enum Access {
     Full,
     /// The client acts for these owners, and sees no private rows of others.
     Limited(BTreeSet<String>),
-    /// The client may not be connected.
+    /// The client is not allowed to connect.
     Denied,
 }
 
@@ -52,7 +52,7 @@ pub enum Privilege {
 pub struct PrivateRows {
     /// The filter that hides all of them.
     pub public: RowFilter,
-    /// The table with the rules. What a client sees of the same rows changes only with this table.
+    /// The table that holds the rules. The visibility of an unchanged row changes only when this table does.
     pub rules: TableId,
 }
 
@@ -117,7 +117,7 @@ pub struct Oversight {
 }
 
 impl Oversight {
-    /// Creates it for the job of a client on the network, or for `None` of a local one.
+    /// Creates the oversight for a job. `sender` is `None` for a local client.
     pub fn of(sender: Option<Sender>) -> Oversight {
         Oversight {
             policy: None,

@@ -1,4 +1,4 @@
-//! Further JSON-RPC methods, which the program around a service answers.
+//! Additional JSON-RPC methods that the embedding program implements.
 //!
 //! They run on blocking threads, so that no transaction waits for them. A session has at most one call in progress: its
 //! next request waits for the reply.
@@ -18,7 +18,7 @@ const MAX_CONCURRENT_CALLS: usize = 4;
 const MAX_PARAMS: usize = 64 << 10;
 /// Maximum length of an answer, in bytes. A longer one is replaced by an error. Clients of this program accept 64 MiB.
 const MAX_ANSWER: usize = 48 << 20;
-/// Length from which on an answer is counted while its client has not read it, in bytes.
+/// Length in bytes at or above which an unread answer counts toward `MAX_UNREAD`.
 const LARGE_ANSWER: usize = 64 << 10;
 /// Maximum total length of large answers that clients have not read yet, in bytes. Above it, clients get an error.
 const MAX_UNREAD: usize = 256 << 20;
@@ -42,7 +42,7 @@ pub type MethodResult = Result<Bytes, String>;
 /// Answers calls. It may block.
 pub type MethodHandler = Arc<dyn Fn(&MethodCall) -> MethodResult + Send + Sync>;
 
-/// The methods of the program around a service.
+/// The methods that the embedding program has registered.
 pub(crate) struct ProgramMethods {
     registered: OnceLock<(&'static [&'static str], MethodHandler)>,
     calls: Arc<Semaphore>,
@@ -97,8 +97,8 @@ impl ProgramMethods {
         });
     }
 
-    /// Counts an answer as unread. Returns the counted length, which [`read`](Self::read) subtracts, or an error if
-    /// clients have not read too many others.
+    /// Counts an answer as unread. Returns the counted length, which [`read`](Self::read) subtracts, or an error if too
+    /// many answers are unread.
     pub(crate) fn count_unread(&self, length: usize) -> Result<usize, String> {
         if length < LARGE_ANSWER {
             return Ok(0);

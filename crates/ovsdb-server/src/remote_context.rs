@@ -73,7 +73,7 @@ impl Default for SessionOptions {
 pub struct RemoteContext {
     name: String,
     options: ArcSwap<SessionOptions>,
-    /// Whether the sessions must not reach a database, as their clients are not known to be admitted.
+    /// Whether the sessions are kept from the databases, because their clients are not known to be admitted.
     is_held: AtomicBool,
 }
 
@@ -105,8 +105,8 @@ impl RemoteContext {
         self.is_held.load(Ordering::Acquire)
     }
 
-    /// Holds or releases the sessions, and returns whether that is a change. The caller must then notify them as for
-    /// new options.
+    /// Holds or releases the sessions, and returns whether the state changed. If so, the caller must notify them, as it
+    /// does for new options.
     pub(crate) fn set_held(&self, is_held: bool) -> bool {
         self.is_held.swap(is_held, Ordering::AcqRel) != is_held
     }
@@ -117,13 +117,13 @@ pub trait RemoteLookup: Send + Sync + 'static {
     /// Returns the remote of a connection that was just accepted.
     fn remote_of(self: Arc<Self>, connection: &Connection) -> Arc<RemoteContext>;
 
-    /// Returns the rules for TLS on a listener that has none itself, or `None` if its connections are accepted as they
-    /// are.
+    /// Returns the TLS admission rules for a listener that has none of its own, or `None` to accept connections without
+    /// checks.
     fn admission(&self) -> Option<Arc<Admission>> {
         None
     }
 
-    /// Returns whether a remote admits a connection, which uses TLS or not.
+    /// Returns whether a connection is admitted, given its socket and whether it uses TLS.
     fn admits(&self, _socket: &TcpStream, _uses_tls: bool) -> bool {
         true
     }

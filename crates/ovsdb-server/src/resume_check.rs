@@ -1,4 +1,5 @@
-//! The hook by which the program around a service keeps a database's rows from a client that has a copy of another one.
+//! The hook through which the embedding program withholds a database's rows from a client whose cached copy comes from
+//! a different database.
 
 use ovsdb::Uuid;
 
@@ -16,6 +17,6 @@ pub struct ResumeRequest<'a> {
     pub since: Uuid,
 }
 
-/// Returns whether a request is answered. If not, the session is closed: after an error, the library would ask for all
-/// rows with an older method.
+/// Returns whether to answer a request. If not, the session is closed, because an error reply would make the library
+/// request all rows with an older method.
 pub type ResumeCheck = Box<dyn Fn(ResumeRequest<'_>) -> bool + Send + Sync>;

@@ -67,7 +67,6 @@ pub struct Status {
 }
 
 impl Status {
-    /// Returns the row of a standalone database.
     pub fn standalone(schema: Arc<Schema>) -> Status {
         Status {
             model: Model::Standalone,

@@ -87,7 +87,7 @@ pub struct Service {
     emptied: Notify,
     /// Databases without a known leader.
     leaderless: watch::Sender<BTreeSet<String>>,
-    /// Whether new clients wait for a member that starts.
+    /// Whether new clients must wait because a member is still starting.
     is_starting: watch::Sender<bool>,
     /// The member that hands sessions over to its leader, if any.
     pub(crate) hand_over: Mutex<Option<Arc<HandOver>>>,
@@ -235,8 +235,8 @@ impl Service {
         self.end_access(name, served);
     }
 
-    /// Removes a database for clients, like [`Service::remove`]. The program can still read it, so its rules for clients
-    /// and its TLS settings stay in force.
+    /// Like [`Service::remove`], but only for clients. The program can still read the database, so the access rules and
+    /// TLS settings in it stay in force.
     pub(crate) fn withdraw(&self, name: &str) {
         self.end_access(name, self.served(name));
     }
@@ -254,19 +254,18 @@ impl Service {
         self.raise(CONVERSION);
     }
 
-    /// Sets the names of further JSON-RPC methods, and the function that answers them. Only the first call has an
-    /// effect.
+    /// Registers additional JSON-RPC methods and their handler. Only the first call has an effect.
     pub fn set_program_methods(&self, names: &'static [&'static str], handler: MethodHandler) {
         self.program_methods.register(names, handler);
     }
 
-    /// Returns the notification of added, removed and changed databases. Every commit triggers it, so that
-    /// waiting tasks should pause after each wakeup.
+    /// Returns the notifier for added, removed and changed databases. Every commit triggers it, so waiting tasks should
+    /// pause after each wakeup.
     pub fn database_changes(&self) -> &Notify {
         &self.database_changes
     }
 
-    /// Returns the data of a database, or whether it is known without data.
+    /// Looks up a database's committed data, distinguishing an unknown database from one that has no data yet.
     pub fn source(&self, name: &str) -> DatabaseLookup {
         match self.database(name) {
             Some(database) => DatabaseLookup::Available(database.committed().version.clone()),
@@ -301,7 +300,7 @@ impl Service {
         self.databases.read().get(name).cloned()
     }
 
-    /// Returns whether another database than `_Server` is served.
+    /// Returns whether any database other than `_Server` is served.
     pub fn has_data(&self) -> bool {
         self.databases.read().len() > 1
     }
@@ -345,7 +344,8 @@ impl Service {
         names
     }
 
-    /// Converts a database. The session gets an event with the number of its request. `memory` is held until then.
+    /// Converts a database, and then sends the session an event with the request's `number`. `memory` is held until
+    /// then.
     pub(crate) fn convert(
         self: &Arc<Self>,
         served: &ServedDatabase,

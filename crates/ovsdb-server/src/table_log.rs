@@ -49,7 +49,7 @@ impl TableLog {
         self.tables.lock().clone()
     }
 
-    /// Logs the changes of a commit, as far as their tables are selected.
+    /// Logs a commit's changes to the selected tables.
     pub(crate) fn log_changes(&self, changes: &Changes) {
         if !self.any.load(Ordering::Relaxed) {
             return;

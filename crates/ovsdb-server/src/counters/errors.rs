@@ -44,8 +44,9 @@ impl CounterLabel for ErrorKind {
 
 /// Returns the error among a transaction's results, or `None` if it has succeeded.
 ///
-/// Results may come from other servers, so that this searches their text. Within a string, a quotation mark
-/// follows a backslash. So these bytes only occur if there is a member of that name, which is usually an error.
+/// Results may come from other servers, so only their text is available. A byte search avoids parsing most of them:
+/// quotation marks inside strings are escaped, so it matches only a member named `error`. That can also be a column of
+/// a selected row, so a match is confirmed by parsing.
 pub(crate) fn error_of(results: &[u8]) -> Option<ErrorKind> {
     memmem::find(results, br#""error":""#)?;
     let document = Document::parse(results).ok()?;
@@ -53,7 +54,7 @@ pub(crate) fn error_of(results: &[u8]) -> Option<ErrorKind> {
         .root()
         .elements()
         .find_map(|result| result.member("error").and_then(Json::string))?;
-    // A selected row may have a column of that name. All errors of this server are known tags.
+    // All of this server's own errors have known tags.
     Some(Tag::from_name(&error).map_or(ErrorKind::Other, ErrorKind::Ovsdb))
 }
 

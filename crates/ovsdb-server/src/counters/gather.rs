@@ -1,4 +1,4 @@
-//! Statistics of a database at a moment, for metrics.
+//! A snapshot of a database's statistics, for metrics.
 
 use std::sync::Arc;
 

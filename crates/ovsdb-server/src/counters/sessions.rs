@@ -1,4 +1,4 @@
-//! Reasons for the end of sessions, and for rejecting clients.
+//! Reasons why a session ended or a client was rejected.
 
 use ovsdb_net::tls::HandshakeError;
 use ovsdb_util::counters::CounterLabel;
@@ -7,14 +7,14 @@ use ovsdb_util::counters::CounterLabel;
 pub enum SessionEnd {
     /// The client has closed the connection, or its process or host has ended.
     Client,
-    /// This server has closed the connection because it stops, has another schema, or is not the right server
-    /// any more.
+    /// This server has closed the connection because it is stopping, the schema has changed, or the client should use
+    /// another server.
     Server,
     /// The client has not responded to a probe.
     ProbeTimeout,
     /// The client has sent invalid JSON-RPC.
     ProtocolError,
-    /// The client has exceeded a memory limit, or has held the most when all clients together did.
+    /// The client has exceeded a memory limit, or was the largest consumer when the total limit was exceeded.
     TooLarge,
     /// The client does not read, and too many notifications are waiting that cannot be merged.
     TooSlow,

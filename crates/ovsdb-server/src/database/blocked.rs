@@ -8,7 +8,8 @@ use ovsdb_engine::{Changes, Row};
 
 use crate::job::{Job, JobKey};
 
-/// Orders of jobs by the value that their rows have in a column. Without a column, the only value is the empty one.
+/// Maps a column value to the orders of the jobs that wait for rows with that value. If there is no column, the only
+/// key is the empty datum.
 type ValueIndex = HashMap<Datum, BTreeSet<u64>>;
 
 /// Blocked jobs in the order of their arrival, and those of them that may be unblocked.
@@ -18,7 +19,7 @@ type ValueIndex = HashMap<Datum, BTreeSet<u64>>;
 #[derive(Default)]
 pub(super) struct Blocked {
     jobs: BTreeMap<u64, Job>,
-    /// The jobs by the rows that they wait for.
+    /// Index of the jobs by the rows that they are waiting for.
     awaited: HashMap<(TableId, Option<ColumnId>), ValueIndex>,
     released: BTreeSet<u64>,
     /// Order of the last job that was executed in the current round.
@@ -96,7 +97,7 @@ impl Blocked {
         }
     }
 
-    /// Marks all jobs, as any table may have changed.
+    /// Marks all jobs for re-execution, because any table may have changed.
     pub(super) fn release_all(&mut self) {
         self.released.extend(self.jobs.keys());
     }
@@ -114,7 +115,7 @@ impl Blocked {
         self.remove_at(self.last?)
     }
 
-    /// Marks a job.
+    /// Marks one job for re-execution.
     pub(super) fn release_job(&mut self, key: JobKey) {
         let job = self.jobs.values().find(|job| job.key == key);
         self.released.extend(job.map(|job| job.order));

@@ -16,7 +16,8 @@ use crate::job::Job;
 use crate::locks::SessionId;
 use crate::standalone::transaction_id;
 
-/// The writer's lock. Threads that find it taken leave their jobs in the queue, so releasing it executes these.
+/// A guard for the writer's lock. Threads that find the lock taken leave their jobs in the queue, so dropping the guard
+/// executes the queued jobs.
 pub(super) struct WriterGuard<'a> {
     writer: MutexGuard<'a, Writer>,
     _after_unlock: QueueRunner<'a>,

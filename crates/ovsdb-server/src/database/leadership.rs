@@ -20,8 +20,8 @@ impl Database {
         self.commit_log.is_replicated()
     }
 
-    /// Makes this server the leader in `term`. It starts from the committed version with `first`, if given,
-    /// then executes the jobs that waited.
+    /// Makes this server the leader in `term`. Starting from the committed version, it proposes `first`, if given, and
+    /// then executes the waiting jobs.
     pub fn become_leader(&self, term: u64, first: Option<ExecutedTransaction>) {
         let mut writer = self.writer();
         if !self.enter(&mut writer, ExecutionSite::Local, term) {
@@ -58,7 +58,7 @@ impl Database {
         }
     }
 
-    /// Continues from the committed version at another execution site. Returns false if execution has stopped
+    /// Switches the execution site and resets the head to the committed version. Returns false if execution has stopped
     /// permanently.
     fn enter(&self, writer: &mut Writer, site: ExecutionSite, term: u64) -> bool {
         if writer.site == ExecutionSite::Closed {
@@ -204,8 +204,8 @@ impl Database {
         self.execute_released(&mut writer);
     }
 
-    /// Forwards a job, unless this server has to or can answer it itself. Only this server knows the client's
-    /// locks, and the client's permissions if the other server does not enforce them.
+    /// Forwards a job, unless this server can or must answer it locally. Only this server can check the client's locks.
+    /// It must also check the client's permissions if the other server does not enforce them.
     pub(super) fn try_forward(&self, writer: &mut Writer, job: Job) {
         let mut locks = job.transaction.asserted_locks();
         let misses_lock = locks.any(|lock| !(job.owns_lock)(lock));
@@ -248,7 +248,7 @@ impl Database {
         })
     }
 
-    /// Queues a job again that was not executed, or whose proposal was lost. It precedes all later jobs.
+    /// Requeues a job that was not executed, or whose proposal was lost. The job keeps its place ahead of later jobs.
     pub fn requeue(&self, job: Job) {
         let replaced = self.queue.lock().jobs.insert(job.order, job);
         debug_assert!(replaced.is_none(), "each job has an order of its own");

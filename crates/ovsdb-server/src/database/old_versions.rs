@@ -1,7 +1,7 @@
-//! The memory of versions that are no longer the committed one.
+//! Memory accounting for old database versions.
 //!
-//! A session keeps the version that its client has seen last, and with it all rows and values that were replaced since.
-//! Many clients that do not read can each keep another one. So these versions count as memory of clients.
+//! A session keeps the last version that its client has seen, and with it every row and value that has since been
+//! replaced. Clients that stop reading can each pin a different version, so old versions count toward client memory.
 
 use std::sync::{Arc, Weak};
 
@@ -10,26 +10,27 @@ use ovsdb_engine::Version;
 use super::{Committed, Database};
 use crate::memory::{Account, Limit, SharedReservation};
 
-/// Memory of the tree nodes that a commit replaces at least, in bytes.
+/// Minimum size of the tree nodes that a commit replaces, in bytes.
 const COMMIT_SIZE: usize = 4 << 10;
 /// Number of replaced bytes after which the old versions are counted again.
 const RECOUNT_BYTES: usize = 1 << 20;
 
-/// The versions of one database that count in the memory of clients.
+/// The old versions of one database that count toward client memory.
 pub(super) struct OldVersions {
     account: Arc<Account>,
-    /// Size of the committed version in bytes, as the limits know it.
+    /// Size of the committed version in bytes, as last reported to the memory limits.
     size: usize,
-    /// Size of all that commits have replaced so far, in bytes. It wraps around.
+    /// Running total of the bytes that commits have replaced. It wraps around.
     replaced: usize,
     /// The value of `replaced` at the last count.
     counted: usize,
-    /// Versions that were in use when the next one was committed, oldest first, each with `replaced` at its time.
+    /// Versions that were still in use when they were superseded, oldest first, each with the value of `replaced` at
+    /// that time.
     kept: Vec<(Weak<Committed>, usize)>,
 }
 
 impl OldVersions {
-    /// Notes that a version of `size` bytes has followed `old`, of which it has replaced `replaced` bytes.
+    /// Records that `old` was superseded by a version of `size` bytes, which replaced `replaced` bytes of it.
     fn advance(&mut self, old: Arc<Committed>, size: usize, replaced: usize) {
         self.set_size(size);
         if Arc::strong_count(&old) > 1 {
@@ -47,11 +48,12 @@ impl OldVersions {
         self.account.memory().database_resized(before, size);
     }
 
-    /// Counts for each version what the next newer one in use does not have. Rows that they share thus count once.
+    /// Charges each version for the data that the next newer live version lacks, so that shared rows count only once.
     fn count(&mut self) {
         self.counted = self.replaced;
         self.kept.retain(|(version, _)| version.strong_count() > 0);
-        // After the deletion of a large database the limit has shrunk, and the one version before it must not exceed it.
+        // Deleting most of a large database shrinks the limit. The single version from before the deletion must not
+        // exceed the new limit.
         let max = self.account.memory().limit(Limit::Total) / 2;
         let mut next = self.replaced;
         for (committed, replaced) in self.kept.iter().rev() {
@@ -79,7 +81,7 @@ impl Committed {
 }
 
 impl Database {
-    /// Counts old versions in an account from now on, and lets the limits follow the size of the database.
+    /// Starts charging old versions to `account`, and makes the memory limits scale with the database's size.
     pub(crate) fn count_versions_in(&self, account: Arc<Account>) {
         let mut old_versions = OldVersions {
             account,
@@ -92,8 +94,8 @@ impl Database {
         *self.old_versions.lock() = Some(old_versions);
     }
 
-    /// Makes a version the committed one. `replaced` is the size of the rows and values of the previous one that it
-    /// does not have, in bytes; `None` if they share nothing.
+    /// Makes `version` the committed one. `replaced` is the size in bytes of the previous version's rows and values
+    /// that it no longer has, or `None` if the two share nothing.
     pub(super) fn set_committed(&self, version: Version, replaced: Option<usize>) {
         let size = version.size();
         let old = self.committed.swap(Committed::new(version));

@@ -26,7 +26,8 @@ impl Database {
         self.convert_if(schema, |_| Ok(()), done);
     }
 
-    /// Converts the data like [`Database::convert`] if `check` accepts it. No transaction comes between the two.
+    /// Like [`Database::convert`], but converts only if `check` accepts the data. No transaction can run between the
+    /// check and the conversion.
     pub fn convert_if(
         &self,
         schema: Arc<Schema>,
@@ -111,8 +112,7 @@ impl Database {
             *self.history.lock() = History::beginning_after(version.id());
             self.set_committed(version, None);
             (self.watcher)();
-            // This is the order of `ovsdb-server`: monitors are canceled, the conversion is answered, blocked
-            // jobs are canceled.
+            // Follow `ovsdb-server`'s order: cancel monitors, reply to the conversion, then cancel blocked jobs.
             done(Ok(()));
             for job in writer.blocked.take() {
                 job.answer.canceled();

@@ -1,4 +1,4 @@
-//! An active remote, to which this server connects again after each disconnect.
+//! An active remote, to which this server reconnects after each disconnect.
 
 use std::path::PathBuf;
 use std::sync::Arc;

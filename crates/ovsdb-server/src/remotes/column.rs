@@ -226,7 +226,7 @@ impl<'a> Cells<'a> {
         }
     }
 
-    /// Returns whether there is a Boolean column with this name and another value.
+    /// Returns whether a Boolean column with this name exists and differs from `value`.
     pub(crate) fn is_not(&self, name: &str, value: bool) -> bool {
         let column = self.column(name, AtomicType::Boolean);
         column.is_some_and(|(_, column)| !column.column_type.is_map())

@@ -118,8 +118,8 @@ impl Drop for Open {
 }
 
 impl RemoteManager {
-    /// Creates a manager without remotes. Relative paths of Unix sockets are in `directory`. `served` is the
-    /// port that the service has independently of the configuration.
+    /// Creates a manager without remotes. Relative Unix socket paths are resolved against `directory`. `served` is the
+    /// port on which the service listens regardless of the configured remotes.
     pub fn new(
         service: Arc<Service>,
         directory: PathBuf,
@@ -141,7 +141,7 @@ impl RemoteManager {
         &self.keys
     }
 
-    /// Returns the port that the service has independently of the configuration, if any.
+    /// Returns the port on which the service listens regardless of the configured remotes, if any.
     pub fn served_port(&self) -> Option<&Arc<ServedPort>> {
         self.served.as_ref()
     }

@@ -1,4 +1,4 @@
-//! What a client has done in its session, as far as that tells which program it is and what troubles it.
+//! Records client behavior that helps to identify the client's program and to diagnose its problems.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -16,22 +16,23 @@ const MAX_COMMENT_BYTES: usize = 2 * MAX_TEXT;
 /// What a client has done in its session.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Behavior {
-    /// The host of the follower that it has connected to, and that has handed it over. `None` if it has connected here.
+    /// Host of the follower that handed the session over, or `None` if the client connected directly.
     pub via: Option<String>,
     /// The common name of its certificate. `None` if it has shown none.
     pub certificate: Option<String>,
     pub certificate_report: Option<CertificateReport>,
-    /// The last monitor of each database that was requested as Open vSwitch's client library does it.
+    /// The last monitor per database that was requested in the style of Open vSwitch's client library.
     pub monitors: Vec<LibraryMonitor>,
     /// Whether the client has enabled `set_db_change_aware`, as daemons do and commands do not.
     pub is_change_aware: bool,
     /// Whether the client has ever requested a lock.
     pub has_requested_lock: bool,
-    /// Whether it went on after it had begun by reading the server's role. `None` if it has not begun so, and until its end.
+    /// Whether the client continued after first reading the server's role. `None` until the session ends, and also if
+    /// the client did not begin by reading the role.
     pub has_accepted_role: Option<bool>,
     /// The comment of its last writing transaction. Only kept for change-aware clients of that library.
     pub comment: String,
-    /// The recent comments of any client, each with the sequence number after which its commits have it.
+    /// Recent comments, kept for every kind of client. Each applies to the commits after its sequence number.
     pub comments: VecDeque<(u64, String)>,
     /// Why its last writing transaction has failed. `None` if it has succeeded, or if there was none.
     pub rejection: Option<Rejection>,
@@ -43,11 +44,11 @@ pub struct LibraryMonitor {
     pub database: String,
     /// The tables whose columns the request lists. A relay lists none.
     pub tables: Vec<String>,
-    /// Whether it lists the column `nb_ic_cfg`, which tells the release of an `ovn-ic`.
+    /// Whether the request lists the column `nb_ic_cfg`, which indicates the release of an `ovn-ic`.
     pub has_counter: bool,
 }
 
-/// The last of a session's writing transactions that have failed in a row.
+/// A session's latest failed write transaction, and the run of consecutive failures that it belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rejection {
     /// The error string, such as `constraint violation`.
@@ -88,7 +89,7 @@ impl Behavior {
         self.monitors.push(monitor);
     }
 
-    /// Records a failed transaction by its results.
+    /// Records a failed transaction, given its results.
     pub(crate) fn add_rejection(&mut self, now: Instant, results: &[u8]) {
         let Ok(document) = Document::parse(results) else {
             return;
@@ -146,7 +147,7 @@ impl LibraryMonitor {
     }
 }
 
-/// Returns the beginning of a text that is kept.
+/// Truncates a text to at most `MAX_TEXT` bytes, at a character boundary.
 pub(crate) fn bounded(text: &str) -> &str {
     let ends = (0..=text.len().min(MAX_TEXT)).rev();
     ends.filter_map(|end| text.get(..end)).next().unwrap_or("")

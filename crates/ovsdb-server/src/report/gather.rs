@@ -1,4 +1,4 @@
-//! Creating a report.
+//! Builds the report on a database.
 
 use std::time::Duration;
 
@@ -107,7 +107,7 @@ fn count(number: usize) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
 }
 
-/// Returns a duration as reports have it.
+/// Converts a duration to milliseconds, the unit that reports use.
 pub fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -45,10 +45,10 @@ pub struct DatabaseStatus {
     pub sessions: Vec<SessionReport>,
     /// Number of sessions that are not listed.
     pub sessions_left_out: u64,
-    /// Maximum memory of one message from a client, in bytes. `None` if an earlier version reports.
+    /// Maximum memory of one message from a client, in bytes. `None` in reports from older releases.
     #[serde(default)]
     pub message_limit: Option<u64>,
-    /// Why the client port admits no client. `None` if it is open.
+    /// Why the client port rejects all clients, or `None` if it is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_failure: Option<String>,
 }
@@ -140,7 +140,7 @@ pub struct SessionReport {
     pub certificate: Option<CertificateReport>,
 }
 
-/// What an operator needs to know of a client's certificate when replacing it or its CA.
+/// The details of a client's certificate that an operator needs when replacing it or its CA.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateReport {
     pub subject: String,

@@ -10,14 +10,15 @@ use super::Recent;
 const TEN_SECONDS: u64 = 10;
 /// Length of the longer time span, in seconds.
 const MINUTE: u64 = 60;
-/// Number of counts. Besides the last minute, it covers the current second and the one that began a minute ago.
+/// Number of per-second slots. They must cover the last minute, the current second, and the second that began a minute
+/// ago.
 const SECONDS: usize = 64;
 
 /// Counts of events in each second of the last minute.
 #[derive(Debug)]
 pub(crate) struct Rate {
     started: Instant,
-    /// Number of a second in the upper 32 bits, and its count in the lower ones.
+    /// Each slot has a timestamp in seconds in its upper 32 bits, and that second's count in its lower 32 bits.
     seconds: [AtomicU64; SECONDS],
 }
 
@@ -29,7 +30,6 @@ impl Rate {
         }
     }
 
-    /// Counts an event.
     pub(crate) fn count(&self) {
         self.count_at(self.started.elapsed());
     }
@@ -82,7 +82,7 @@ impl Rate {
     }
 }
 
-/// Returns the number of a second. 32 bits are enough for a century.
+/// Returns a timestamp in whole seconds. 32 bits are enough for a century.
 fn second(at: Duration) -> u64 {
     at.as_secs() & u64::from(u32::MAX)
 }
@@ -123,7 +123,7 @@ mod tests {
             rate.count_at(at(100 * tenth));
         }
         assert_eq!(recent(&rate, 199_999), (100 + 1, 600 + 1));
-        // Much later, the counts are those of old seconds.
+        // Much later, all earlier slots are stale.
         rate.count_at(at(10_000_000));
         assert_eq!(recent(&rate, 10_000_001), (1, 1));
     }

@@ -12,11 +12,10 @@ use super::behavior::Behavior;
 use crate::locks::SessionId;
 use crate::service::ClientSession;
 
-/// Maximum number of ended sessions whose address is kept. A command such as `ovn-ic-sbctl` has often ended before its
-/// commit is looked at. When full, the oldest one is dropped.
+/// Maximum number of ended sessions whose address is kept. A command such as `ovn-ic-sbctl` has often exited before its
+/// commit is examined. At the limit, the oldest session is dropped.
 const MAX_ENDED: usize = 1024;
 
-/// All sessions.
 #[derive(Debug, Default)]
 pub(crate) struct SessionRegistry {
     /// The open sessions, in the order of their start.
@@ -65,7 +64,6 @@ pub(crate) struct SessionRegistration {
 }
 
 impl SessionRegistry {
-    /// Adds a session.
     pub(crate) fn enter(self: &Arc<Self>, id: SessionId, peer: &str) -> SessionRegistration {
         let stats = Arc::new(SessionStats {
             peer: peer.to_owned(),
@@ -91,7 +89,7 @@ impl SessionRegistry {
         numbers.sum()
     }
 
-    /// Returns the first `limit` sessions without `excluded`, and the number of further ones.
+    /// Returns the first `limit` sessions other than `excluded`, and the number of remaining ones.
     pub(super) fn first(
         &self,
         limit: usize,
@@ -110,7 +108,6 @@ impl SessionRegistry {
 }
 
 impl SessionRegistry {
-    /// Returns an open session.
     fn get(&self, id: SessionId) -> Option<Arc<SessionStats>> {
         self.open.lock().get(&id).cloned()
     }
@@ -123,7 +120,7 @@ impl SessionRegistry {
         sessions.collect()
     }
 
-    /// Returns the last sessions that have ended after a time, each with its end, the latest first.
+    /// Returns the sessions that ended after `time`, each with its end time, most recent first.
     pub(crate) fn ended_after(&self, time: Instant) -> Vec<(Instant, ClientSession)> {
         let ended = self.ended.lock();
         let recent = ended.iter().rev().take_while(|(_, end, _)| *end > time);
@@ -136,7 +133,7 @@ impl SessionRegistry {
 
     /// Returns a session that is open or has just ended.
     pub(crate) fn session(&self, id: SessionId) -> Option<ClientSession> {
-        // A session is never in neither of them: it is added to the ended ones first.
+        // An ending session cannot be missed: it is added to `ended` before it is removed from `open`.
         if let Some(stats) = self.get(id) {
             return Some(stats.describe(id, Instant::now()));
         }
@@ -157,7 +154,7 @@ impl SessionRegistration {
         self.stats.behavior.lock().via.clone()
     }
 
-    /// Changes what is known of the client's behavior.
+    /// Updates the record of the client's behavior.
     pub(crate) fn record(&self, change: impl FnOnce(&mut Behavior)) {
         change(Arc::make_mut(&mut self.stats.behavior.lock()));
     }

@@ -1,4 +1,4 @@
-//! What the program around a service can ask about its clients.
+//! Queries about clients, for the embedding program.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,7 +29,7 @@ impl Service {
         self.session_registry.open_sessions()
     }
 
-    /// Returns the sessions that have ended after a time, each with its end, the latest first. Only the last 1,024 are
+    /// Returns the sessions that ended after `time`, each with its end time, most recent first. Only the last 1,024 are
     /// kept.
     pub fn sessions_ended_after(&self, time: Instant) -> Vec<(Instant, ClientSession)> {
         self.session_registry.ended_after(time)

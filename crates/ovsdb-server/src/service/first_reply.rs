@@ -1,4 +1,4 @@
-//! What a new client waits for: a member that starts, and the end of an election.
+//! Delays the first reply to a new client while a member is starting or an election is in progress.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,8 +9,9 @@ use super::{Refresher, Service};
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Service {
-    /// Sets whether new clients wait for a member that starts. They would find no database, and be disconnected when it
-    /// is added. The member ends the wait when it has applied what its file has.
+    /// Sets whether new clients must wait because a member is still starting. Otherwise they would find no database,
+    /// and be disconnected when it is added. The member ends the wait once it has applied the committed entries in its
+    /// file.
     pub fn set_starting(&self, is_starting: bool) {
         self.is_starting.send_replace(is_starting);
     }

@@ -16,7 +16,7 @@ impl Service {
         let _ = self.policy.set(policy);
     }
 
-    /// Sets the check of clients that resume a monitor. Must be called once, before clients are accepted.
+    /// Sets the check for clients that resume a monitor. Must be called once, before clients are accepted.
     pub fn set_resume_check(&self, check: ResumeCheck) {
         let _ = self.resume_check.set(check);
     }
@@ -31,14 +31,15 @@ impl Service {
         Some((policy, self.database(policy.database())?.committed()))
     }
 
-    /// Makes all sessions ask the policy again, and close if their access has changed. Transactions and monitors do not
-    /// depend on this call: they go by the rules in their version.
+    /// Makes all sessions query the policy again, and close if their access has changed. Transactions and monitors do
+    /// not depend on this call, because they use the rules in their own version.
     pub fn policy_changed(&self) {
         self.raise(ACCESS);
     }
 
-    /// Passes the policy's lock on to the next session if a session of this peer owns it. The owner has work to do for
-    /// all clients, which a peer whose transactions are refused cannot do. It keeps a place in the queue.
+    /// If a session of this peer owns the policy's lock, passes the lock to the next waiting session. The owner does
+    /// work on behalf of all clients, which it cannot do while its transactions are refused. The former owner stays in
+    /// the queue.
     pub(crate) fn pass_lock_on(&self, peer: &Peer) {
         let Some(name) = self.policy().map(|policy| policy.lock_name()) else {
             return;

@@ -87,9 +87,9 @@ impl Service {
         }
     }
 
-    /// Notifies a session of a change of the locks. The caller must still hold the guard under which it has made the
-    /// change. Otherwise the notification of a later change could overtake this one, and the client would take the
-    /// older state for the current one.
+    /// Notifies a session of a lock change. The caller must still hold the guard under which it made the change.
+    /// Otherwise a later notification could overtake this one, and the client would mistake the older state for the
+    /// current one.
     pub(crate) fn notify_lock(
         &self,
         _locks: &MutexGuard<'_, LockTable>,

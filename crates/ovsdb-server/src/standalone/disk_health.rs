@@ -1,4 +1,4 @@
-//! Whether the disk accepts writes. The log has one line when that changes, rather than one per transaction.
+//! Tracks whether the disk accepts writes, and logs one line when that changes rather than one per transaction.
 
 use std::io::ErrorKind;
 use std::ops::Range;

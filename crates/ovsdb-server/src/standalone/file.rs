@@ -17,7 +17,7 @@ use super::transaction_id;
 /// The reason why a database file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The file, its lock or its record headers.
+    /// An error from the file, its lock or its record headers.
     #[error(transparent)]
     Log(#[from] LogError),
     /// An invalid record.
@@ -79,8 +79,7 @@ impl DatabaseFile {
         DatabaseFile::open_with(fs, path, BadRecordPolicy::None, TransactionIds::Zero)
     }
 
-    /// Opens a file like [`open_on`](Self::open_on), with a policy for records that cannot be applied, and with or
-    /// without transaction IDs.
+    /// Like [`open_on`](Self::open_on), with explicit settings for bad records and transaction IDs.
     pub fn open_with(
         fs: Arc<dyn FileSystem>,
         path: &Path,
@@ -184,8 +183,8 @@ impl DatabaseFile {
         self.end.torn.as_ref()
     }
 
-    /// Saves a copy of the incomplete last record beside the file ([`TornRecord::save`]). Returns a description
-    /// of both, or `None` if the file is complete. Blocks.
+    /// Saves a copy of the incomplete last record next to the file ([`TornRecord::save`]). Returns a description of the
+    /// record and the copy, or `None` if the file is complete. Blocks.
     pub fn save_torn(&self) -> Option<String> {
         self.torn().map(|torn| torn.save(self.path()))
     }

@@ -34,7 +34,8 @@ impl Record {
         }
     }
 
-    /// Appends the record to the buffer. A transaction without an ID needs none if only ephemeral columns have changed.
+    /// Appends the record to the buffer. Nothing is appended for a transaction without an ID that changed only
+    /// ephemeral columns.
     pub(super) fn encode(&self, buffer: &mut RecordBuffer) {
         let (changes, comment) = (&self.changes, self.comment.as_deref());
         if !self.has_id {
@@ -47,8 +48,8 @@ impl Record {
         });
     }
 
-    /// Returns the approximate size of the record in bytes. The writer waits for this, so that it only checks
-    /// the changed columns, without encoding them.
+    /// Returns the approximate size of the record in bytes. The writer waits for this, so it only inspects the changed
+    /// columns and does not encode them.
     pub(super) fn size_hint(&self) -> usize {
         const HEAD: usize = 150;
         const ROW: usize = 50;

@@ -19,7 +19,8 @@ pub(super) struct Replayed {
     pub(super) end: LogEnd,
 }
 
-/// Reads a file to its end, or to the record at an offset that has this error.
+/// Replays a file. If `until` is set, drops the record at that offset and all later ones, with that error as the
+/// reason.
 pub(super) fn replay(
     fs: &dyn FileSystem,
     lock: &Lock,

@@ -1,7 +1,7 @@
 //! The record of all rows that a compaction or a conversion writes.
 //!
-//! It replaces the records from which the [transaction IDs](super::transaction_id) were derived. So its `_comment` keeps
-//! the ID, and records that undo the last commits, newest first, each with the ID that it leads back to:
+//! It replaces the records from which the [transaction IDs](super::transaction_id) were derived. So its `_comment`
+//! stores the current ID and the undo records for the last commits, newest first, each with the ID that it restores:
 //!
 //! ```text
 //! {"reason":"compacted","history":{"id":ID,"undo":[[ID,RECORD],...]},"hash":HASH}
@@ -22,8 +22,8 @@ use ovsdb_file::{LogError, RecordWriter};
 use super::record::{now, write_whole};
 use super::transaction_id::{after_changes, after_text, has_ids, of_schema, row_versions};
 
-/// Minimum of the limit on the undo records in bytes, which is otherwise a quarter of the rows' text. Older commits are
-/// left out, as a compaction has to free the space of deleted rows.
+/// Lower bound, in bytes, of the size limit for undo records. The limit is otherwise a quarter of the rows' text. Older
+/// commits are left out, because a compaction must free the space of deleted rows.
 const MIN_UNDO_LIMIT: usize = 64 << 10;
 
 /// The data for a new file.
@@ -35,8 +35,8 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Creates a snapshot with the commits of a history, if they end with the version. Otherwise the version is the
-    /// result of a conversion, and the history begins again with it.
+    /// Creates a snapshot that includes the commits in `history`, if they lead to `version`. Otherwise the version is
+    /// the result of a conversion, and the history restarts from it.
     pub(super) fn new(version: Version, history: &mut History) -> Snapshot {
         history.roll_back_to(version.sequence());
         if history.iter().last().map(|newest| newest.id) != Some(version.id()) {
@@ -106,8 +106,8 @@ pub(super) struct Restored {
     pub(super) history: History,
 }
 
-/// Restores the history in a record, or returns `None` if it has no valid one. `derived` is the ID that the record has
-/// as a transaction, and `version` the data after it.
+/// Restores the history stored in a record, or returns `None` if it has no valid one. `derived` is the ID derived from
+/// the record as if it were a transaction, and `version` is the data after applying it.
 pub(super) fn restore(json: Json<'_>, derived: Uuid, version: &Version) -> Option<Restored> {
     let uuid = |json: Json<'_>| atom::parse_uuid(&json.string()?).filter(|it| !it.is_nil());
     let comment = json.member("_comment")?;

@@ -1,8 +1,8 @@
 //! The log of a standalone database: submits proposals to the file's log and calls their callbacks in order.
 //!
-//! With [`SyncPolicy::OnRequest`], most proposals are acknowledged as soon as the file's log has accepted them.
-//! If their write fails later, clients have already seen them. They are kept in memory and written before
-//! anything else. Until that succeeds, nothing more is acknowledged before it is written.
+//! With [`SyncPolicy::OnRequest`], most proposals are acknowledged as soon as the file's log has accepted them. If
+//! their write fails later, clients have already seen them. They are kept in memory and written before anything else.
+//! Until that succeeds, no further proposal is acknowledged early.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -78,8 +78,8 @@ impl StandaloneLog {
         self.log.path()
     }
 
-    /// Returns the status of the file. It counts as failed until the disk accepts as many bytes as in the
-    /// failed write.
+    /// Returns the status of the file. After a failed write, the file counts as failed until the disk accepts a write
+    /// of that size.
     pub fn status(&self) -> Status {
         let status = self.log.status();
         let failed = self.state.lock().disk.failure().cloned();
@@ -112,7 +112,8 @@ impl StandaloneLog {
             return false;
         }
         let now = schedule.opened.elapsed();
-        // Only a compaction can save the data of a file that was overwritten. After a failure, the rules apply.
+        // Only a compaction can save the data of an overwritten file, so start one immediately. If it fails, the normal
+        // schedule applies.
         let is_overwritten = matches!(status.failed.as_deref(), Some(LogError::Overwritten { .. }));
         schedule.is_requested = (is_overwritten && self.counters().rewriting_failure().is_none())
             || (schedule.rules).is_due(now, status.records, status.size, status.base, random());
@@ -186,7 +187,7 @@ impl StandaloneLog {
         }
     }
 
-    /// Changes the state, and then submits and completes all that has become possible.
+    /// Changes the state, then submits the tasks and runs the callbacks that the change has unblocked.
     pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
         self.change_on(CallerKind::Any, change);
     }
@@ -287,10 +288,10 @@ impl CommitLog for Arc<StandaloneLog> {
         self.change(|state| state.failed = None);
     }
 
-    /// A compaction runs on one of the log's threads and may end at any time. A conversion is executed in the
-    /// order of the proposals. Later writes wait for it and must use the new schema. If the conversion fails,
-    /// so do they, and only then must the writer call [`resume`](CommitLog::resume). Reads of the new data look
-    /// like other reads: they must not be proposed before the conversion has succeeded.
+    /// A compaction runs on one of the log's threads and may end at any time. A conversion is executed in the order of
+    /// the proposals. Later writes wait for it and must use the new schema. If the conversion fails, so do they, and
+    /// only then must the writer call [`resume`](CommitLog::resume). The log cannot tell reads of the new data from
+    /// other reads, so they must not be proposed until the conversion has succeeded.
     fn replace(&self, _: u64, version: Version, done: CommitCallback) {
         self.change(|state| {
             if let Some(error) = state.failed.clone() {

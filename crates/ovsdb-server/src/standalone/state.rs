@@ -1,4 +1,4 @@
-//! The state of a standalone log between calls from the writer and the file's log.
+//! The state of a standalone log, which both the writer and the file's log update.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ pub(super) enum LogTask {
     Write(Write),
     /// Rewrites the file with the same schema. It is not in the completion queue, as no proposal depends on it.
     Compact(Snapshot, CommitCallback),
-    /// Rewrites the file with another schema. The number is that in the completion queue.
+    /// Rewrites the file with another schema. The number identifies its entry in the completion queue.
     Convert(Snapshot, u64),
 }
 
@@ -61,7 +61,7 @@ pub(super) struct State {
     pub(super) no_space: bool,
     /// Space to wait for, in bytes. `None` if no wait has to be started.
     pub(super) space_wanted: Option<usize>,
-    /// Number of batches that the log has accepted and not reported.
+    /// Number of batches that the log has accepted but not yet reported.
     pub(super) in_log: usize,
     /// Whether the log has failed. It can be resumed when it has reported all batches.
     pub(super) log_failed: bool,
@@ -80,7 +80,8 @@ pub(super) struct State {
     /// Schema for new proposals: that of the file, or that of a conversion in progress.
     pub(super) schema: Arc<Schema>,
     pub(super) schema_in_file: Arc<Schema>,
-    /// The last proposals with IDs, for a compaction. Unlike the database's history it has those in flight.
+    /// The most recent proposals with IDs, for use in a compaction. Unlike the database's history, it includes
+    /// proposals in flight.
     pub(super) history: History,
     pub(super) last_failure: Option<Arc<LogError>>,
     pub(super) disk: DiskHealth,

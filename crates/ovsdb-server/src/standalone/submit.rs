@@ -1,4 +1,4 @@
-//! Submitting proposals to the file's log, as far as it accepts them.
+//! Submits proposals to the file's log for as long as it accepts them.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ impl StandaloneLog {
         }
         if state.log_failed {
             if state.in_log > 0 {
-                // The log still reports batches. The last report calls this again.
+                // Some batches are still unreported. The last report calls this function again.
                 return permit;
             }
             self.log.resume();

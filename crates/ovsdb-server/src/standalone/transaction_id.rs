@@ -1,11 +1,12 @@
 //! The transaction IDs of a standalone database.
 //!
 //! An ID is a hash of the previous ID and of the transaction's record, without its date and comment. The first one is a
-//! hash of the schema. So an ID names one content, whatever has happened to the file: a copy that went on differently,
-//! a lost or edited record and another writer's records all lead to other IDs, and no record has to store one.
+//! hash of the schema. An ID therefore identifies the database's contents, whatever has happened to the file: a
+//! diverged copy, a lost or edited record, and another writer's records all produce different IDs. No record needs to
+//! store an ID.
 //!
-//! For that, the records must determine all that a client can see. They therefore have the ephemeral columns and
-//! `_version` too, and every commit has a record.
+//! For this to work, the records must determine everything that a client can see. They therefore include the ephemeral
+//! columns and `_version` too, and every commit has a record.
 
 use ovsdb::Uuid;
 use ovsdb::json::Json;
@@ -56,8 +57,8 @@ fn finish(hash: Sha1) -> Uuid {
     uuid::Builder::from_sha1_bytes(std::array::from_fn(|i| hash[i])).into_uuid()
 }
 
-/// Returns a source of `_version`s for the rows of another program's record, which has none. It yields the same ones
-/// at each startup.
+/// Returns a generator of `_version` values for a record that another program wrote without them. It yields the same
+/// values at every startup.
 pub(super) fn row_versions(id: Uuid) -> impl FnMut() -> Uuid {
     let mut last = id.as_u128();
     move || {

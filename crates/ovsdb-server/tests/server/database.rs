@@ -19,7 +19,7 @@ const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
     "T":{"columns":{"n":{"type":"integer"}}},
     "U":{"columns":{"n":{"type":"integer"}}}}}"#;
 
-/// Opens an empty database, and returns the number of its commits with it.
+/// Opens an empty database, and returns it with a counter of its commits.
 pub fn open(log: Box<dyn CommitLog>) -> (Arc<Database>, Arc<AtomicUsize>) {
     let schema = Schema::from_text(SCHEMA.as_bytes()).expect("schema");
     let commits = Arc::new(AtomicUsize::new(0));
@@ -115,7 +115,7 @@ fn rollback_unblocks_wait() {
     assert_eq!(held.commit_until_reply(&waiting), "[{}]");
 }
 
-/// Returns operations on a few values, so that they often concern the same rows.
+/// Generates operations on a few values, so that they often affect the same rows.
 fn operation() -> impl Strategy<Value = String> {
     (0..7, "[TU]", "==|==|!=|<", 0..3, 0..3_i64, "==|!=").prop_map(|(kind, table, function, selected, n, until)| {
         let rows = format!(r#""table":"{table}","where":[["n","{function}",{selected}]]"#);
@@ -177,7 +177,7 @@ impl HeldLog {
         pending.into_iter().for_each(|done| done(result.clone()));
     }
 
-    /// Commits proposals until a transaction that another thread executes has its reply, and returns that.
+    /// Commits proposals until `transaction`, which another thread executes, has its reply. Returns the reply.
     fn commit_until_reply(&self, transaction: &Callbacks) -> String {
         wait_until("the transaction has a reply", || {
             self.complete(&Ok(()));

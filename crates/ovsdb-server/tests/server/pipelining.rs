@@ -131,8 +131,8 @@ impl CommitLog for ReplicatedLog {
     }
 }
 
-/// `ovsdb-server` does the same. A transaction in a cluster can take any time, and a client that probes the connection
-/// meanwhile must not disconnect.
+/// A transaction in a cluster can take arbitrarily long, and a client that probes the connection meanwhile must not
+/// disconnect. `ovsdb-server` behaves the same way.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn echo_gets_reply_although_cluster_has_no_leader() {
     let server = start_with(Box::new(ReplicatedLog));

@@ -187,7 +187,7 @@ async fn client_with_endless_requests_does_not_delay_others() {
     const ECHO: &str = r#"{"method":"echo","params":[],"id":0}"#;
     const REPLY: &str = r#"{"id":0,"result":[],"error":null}"#;
     const COUNT: usize = 100_000;
-    /// Number of requests in four reads of the server.
+    /// Number of requests that the server gets in four reads.
     const MAX_DELAY: usize = 4 * (64 << 10) / ECHO.len();
     let server = start();
     let streams = InMemoryStream::pair_with_capacity(COUNT * ECHO.len());

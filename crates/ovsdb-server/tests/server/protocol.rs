@@ -50,7 +50,7 @@ async fn messages_match_transcripts() {
     paths.sort();
     assert!(!paths.is_empty(), "no transcripts");
     for path in paths {
-        // The difference does not name the file. A failed test shows this line before it.
+        // The diff does not name the file, so print it. A failed test shows this line before the diff.
         println!("{}", path.display());
         let transcript = std::fs::read_to_string(&path).expect("transcript");
         let actual = TranscriptRunner::start().await.run(&transcript).await;

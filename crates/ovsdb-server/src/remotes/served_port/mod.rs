@@ -1,6 +1,6 @@
-//! The client port that a server has independently of the database. If a remote in a database has the same
-//! port, no other socket is opened. Its options apply to the clients that match it, and its row shows their
-//! number. A port that follows the rows also takes TLS and its clients from them.
+//! The client port on which a server listens regardless of the remotes in the database. If a remote there names the
+//! same port, no second socket is opened. Instead, the remote's options apply to the clients that match it, and its row
+//! shows their number. A port that follows the rows also takes its TLS settings and admission rules from them.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -118,11 +118,11 @@ struct State {
     /// The `pssl:` remotes of all ports.
     tls_remotes: Vec<MatchingRemote>,
     contexts: BTreeMap<ClientEndpoint, Arc<RemoteContext>>,
-    /// Whether sessions wait, as the rows that decide about their clients are not known yet.
+    /// Whether sessions are held because the rows that decide their admission are not known yet.
     is_held: bool,
     /// `None` unless the port follows the rows.
     by_rows: Option<(RowAdmission, Arc<Admission>)>,
-    /// Why the keys that the rows name could not be loaded. `None` if they could, or if the rows name none.
+    /// Why the keys named in the rows could not be loaded. `None` if they were loaded, or if the rows name none.
     key_error: Option<String>,
 }
 
@@ -201,24 +201,24 @@ impl ServedPort {
     pub fn follow_rows(&self, rules: RowAdmission, service: &Service) {
         debug_assert!(!self.tls, "the settings take precedence over rows");
         let mut state = self.state.lock();
-        // `admits` rejects clients without TLS, as it depends on the address.
+        // Allow plaintext here. `admits` rejects it where necessary, because that depends on the address.
         let admission = Admission::new(rules.keys.clone(), Plaintext::Allow);
         state.by_rows = Some((rules, Arc::new(admission)));
         self.update_sessions(&state, service);
     }
 
-    /// Returns the rules since [`follow_rows`](Self::follow_rows), or `None` before.
+    /// Returns the rules passed to [`follow_rows`](Self::follow_rows), or `None` if it has not been called.
     pub fn row_admission(&self) -> Option<RowAdmission> {
         let state = self.state.lock();
         state.by_rows.as_ref().map(|(rules, _)| rules.clone())
     }
 
-    /// Records why the keys that the rows name could not be loaded, or with `None` that nothing has failed.
+    /// Records why the keys named in the rows could not be loaded. `None` clears the error.
     pub fn set_key_error(&self, error: Option<String>) {
         self.state.lock().key_error = error;
     }
 
-    /// Returns why the port admits no client from another host, or `None` if it admits some.
+    /// Returns why the port rejects all clients from other hosts, or `None` if it admits some.
     pub fn failure(&self) -> Option<String> {
         let state = self.state.lock();
         let (rules, _) = state.by_rows.as_ref()?;
@@ -232,7 +232,7 @@ impl ServedPort {
         })
     }
 
-    /// Replaces the remotes. `desired` also has those of other ports.
+    /// Replaces the remotes. `desired` also includes the remotes of other ports.
     pub(crate) fn set(&self, desired: &DesiredRemotes, service: &Service) {
         let passive = desired.iter().filter_map(|(name, options)| {
             let (address, tls) = match name.parse().ok()? {

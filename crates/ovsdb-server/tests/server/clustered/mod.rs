@@ -98,7 +98,7 @@ async fn writes_during_leadership_transfer_are_applied_exactly_once() {
         let leader = cluster.leader().await;
         let mut replies = submit(0, WRITES / 2);
         let leader = cluster.member(leader);
-        // The second transfer names no member, and must not end the first.
+        // The second transfer names a nonexistent member, and must not cancel the first.
         let (_, _, more) = tokio::join!(
             leader.transfer_leadership(None),
             leader.transfer_leadership(Some(Uuid::nil())),

@@ -107,7 +107,7 @@ impl Member {
         let watched = (service.clone(), members.clone());
         let is_registered = std::thread::spawn(move || {
             let (service, members) = watched;
-            // A pause would miss the short time between the two steps.
+            // Poll without sleeping, to catch the short window between the two steps.
             let served = Wait::new("the data").every(Duration::ZERO).until(|| {
                 std::thread::yield_now();
                 Ok((!has_data || service.database("D").is_some()).then_some(()))

@@ -67,9 +67,8 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A proposal.
 struct Attempt {
-    /// The data after it.
+    /// The data after the proposal.
     data: String,
     durable: bool,
 }
@@ -380,7 +379,7 @@ fn file_with_any_wrong_byte_opens_consistently_or_fails() {
             let mut bad = good.clone();
             bad[at] ^= flip;
             let opens = opens_consistently(&dir, &bad, &ends);
-            // Hexadecimal digits of a checksum are valid in both cases.
+            // The hexadecimal digits of a checksum may be upper or lower case.
             let is_same_hash = flip == 0x20 && bad[at].is_ascii_hexdigit();
             assert!(!opens || at >= last || is_same_hash, "wrong byte at {at}");
         }

@@ -1,8 +1,8 @@
 //! Clients of a database with transaction IDs, through restarts, power cuts, compactions, conversions, older files and
 //! other writers.
 //!
-//! A client's copy must always equal the database. It must resume if the database has come from its last transaction,
-//! and get everything if not.
+//! A client's copy must always equal the database. The client must resume if its last transaction is in the database's
+//! lineage, and download everything otherwise.
 
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
@@ -29,13 +29,14 @@ use super::writer::{SCHEMA, Writer, options, schema};
 
 const DURABLE: &str = r#"{"op":"insert","table":"t","row":{}},{"op":"commit","durable":true}"#;
 
-/// The transactions that the database has come from.
+/// The IDs of the transactions that led to the database's current state.
 #[derive(Clone, Default)]
 struct Lineage {
     ids: Vec<Uuid>,
     /// Index of the oldest ID from which a client must resume.
     oldest: usize,
-    /// The same after the next compaction, which keeps no commits before one of another program or a failed conversion.
+    /// The value of `oldest` after the next compaction, which drops the history before another program's commit or a
+    /// failed conversion.
     oldest_to_keep: usize,
 }
 
@@ -95,7 +96,7 @@ impl ServedFile {
     }
 }
 
-/// Starts something, and returns whether it has succeeded.
+/// Starts an operation, waits for its callback, and returns whether it succeeded.
 fn succeeds(start: impl FnOnce(CommitCallback)) -> bool {
     let (sender, receiver) = mpsc::channel();
     start(Box::new(move |result| sender.send(result).unwrap()));
@@ -111,7 +112,7 @@ struct ResumeTest {
     clients: [ResumingClient; CLIENTS],
     lineage: Lineage,
     saved: Option<(Vec<u8>, Lineage)>,
-    /// The end of the last compaction.
+    /// Signals the end of the last compaction.
     compacted: Option<mpsc::Receiver<()>>,
 }
 

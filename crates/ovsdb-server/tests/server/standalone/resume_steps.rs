@@ -17,7 +17,7 @@ pub const CLIENTS: usize = 3;
 #[derive(Clone, Debug)]
 pub enum Step {
     Commit(String),
-    /// A commit that the disk refuses, and one that it takes.
+    /// A commit that fails on the disk, followed by one that succeeds.
     FailedCommit,
     Connect(usize),
     Disconnect(usize),

@@ -25,7 +25,8 @@ impl ResumingClient {
         self.copy.as_ref().is_some_and(|copy| copy.row_count() > 0)
     }
 
-    /// Monitors all columns, `_version` included, of a server that has `served`. Returns whether it has resumed.
+    /// Monitors all columns, including `_version`, on a server whose data is `served`. Returns whether the client
+    /// resumed.
     pub fn connect(&mut self, socket: &Path, served: &Version) -> bool {
         let mut connection = Client::unix(socket).unwrap();
         let params = json!(["d", "m", {"t": [{}], "u": [{}]}, self.last_id()]);

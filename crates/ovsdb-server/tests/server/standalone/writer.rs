@@ -31,7 +31,6 @@ pub fn schema() -> Arc<Schema> {
 /// The outcomes of completed proposals, in the order of completion, with the proposals' numbers.
 pub type Outcomes = Arc<Mutex<Vec<(u32, Result<(), Error>)>>>;
 
-/// A writer with the log of a standalone database.
 pub struct Writer {
     /// The version after the last executed transaction.
     pub head: Version,
