@@ -1,8 +1,9 @@
 //! Turns clients away from an empty standalone server that runs where a cluster expects a member.
 //!
-//! That happens when a replaced host is started before it has the cluster's settings. All zones know its address, and the
-//! [hold](crate::hold) cannot protect one whose `ovn-ic` restarts. The members call [`EXPECTED`] when they notice such a
-//! server. From then on it shows itself as a member that has yet to join, so OVN's clients leave it for their next address.
+//! This happens when a replacement host starts before it has the cluster's settings. All zones know its address, and
+//! the [hold](crate::hold) cannot protect a zone whose `ovn-ic` restarts. The members call [`EXPECTED`] when they
+//! notice such a server. From then on it reports itself as a member that has not joined yet, so OVN's clients move on
+//! to their next address.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! A node of the interconnection: what `ovn-ic-db run` does.
 //!
-//! [`run`] serves both databases, as `ic-settings` configures it. In a cluster, [`member`] is the life
-//! of each database's Raft member. [`view`] follows the databases and the other members, and [`http`] serves the page,
-//! the API, metrics and probes.
+//! [`run`] serves both databases, as configured by `ic-settings`. In a cluster, [`member`] manages the lifecycle of
+//! each database's Raft member. [`view`] tracks the databases and the other members, and [`http`] serves the status
+//! page, the API, metrics and probes.
 
 mod blank_host;
 pub mod guard;

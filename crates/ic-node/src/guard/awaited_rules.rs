@@ -1,4 +1,4 @@
-//! The rules that protect a lost database until it has its copy of them.
+//! Protects a recreated database with the other database's rules until it has its own copy.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use ovsdb_util::blocking::run_blocking;
 
 use super::Guard;
 
-/// Tells the guards of both databases which rules their files have, if only one has any. The database without rules
-/// may be served first, and must not be open to all until the other one is loaded.
+/// If only one database file has rules, gives them to that database's guard before the file is loaded. The database
+/// without rules may be served first, and must not be open to everyone while the other one is loading.
 pub(crate) fn expect_rules(guards: &[Arc<Guard>], files: &[LocalFile; 2]) {
     let may_have_rules = |file: &LocalFile| match file {
         LocalFile::Standalone(file) => !has_never_had_rules(file.version()),
@@ -38,12 +38,12 @@ pub(crate) fn expect_rules(guards: &[Arc<Guard>], files: &[LocalFile; 2]) {
 }
 
 impl Guard {
-    /// Returns the rules of the file while the database has yet to load them, and `None` afterwards.
+    /// Returns the rules found in the file while the database is still loading, and `None` afterwards.
     pub(super) fn loading_rules(&self) -> Option<Arc<Rules>> {
         self.rules_in_file.lock().clone()
     }
 
-    /// Drops the rules of the file once the database has them, or newer ones.
+    /// Drops the rules found in the file once the database has loaded them, or newer ones.
     pub(super) fn check_loaded(&self) {
         let Some(expected) = self.loading_rules() else {
             return;
@@ -59,8 +59,8 @@ impl Guard {
         }
     }
 
-    /// Returns the enforced rules that are yet to be copied to this database, if any. Until then only operators may
-    /// write: even zones would fill it with routes that nothing withholds.
+    /// Returns the enforced rules that have not been copied to this database yet, if any. Until they are, only
+    /// operators may write: even legitimate zones would add routes that no rule withholds.
     pub(super) fn awaited_rules(&self, version: &Version) -> Option<Arc<Rules>> {
         if !has_never_had_rules(version) {
             return None;
@@ -92,7 +92,7 @@ mod tests {
         ("guard.zone.az1", "from=10.0.0.3"),
     ];
 
-    /// Returns the next bytes from the server, or an empty text at the end of the session.
+    /// Returns the next bytes from the server, or an empty string at the end of the session.
     async fn receive(stream: &InMemoryStream) -> String {
         let _ = stream.ready(Interest::READABLE).await;
         let mut buffer = [0; 4096];
@@ -100,8 +100,8 @@ mod tests {
         String::from_utf8_lossy(&buffer[..length]).into_owned()
     }
 
-    /// Returns the reply to a client that has connected before the southbound database had data. The rules are in the
-    /// global row of `place`, or for `None` in a northbound file that is not loaded yet. The node is 10.0.0.1.
+    /// Returns the reply to a client that connected before the southbound database had data. `place` is the global
+    /// table that holds the rules; `None` puts them in a northbound file that is not loaded yet. The node is 10.0.0.1.
     async fn early_reply(host: &str, operation: &str, place: Option<&str>) -> String {
         let services = IcDatabase::BOTH.map(|it| (it, Service::new().expect("a service")));
         let nodes = Vec::from_iter(Host::parse("10.0.0.1"));

@@ -1,5 +1,5 @@
-//! What the guards of the two databases do together: a lost database gets the rules of the other one back, and a rule
-//! stops covering the former name of a zone.
+//! Updates that involve both databases: restores a recreated database's rules from the other database, and removes a
+//! renamed zone's former name from its rule.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use serde_json::json;
 
 use super::Guard;
 
-/// Maximum time to wait for a write. Without a quorum there is no result, and the write is tried again.
+/// Timeout for a write. Without a quorum the write never completes, and is retried.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Guard {
-    /// Makes the guards of the two databases of a node known to each other.
+    /// Links the guards of a node's two databases.
     pub(crate) fn pair(one: &Arc<Guard>, other: &Arc<Guard>) {
         let _ = one.sibling.set(Arc::downgrade(other));
         let _ = other.sibling.set(Arc::downgrade(one));
@@ -32,12 +32,12 @@ impl Guard {
     /// Returns the rules of the other database if this one has never had any. `None` otherwise.
     fn missing_rules(&self, version: &Version) -> Option<Arc<Rules>> {
         let sibling = self.sibling.get()?.upgrade();
-        // A member that starts has the older rules of its snapshot first.
+        // A starting member first sees the older rules from its snapshot.
         let rules = sibling.filter(|it| it.loading_rules().is_none())?.rules();
         (!rules.stored().is_empty() && has_never_had_rules(version)).then_some(rules)
     }
 
-    /// Returns the rules that change because a renamed zone has its new name, and the old one is gone.
+    /// Returns the updated rules of renamed zones that are registered under the new name and no longer under the old.
     fn finished_renames(&self, version: &Version) -> Option<BTreeMap<String, String>> {
         let rules = self.rules_of(version);
         let mut renamed = rules
@@ -59,7 +59,7 @@ impl Guard {
         Some(finished.collect())
     }
 
-    /// Writes what the other database shows to be due, if this server leads. Returns `None` if it has written nothing.
+    /// Copies missing rules or finishes renames, if this server is the leader. Returns `None` if nothing was written.
     pub(super) async fn follow_sibling(&self) -> Option<()> {
         self.handle().filter(|database| database.leads())?;
         let version = self.version()?;

@@ -1,4 +1,4 @@
-//! Who may call the program's JSON-RPC methods, and the method that tells a client what it is.
+//! Access control for the program's JSON-RPC methods, and the method that tells a client its access rights.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl Guard {
                     })
                 }
                 (false, _) => handler(call),
-                // A command on one member records its event at all of them.
+                // A command that runs on one member records its event on all members.
                 (true, true) => handler(&MethodCall {
                     may_write: call.may_write && call.method == RECORD,
                     ..call.clone()

@@ -1,7 +1,7 @@
 //! The guard of one database: connects the decisions of `ic-guard` to the server.
 //!
-//! `policy` answers the server's questions, `upkeep` follows the rules and the members, and `refusals` keeps what was
-//! refused.
+//! `policy` implements the server's access checks, `upkeep` tracks the rules and the members, and `refusals` records
+//! denied requests.
 
 mod awaited_rules;
 mod copies;
@@ -39,17 +39,17 @@ pub use self::refusals::{Refusal, RefusalKind};
 pub struct Guard {
     /// The name of the database.
     database: &'static str,
-    /// The service and its databases own the guard.
+    /// Weak, because the service and its databases own the guard.
     service: Weak<Service>,
     databases: Weak<Databases>,
     /// The guard of the other database. Unset if the server has only this one.
     sibling: OnceLock<Weak<Guard>>,
     /// The addresses in `NODE_IPS`.
     nodes: Vec<Host>,
-    /// The addresses of the present members and of the nodes that `cluster add` has added. It is a copy, as the writer
-    /// asks for them and must not wait for Raft.
+    /// The addresses of the current members and of the nodes added by `cluster add`. This is a copy, because the writer
+    /// reads it and must not wait for Raft.
     members: Mutex<BTreeSet<IpAddr>>,
-    /// Whether this member has known no leader for long, so that its rules and members may be out of date.
+    /// Whether this member has had no leader for so long that its rules and member list may be out of date.
     is_left_behind: AtomicBool,
     rules: Mutex<RulesCache>,
     /// See [`Guard::loading_rules`].
@@ -65,7 +65,7 @@ impl std::fmt::Debug for Guard {
     }
 }
 
-/// Returns what the members of a node announce to other members.
+/// Returns the features that this node's members announce to other members.
 pub fn announcement() -> Announcement {
     let mut announcement = ClusteredDatabase::announcement();
     announcement
@@ -79,7 +79,7 @@ fn ip_of(address: &str) -> Option<IpAddr> {
 }
 
 impl Guard {
-    /// Makes a guard the policy of a server that has neither its database nor clients yet. `nodes` are the addresses in
+    /// Installs a guard as the policy of a server that has no database or clients yet. `nodes` are the addresses in
     /// `NODE_IPS`. The caller must run [`Guard::keep_up`].
     pub fn install(
         database: &'static str,
@@ -116,18 +116,18 @@ impl Guard {
         self.rules.lock().rules_of(version)
     }
 
-    /// Returns what this member has refused, or would have, since the mode last changed. It refuses connections that
-    /// arrive here, and transactions that it executes.
+    /// Returns what this member has refused, or would have refused, since the mode last changed. This covers only the
+    /// connections that it receives and the transactions that it executes.
     pub fn refusals(&self) -> Vec<Refusal> {
         self.refusals.lock().all()
     }
 
-    /// Returns the number of refusals since startup: real ones, or those that `report` has only shown.
+    /// Returns the number of refusals since startup, either enforced ones or those only logged in `report` mode.
     pub fn refusal_count(&self, kind: RefusalKind, is_enforced: bool) -> u64 {
         self.refusals.lock().total(kind, is_enforced)
     }
 
-    /// Returns what the client of a session is, or `None` if the session has ended.
+    /// Returns the identity of a session's client, or `None` if the session has ended.
     pub fn identity_of(&self, session: SessionId) -> Option<Caller> {
         let peer = self.service.upgrade()?.peer_of(session)?;
         Some(self.caller(&self.rules(), peer.as_deref()))
@@ -154,7 +154,7 @@ impl Guard {
         }
     }
 
-    /// Returns whether an address is in `NODE_IPS`, or that of a present member or of an added node.
+    /// Returns whether an address is in `NODE_IPS`, or belongs to a current member or an added node.
     fn is_node(&self, address: IpAddr) -> bool {
         let is_listed = |node| names::has_address(node, address);
         self.nodes.iter().any(is_listed) || self.members.lock().contains(&address)
@@ -171,8 +171,8 @@ impl Guard {
         }
     }
 
-    /// Returns the Raft addresses of the other members that have not announced the guard: those of an earlier version,
-    /// `ovsdb-server`s, and those that were not connected since this one started.
+    /// Returns the Raft addresses of the other members that have not announced guard support: earlier versions,
+    /// `ovsdb-server`s, and members that have not been connected since this one started.
     pub fn members_without_guard(&self) -> Vec<String> {
         self.members_without(GUARD, false)
     }
@@ -190,8 +190,8 @@ impl Guard {
         others.map(|(_, address)| address).collect()
     }
 
-    /// Returns the addresses from which members are connected to the Raft port, and could not connect again under
-    /// `enforce`. That happens behind NAT.
+    /// Returns the source addresses of connected members that `enforce` mode would not let reconnect to the Raft port.
+    /// This happens behind NAT.
     pub fn unlisted_member_sources(&self) -> Vec<IpAddr> {
         let sources = self.node().map(|node| node.member_sources());
         let sources: BTreeSet<IpAddr> = sources

@@ -1,4 +1,4 @@
-//! The guard's answers to the server.
+//! Implements the server's access checks for the guard.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -19,7 +19,7 @@ fn grant_of<'a>(rules: &'a Rules, peer: &Peer) -> Option<&'a Grant> {
 }
 
 impl Guard {
-    /// Returns whether a client may change nothing, as the database has yet to get the rules of the other one.
+    /// Returns whether a client must not write, because the other database's rules have not been copied here yet.
     fn must_await_rules(&self, version: &Version, peer: &Peer) -> bool {
         let rules = self.awaited_rules(version);
         rules.is_some_and(|rules| !grant_of(&rules, peer).is_some_and(|it| it.is_operator))
@@ -97,7 +97,7 @@ impl PeerAdmission for Guard {
         if rules.mode() == Mode::Off || self.may_be_server(&rules, peer) {
             return true;
         }
-        // The leader may have joined while this member was away, and only the leader can tell it so.
+        // The leader may have joined while this member was down, and this member can learn that only from the leader.
         if is_new && self.is_left_behind.load(Ordering::Relaxed) {
             return true;
         }
@@ -165,7 +165,7 @@ impl Policy for Guard {
                 }),
             ) => return Ok(()),
             (Privilege::Lock, Some(grant)) if !grant.zones.is_empty() => return Ok(()),
-            // The owner of a lock has work to do for all zones, and this host could not do it.
+            // The lock owner does work on behalf of all zones, which this host could not do.
             (Privilege::Lock, _) => "take a lock",
             (Privilege::Steal, _) => "steal a lock",
             (Privilege::Convert, _) => "convert the database",
@@ -183,7 +183,7 @@ impl Policy for Guard {
     }
 
     fn review(&self, proposed: Proposed<'_>, sender: Option<&Sender>) -> Result<Amendments, Error> {
-        // Admission does not cover the hosts of nodes, nor the clients of a follower that knows no rules.
+        // The check at connection time misses clients on node hosts, and clients of a follower that has no rules.
         if sender.is_some_and(|it| self.must_await_rules(proposed.before, &it.peer)) {
             let details =
                 "guard: this database has yet to get the rules of the other one; try again";

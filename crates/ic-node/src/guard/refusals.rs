@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Instant;
 
-/// Maximum number of refusals that are kept. When full, the one that has not been repeated for longest is dropped.
+/// Maximum number of refusals that are kept. When full, the least recently repeated one is dropped.
 const MAX_REFUSALS: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,11 +17,11 @@ pub enum RefusalKind {
     Write,
 }
 
-/// The refusals of one kind for one client, about the rows of one zone.
+/// Repeated refusals with the same kind, the same client and the same row owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub kind: RefusalKind,
-    /// Whether it was refused. Otherwise the mode is `report`, and it would have been.
+    /// Whether the request was actually refused. In `report` mode it is only recorded.
     pub is_enforced: bool,
     pub address: IpAddr,
     /// The common name of the client's certificate.
@@ -32,7 +32,7 @@ pub struct Refusal {
     pub table: Option<String>,
     /// The zone whose rows the client wanted to change.
     pub owner: Option<String>,
-    /// What it has tried last, such as `delete Route 10.1.0.0/24 of zone az1`. Empty for a connection.
+    /// The client's last attempt, such as `delete Route 10.1.0.0/24 of zone az1`. Empty for a connection.
     pub what: String,
     pub count: u64,
     pub first: Instant,
@@ -49,7 +49,7 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    /// Adds a refusal. Returns whether it is the first one of its sort.
+    /// Adds a refusal. Returns whether it is the first one with its key.
     pub(super) fn add(&mut self, mut refusal: Refusal) -> bool {
         let (kind, is_enforced) = (refusal.kind, refusal.is_enforced);
         *self.totals.entry((kind, is_enforced)).or_default() += 1;

@@ -1,4 +1,4 @@
-//! What the guard does between requests: it follows the rules and the members.
+//! The guard's background task, which tracks changes to the rules and the members.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,13 +20,13 @@ use tokio::time::{Instant, sleep};
 
 use super::{Guard, RefusalKind};
 
-/// Time between two looks at the rules and the members. A session whose access has changed is closed that late at most.
-/// Its requests go by the new rules at once.
+/// Polling interval for the rules and the members. A session whose access has changed is closed within this time, but
+/// the new rules apply to its requests immediately.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum time between two checks of all marks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time without a leader after which the Raft port accepts any host, though still no request to join.
+/// Time without a leader after which the Raft port accepts any host. Join requests are still refused.
 const MAX_LEADERLESS: Duration = Duration::from_secs(15);
 
 /// The last check of all marks since this server became the leader.
@@ -39,8 +39,8 @@ struct Check {
 }
 
 impl Guard {
-    /// Closes sessions whose access has changed, and corrects marks that a server without the guard has left out. Ends
-    /// with the service.
+    /// Closes sessions whose access has changed, and adds marks that a server without the guard has omitted. Returns
+    /// when the service is dropped.
     pub async fn keep_up(self: Arc<Self>) {
         let mut known = Arc::<Rules>::default();
         let (mut check, mut leader_known) = (None, Instant::now());
@@ -48,7 +48,7 @@ impl Guard {
             self.check_loaded();
             self.follow_sibling().await;
             let (rules, has_other_members) = (self.rules(), self.update_members());
-            // A client that has changed its own access gets the reply meanwhile.
+            // The delay lets a client that changed its own access receive the reply before it is disconnected.
             sleep(INTERVAL).await;
             let Some(service) = self.service.upgrade() else {
                 return;
@@ -69,7 +69,7 @@ impl Guard {
             }
             let is_left_behind = leader_known.elapsed() > MAX_LEADERLESS;
             self.is_left_behind.store(is_left_behind, Ordering::Relaxed);
-            // A follower judges for a leader without the guard.
+            // A follower needs its judge only while it checks writes on behalf of a leader without the guard.
             if (mode == Mode::Off || !leads && self.members_without(GUARD, true).is_empty())
                 && let Some(mut judge) = self.judge.try_lock()
             {
@@ -94,7 +94,7 @@ impl Guard {
     /// Copies the addresses of the members and of the added nodes. Returns whether they have changed.
     fn update_members(&self) -> bool {
         let members = self.node().map(|node| node.members()).unwrap_or_default();
-        // A member whose file cannot be used knows none for the moment.
+        // The list is temporarily empty while the member's file is unusable.
         if members.is_empty() {
             return false;
         }
@@ -106,7 +106,7 @@ impl Guard {
         let addresses = addresses.map(|ip| ip.to_canonical());
         let addresses = addresses.chain(added.iter().flat_map(AddedNodes::addresses));
         let addresses: BTreeSet<IpAddr> = addresses.collect();
-        // A node that was refused before it was added is no finding any more.
+        // Stop reporting a node that was refused before it was added.
         (self.refusals.lock())
             .retain(|it| it.kind == RefusalKind::Write || !addresses.contains(&it.address));
         let mut known = self.members.lock();
@@ -115,7 +115,7 @@ impl Guard {
         has_changed
     }
 
-    /// Checks all marks once when this server takes over, and after changes while a connected member lacks the guard.
+    /// Checks all marks when this server becomes leader, and after changes while a connected member lacks the guard.
     async fn check_marks(&self, service: &Service, last: &mut Option<Check>) {
         if last
             .as_ref()
@@ -136,7 +136,7 @@ impl Guard {
             return;
         }
         let params = json!([self.database, {"op": "comment", "comment": CHECK_MARKS}]);
-        // Without a quorum there is no result, and sessions still have to be closed meanwhile.
+        // Without a quorum the transaction never completes, and must not block the closing of sessions.
         let execute = own_transaction::execute(&database, &version, params.to_string());
         let is_done = tokio::time::timeout(CHECK_INTERVAL, execute)
             .await

@@ -1,4 +1,4 @@
-//! Hints for files that cannot be created after the start, such as the file of a member that joins a cluster.
+//! Hints for files that cannot be created after startup, such as the file of a member that joins a cluster.
 
 use std::io::Error;
 use std::path::Path;
@@ -8,8 +8,8 @@ use ovsdb_raft::node::StartError;
 
 use super::{DATABASE_DIR_SETTINGS, append_hint, disk_hint};
 
-/// Returns the error, with a hint if the file system has caused it. The program exits with this error. As the failure
-/// leaves no changes, it can be started again later.
+/// Returns the error, with a hint if the file system caused it. The program exits with this error. The failure leaves
+/// nothing changed, so the program can simply be restarted later.
 pub fn with_file_hint(error: anyhow::Error, file: &Path) -> anyhow::Error {
     let cause = error.chain().find_map(io_error);
     let hint = cause.map(|cause| disk_hint(file, cause, DATABASE_DIR_SETTINGS));

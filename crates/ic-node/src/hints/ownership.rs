@@ -1,4 +1,4 @@
-//! Hints for files that this process may not access. Often they belong to root, as an earlier server ran as another
+//! Hints for files that this process may not access. Often root owns them, because an earlier server ran as a different
 //! user.
 
 use std::fs;

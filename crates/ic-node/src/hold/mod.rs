@@ -1,9 +1,8 @@
-//! The hold: keeps the rows of a northbound database that was created empty or from a backup from the zones of an
-//! earlier one.
+//! The hold: hides a northbound database that was created empty or from a backup from zones that used an earlier one.
 //!
-//! An `ovn-ic` deletes each transit switch that the database lacks, together with the zone's own ports on it, and no
-//! backup has those. While it gets no rows, it works with the copy that it has. It shows that it has one by asking for
-//! the changes since a transaction that this database never had.
+//! `ovn-ic` deletes every transit switch that the database lacks, together with the zone's own ports on it, and no
+//! backup contains those ports. As long as `ovn-ic` receives no rows, it keeps using its cached copy. A client with
+//! such a copy is recognizable: it asks for the changes since a transaction that this database never had.
 //!
 //! [`empty_mark`] is the stored state. The observer decides when the hold ends.
 
@@ -35,9 +34,9 @@ const NORTHBOUND: IcDatabase = IcDatabase::Northbound;
 /// Pause after a failure to remove the mark.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The hold at this node.
+/// This node's state of the hold.
 pub(crate) struct Hold {
-    /// The server's service owns the hold.
+    /// Weak, because the server's service owns the hold.
     server: Weak<ObservedServer>,
     is_enabled: bool,
     unfilled: Mutex<Unfilled>,
@@ -46,7 +45,7 @@ pub(crate) struct Hold {
 }
 
 impl Hold {
-    /// Makes the northbound server hold zones. It must not have accepted clients yet.
+    /// Installs the hold on the northbound server, which must not have accepted clients yet.
     pub(crate) fn install(
         server: &Arc<ObservedServer>,
         is_enabled: bool,
@@ -97,13 +96,13 @@ impl Hold {
         if !monitors("Transit_Switch") {
             return true;
         }
-        // The guard hides no northbound row, so clients have the database's own IDs.
+        // The guard hides no northbound rows, so clients see the database's real transaction IDs.
         let transaction = short_id(request.since);
         let attempt = HeldHost {
             host: request.host.clone(),
             last: timestamp(),
             transaction: Some(transaction),
-            // The same release has introduced both.
+            // The OVN release that added this table also introduced the silent behavior.
             is_silent: monitors("Transit_Router"),
         };
         let is_first = self.with_unfilled(request.database, |unfilled, _| {
@@ -126,20 +125,20 @@ impl Hold {
         self.with_unfilled(&database, |unfilled, version| unfilled.report(now, version))
     }
 
-    /// Returns what is kept over a restart, or `None` if the database has no mark.
+    /// Returns the state to persist across a restart, or `None` if the database has no mark.
     pub(crate) fn known_transactions(&self) -> Option<KnownTransactions> {
         let database = self.database()?;
         self.with_unfilled(&database, |unfilled, _| unfilled.known.clone())
     }
 
-    /// Takes the transactions that another member knows. They may be from before this one has joined.
+    /// Adds the transaction IDs that another member knows. They may predate this member's join.
     pub(crate) fn learn_from_member(&self, known: &KnownTransactions) {
         if let Some(database) = self.database() {
             self.with_unfilled(&database, |unfilled, _| unfilled.learn_from(known));
         }
     }
 
-    /// Starts to remove the mark if this server leads, and the observer or the settings call for it.
+    /// Starts removing the mark if this server is the leader, and the observer has ended the hold or it is disabled.
     pub(crate) fn end_if_due(self: &Arc<Self>, end: Option<HoldEnd>) {
         let why = match end {
             _ if !self.is_enabled => "OVN_IC_DB_PROTECT_ZONES is false",

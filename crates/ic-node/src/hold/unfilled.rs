@@ -1,4 +1,4 @@
-//! What a node knows of a marked database: its transactions, the switches of clients, and the hosts that are held.
+//! Tracks a marked database: its transaction IDs, the switches that clients add, and the held hosts.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const MAX_TRANSACTIONS: usize = 2_048;
 /// The state for one mark.
 #[derive(Default)]
 pub(super) struct Unfilled {
-    /// The database's own history is not enough: it has 100 commits at most, and starts again at a conversion, at a
+    /// The database's own history is not enough: it holds at most 100 commits, and is reset by a conversion, by a
     /// member's snapshot, and when a single node becomes a cluster.
     pub(super) known: KnownTransactions,
     held: BTreeMap<String, HeldHost>,
@@ -88,7 +88,7 @@ impl Unfilled {
 
     /// Returns what the observer needs to know.
     pub(super) fn report(&mut self, now: Timestamp, version: &Version) -> UnfilledDatabase {
-        // A member that was behind has taken a recent transaction for a foreign one.
+        // Release hosts that were held only because this member lagged and did not know their transaction yet.
         let is_own = |id| self.known.ids.contains(&id);
         (self.held).retain(|_, it| !it.transaction.is_some_and(is_own) && !it.is_expired(now));
         self.follow_switches(now, version);
@@ -98,8 +98,8 @@ impl Unfilled {
         }
     }
 
-    /// Notes when a client has last added a switch or router. Those that are there at startup count as added then, and
-    /// so does a backup, even one with only generated switches.
+    /// Records when a client last added a switch or router. Rows that exist at startup count as added at startup. So
+    /// does a restored backup, even if it has only generated switches.
     fn follow_switches(&mut self, now: Timestamp, version: &Version) {
         let schema = version.schema();
         let before = self.reported.replace(version.clone());

@@ -1,23 +1,21 @@
-//! Checks by which name a browser has reached the server.
+//! Checks the `Host` header, to prevent DNS rebinding.
 //!
-//! A foreign page can let its own name point to this server's address, and would then read the answers as its own. So
-//! what browsers show is only served under names that no foreign page can have.
+//! A malicious site can point its own name at this server's address, and could then read the responses as same-origin.
+//! Content for browsers is therefore served only under names that such a site cannot have.
 
 use std::net::{IpAddr, Ipv6Addr};
 
 /// The names under which browsers may use the server, besides IP addresses and `localhost`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AllowedHosts {
-    /// The machine's own host name.
     own: String,
-    /// The names that a setting allows.
     configured: Vec<String>,
 }
 
 impl AllowedHosts {
-    /// Allows the names of a setting and the machine's own host name.
+    /// Allows the configured names and the machine's own host name.
     pub fn new(configured: &[String]) -> AllowedHosts {
-        // Without a readable name, only IP addresses and configured names are left.
+        // If the host name is unreadable, only IP addresses and configured names are allowed.
         let own = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         AllowedHosts::with_own(&own, configured)
     }
@@ -38,7 +36,7 @@ impl AllowedHosts {
             return false;
         };
         let is_own = |name: &str| {
-            // The host name may have a domain. Without it, no foreign page can have the name.
+            // Also allow the host name without its domain, which no outside site can have.
             let short = self.own.split('.').next().unwrap_or_default();
             !name.is_empty() && (name == self.own || name == short)
         };

@@ -1,4 +1,4 @@
-//! What browsers and programs read of the interconnection: the page, and the view and events as JSON.
+//! The documents served over HTTP: the status page, and the view and events as JSON.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,15 +9,16 @@ use tokio::sync::Mutex;
 
 use crate::view::{InterconnectionHandle, json};
 
-/// Maximum age of a page that is served again. Ages and measured values change without an update.
+/// Maximum age of the cached page. Ages and measurements on the page change even without an update.
 const MAX_PAGE_AGE: Duration = Duration::from_secs(1);
 
-/// The last page, with its update and its time. It is made for the first reader, and the others get the same bytes.
+/// The last rendered page, with its update number and time. The first reader renders it, and the others get the same
+/// bytes.
 #[derive(Debug, Default)]
 pub struct CachedPage(Arc<Mutex<Option<(u64, Instant, Bytes)>>>);
 
 impl CachedPage {
-    /// Returns the page of an update.
+    /// Returns the page for an update number, from the cache if possible.
     ///
     /// # Errors
     /// If it cannot be made.
@@ -40,7 +41,7 @@ impl CachedPage {
     }
 }
 
-/// The ends of a trace, as they were typed.
+/// The endpoints of a trace, as the user entered them.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TraceRequest {
     from: String,
@@ -48,7 +49,7 @@ pub struct TraceRequest {
 }
 
 impl TraceRequest {
-    /// Reads a query. `None` if it has neither end.
+    /// Parses a query string. Returns `None` if it has neither endpoint.
     pub fn parse(query: &str) -> Option<TraceRequest> {
         let (from, to) = (parameter(query, "from"), parameter(query, "to"));
         (from.is_some() || to.is_some()).then(|| TraceRequest {
@@ -82,7 +83,7 @@ fn parameter(query: &str, wanted: &str) -> Option<String> {
     found.map(|(_, value)| value.into_owned())
 }
 
-/// What a program gets.
+/// The response to an API request.
 pub enum ApiAnswer {
     Json(Bytes),
     NoZone,
@@ -90,21 +91,21 @@ pub enum ApiAnswer {
     Invalid(String),
 }
 
-/// What a program asks for.
+/// A request to `/api/v1/`.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ApiRequest {
     /// The whole view.
     View,
-    /// The view with all that belongs to one zone.
+    /// The view with the full details of one zone.
     Zone(String),
-    /// The events with higher numbers.
+    /// The events after this event number.
     Events(u64),
-    /// The paths between two ends.
+    /// The paths between two endpoints.
     Trace(TraceRequest),
 }
 
 impl ApiRequest {
-    /// Reads a path and its query. Returns `None` for another path. Unknown parameters are ignored.
+    /// Parses a path and its query string. Returns `None` if it is not an API path. Ignores unknown parameters.
     pub fn parse(path: &str, query: &str) -> Option<Result<ApiRequest, String>> {
         let parameter = |wanted| parameter(query, wanted);
         match path {

@@ -1,5 +1,5 @@
-//! HTTP server: the page of the interconnection for browsers, `/api/v1/` for programs, `/metrics` for Prometheus,
-//! `/healthz` and `/readyz` for probes.
+//! HTTP server: the status page for browsers, `/api/v1/` for programs, `/metrics` for Prometheus, `/healthz` and
+//! `/readyz` for probes.
 //!
 //! A connection serves one request. The response is made from the current state without waiting for the databases, and
 //! the databases never wait for the HTTP server. Connections have a deadline, and requests a maximum size. If there are
@@ -55,17 +55,16 @@ pub struct HttpContext {
     pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
     /// The TLS files of the databases' servers, or `None` if TLS is off.
     pub tls: Option<Arc<Tls>>,
-    /// The view of the interconnection.
     pub interconnection: Option<InterconnectionHandle>,
     /// Host names under which browsers may use the server.
     pub names: Vec<String>,
 }
 
-/// What all connections share.
+/// State shared by all connections.
 struct HttpState {
     context: Arc<HttpContext>,
     hosts: AllowedHosts,
-    /// The keys of connections, or `None` for plain HTTP.
+    /// The TLS keys, or `None` for plain HTTP.
     tls: Option<Arc<Tls>>,
     updates: Updates,
     page: CachedPage,
@@ -76,14 +75,13 @@ trait HttpStream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> HttpStream for T {}
 
-/// A connection that goes on after the response has begun.
+/// A connection that stays open to stream events.
 type EventConnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The listener of the HTTP server.
 pub struct HttpServer {
     listener: Listener,
     address: SocketAddr,
-    /// Whether connections use TLS.
     has_tls: bool,
 }
 
@@ -130,7 +128,7 @@ impl HttpServer {
             }
         };
         tokio::pin!(updates);
-        // A connection beyond its share closes the oldest. A browser opens its event stream again after some seconds.
+        // At the limit, a new connection evicts the oldest. A browser reopens its event stream after a few seconds.
         let shares = ovsdb_util::descriptors::shares();
         let mut connections = PendingConnections::<EventConnection>::new(shares.http);
         let mut streams = PendingConnections::<Infallible>::new(shares.event_streams);

@@ -8,10 +8,9 @@ use ovsdb_raft::status::{MemberState, MemberStatus, Role};
 use super::HttpContext;
 use crate::observed_server::ObservedServer;
 
-/// The result of a check of one database.
+/// The result of checking one database.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Readiness {
-    /// The database's name.
     pub database: &'static str,
     /// Whether the check succeeded.
     pub ready: bool,
@@ -50,7 +49,7 @@ pub fn check_database(database: IcDatabase, server: &ObservedServer) -> Readines
     let member = server.members.get(name).map(|member| member.status());
     let served = server.service.database(name).is_some();
     let accepts = server.accepts.load(Ordering::Acquire);
-    // Unlike a full disk, one that hangs gives clients no error: they would wait for ever.
+    // Unlike a full disk, a hung disk gives clients no error: they would wait forever.
     let is_stalled = (server.databases.get(name)).is_some_and(|it| it.is_disk_stalled());
     let (ready, state) = match is_stalled {
         true => (false, "the disk hangs".to_owned()),

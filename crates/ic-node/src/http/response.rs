@@ -25,7 +25,7 @@ const JSON: &str = "application/json";
 const EVENTS: &str = "text/event-stream";
 
 type EventStream = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> + Send>>;
-/// The contents of a response: a text, or events that have no end.
+/// A response body: fixed text, or an endless event stream.
 pub type Body = Either<Full<Bytes>, StreamBody<EventStream>>;
 
 /// Returns the response to a request.
@@ -50,7 +50,7 @@ pub async fn respond(request: &Parts, state: &HttpState) -> Response<Body> {
     }
 }
 
-/// Returns the response to a reader of the interconnection, which may be a browser.
+/// Responds to a request for the status page, `/live` or the API. The client may be a browser.
 async fn respond_to_reader(
     request: &Parts,
     path: &str,
@@ -62,7 +62,7 @@ async fn respond_to_reader(
     if api.is_none() && path != "/" && path != "/live" {
         return not_found();
     }
-    // A `Host` that is no text is not allowed either.
+    // A `Host` header that is not valid text becomes empty, and is rejected.
     let host = request
         .headers
         .get(HOST)

@@ -1,7 +1,7 @@
-//! `/live`: tells the pages in browsers that something has changed, as server-sent events.
+//! `/live`: notifies open status pages of changes, using server-sent events.
 //!
-//! An event has no contents: the page is fetched again. So a reader that is slow, or has gone without a word, has at
-//! most one event waiting.
+//! An event carries no data; the browser just fetches the page again. A reader that is slow or has silently
+//! disconnected therefore has at most one pending event.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use futures_util::stream::{self, Stream};
 use hyper::body::Frame;
 use tokio::sync::watch;
 
-/// Minimum time between two updates. All changes in between are one.
+/// Minimum time between two updates. Changes in between are coalesced.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum time between two updates, as ages grow without a change.
+/// Maximum time between two updates, because the ages on the page grow even if nothing changes.
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
-/// Time between the events of two readers, so that they do not all fetch the page at once.
+/// Staggers the readers' events, so that they do not all fetch the page at once.
 const READER_DELAY: Duration = Duration::from_millis(1);
 /// Maximum delay of a reader's event.
 const MAX_READER_DELAY: Duration = Duration::from_secs(1);
@@ -27,12 +27,11 @@ const EVENT: &[u8] = b"data: changed\n\n";
 #[derive(Debug)]
 pub struct Updates {
     number: watch::Sender<u64>,
-    /// Each reader has a clone.
+    /// Counts the readers: each one holds a clone.
     readers: Arc<()>,
 }
 
 impl Updates {
-    /// Creates the first update.
     pub fn new() -> Updates {
         Updates {
             number: watch::Sender::new(0),
@@ -40,7 +39,7 @@ impl Updates {
         }
     }
 
-    /// Returns the number of the last update. Whatever is made for one update is the same for all readers.
+    /// Returns the number of the last update. All readers share the page that is rendered for an update.
     pub fn current(&self) -> u64 {
         *self.number.borrow()
     }
@@ -50,7 +49,7 @@ impl Updates {
         Arc::strong_count(&self.readers).saturating_sub(1)
     }
 
-    /// Makes an update from changes, and one each minute. Never returns.
+    /// Publishes an update after changes, and at least once a minute. Never returns.
     pub async fn run(&self, mut changes: watch::Receiver<u64>) -> Infallible {
         loop {
             let changed = async {
@@ -58,7 +57,7 @@ impl Updates {
                     std::future::pending::<()>().await;
                 }
             };
-            // Both outcomes are a reason for an update.
+            // A change and a timeout both trigger an update.
             let _ = tokio::time::timeout(MAX_INTERVAL, changed).await;
             self.number.send_modify(|number| *number += 1);
             tokio::time::sleep(MIN_INTERVAL).await;

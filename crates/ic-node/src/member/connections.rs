@@ -1,4 +1,4 @@
-//! The addresses, keys and limits with which a member, or the discovery before it, connects to other nodes.
+//! The addresses, keys and limits that a member, or cluster discovery, uses to connect to other nodes.
 
 use anyhow::bail;
 use ic_bootstrap::{Discovery, DiscoveryConfig, LocalFileState, StandaloneData};
@@ -13,8 +13,8 @@ use super::ClusterMember;
 use super::transports::transport_of;
 
 impl ClusterMember {
-    /// Makes later members of this node use the transport in its file, unless `OVN_IC_DB_RAFT_TLS` is true. The file's own
-    /// member keeps its address in any case.
+    /// Makes this node's future members use the transport recorded in its file, unless `OVN_IC_DB_RAFT_TLS` is true.
+    /// The member that the file belongs to keeps its address in any case.
     pub(super) fn adopt_transport(&mut self, local_file: &LocalFile) -> anyhow::Result<()> {
         let LocalFile::Clustered(file) = local_file else {
             return Ok(());
@@ -44,14 +44,14 @@ impl ClusterMember {
         Ok(())
     }
 
-    /// Returns the keys of the settings, or else those of the row `SSL`.
+    /// Returns the keys from the settings, or else those from the `SSL` row.
     fn keys(&self) -> SharedTls {
         self.context.remote_reconciler.remotes().keys().clone()
     }
 
     /// Returns the limits, timeouts and keys for connections between members. `own` is this member's address.
     fn transport_config(&self, own: Host) -> transport::TransportConfig {
-        // Without `LOCAL_IP` only the file has the address by which the guards of other members know this one.
+        // Without `LOCAL_IP`, only the file has the address by which the other members' guards recognize this one.
         ovsdb_net::client::source::share(own.clone());
         let guard = self.context.service.policy().cloned();
         transport::TransportConfig {

@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 use super::repair_turn::{self, NodeFile, Turn};
 use crate::member::other_clusters::ConflictContext;
 
-/// Pause between two looks at the request and the other nodes.
+/// Polling interval for the repair request and the other nodes' state.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of another node's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,7 +37,7 @@ pub struct DamagedMember {
     context: ConflictContext,
     path: PathBuf,
     error: String,
-    /// The offset of the damage, or `None` if no record of a member is readable.
+    /// The offset of the damage, or `None` if no Raft record is readable.
     offset: Option<u64>,
     /// The end of the readable log, or `None` if the member cannot continue with it.
     readable: Option<ReadableLog>,
@@ -137,7 +137,7 @@ impl DamagedMember {
 
     /// Removes the request, as the file is about to be replaced. Returns the offset of the damage, if it is known.
     pub fn withdraw_request(&self) -> Option<u64> {
-        // Usually there is none.
+        // Usually no request exists, so errors are ignored.
         let request = request_path(&self.path, self.offset?);
         let _ = run_blocking(|| std::fs::remove_file(request));
         self.offset
@@ -149,7 +149,7 @@ impl DamagedMember {
             (node, file)
         };
         let others = join_all(cluster.nodes.others().into_iter().map(ask)).await;
-        // Equal logs are ranked by their nodes, which all must spell alike, whatever their settings have.
+        // Ties between equal logs are broken by host, so all nodes must use the same spelling, whatever their settings.
         let as_member = |node: &Host| {
             let member = names::find_host(node, self.members.iter());
             member.unwrap_or(node).clone()
@@ -159,7 +159,7 @@ impl DamagedMember {
         repair_turn::decide(&own, (log.term, log.index), &Vec::from_iter(others))
     }
 
-    /// Asks a node at its client port what it has.
+    /// Asks a node for the state of its file, through its client port.
     async fn ask(&self, node: &Host, cluster: ClusterId) -> NodeFile {
         let name = self.context.database.database();
         for tls in [true, false]

@@ -13,17 +13,13 @@ pub enum MetricKind {
     Histogram,
 }
 
-/// A metric.
 #[derive(Debug)]
 pub struct Metric {
-    /// The metric's name.
     pub name: &'static str,
-    /// The metric's type.
     pub kind: MetricKind,
     /// The names of the labels. Their values come from fixed lists, the schema, the cluster's members, or a limited
     /// number of zones.
     pub labels: &'static [&'static str],
-    /// The help text.
     pub help: &'static str,
 }
 

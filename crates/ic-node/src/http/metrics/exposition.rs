@@ -38,7 +38,6 @@ impl Exposition {
         self.number(metric, labels, u64::from(value));
     }
 
-    /// Adds a histogram.
     pub fn histogram(&mut self, metric: &Metric, labels: &[&str], histogram: &Histogram) {
         let values = histogram.values();
         let buckets = BUCKET_BOUNDS

@@ -1,4 +1,4 @@
-//! Metrics of the interconnection, from the view that all its readers get.
+//! Interconnection metrics, derived from the view.
 
 use std::collections::HashSet;
 
@@ -13,7 +13,7 @@ use super::exposition::{Exposition, float};
 /// Maximum number of zones with samples of their own, as Prometheus keeps a time series for each.
 pub const MAX_ZONES: usize = 100;
 
-/// Maximum length of a zone's name in a label, in bytes. Zones with longer names are among [`OTHER_ZONES`].
+/// Maximum length of a zone name in a label, in bytes. Zones with longer names count toward [`OTHER_ZONES`].
 const MAX_NAME: usize = 1000;
 
 /// The label of the zones without samples of their own.
@@ -84,12 +84,12 @@ pub fn is_label(name: &str) -> bool {
     (1..=MAX_NAME).contains(&name.len()) && name != OTHER_ZONES
 }
 
-/// What is known of one zone or of several together.
+/// The metric values for one zone, or aggregated over several.
 #[derive(Debug, Default)]
 struct ZoneSample {
     /// The number of connected zones. `None` if all are unknown.
     connected: Option<u64>,
-    /// Whether all those with a known connection are accepted as gone. `None` if all are unknown.
+    /// Whether all zones with a known connection state are accepted as gone. `None` if all are unknown.
     is_accepted: Option<bool>,
     /// The last change of their rows.
     changed: Option<Timestamp>,
