@@ -1,4 +1,4 @@
-//! The parts of a database's server that are observed.
+//! The parts of a database's server that the view, metrics and probes read.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -27,19 +27,19 @@ pub struct ObservedServer {
     pub port: Option<Arc<ServedPort>>,
     pub tls_check: Arc<TlsCheck>,
     pub guard: Arc<Guard>,
-    /// The member whose cluster expects a member at this address. It is set once this empty standalone server turns
-    /// clients away.
+    /// The member that reported that its cluster expects a member at this address. Once this is set, this empty
+    /// standalone server turns clients away.
     pub expected_by: OnceLock<String>,
 }
 
 impl ObservedServer {
-    /// Returns the keys that the row `SSL` names, or `None` unless the client port uses them.
+    /// Returns the keys named in the `SSL` row, or `None` if the client port does not use them.
     fn keys_of_rows(&self) -> Option<Arc<Tls>> {
         self.port.as_ref()?.row_admission()?.keys.current()
     }
 }
 
-/// Returns the keys of the rows `SSL` whose certificate expires first, or `None` if no client port uses any.
+/// Returns the keys from the `SSL` row whose certificate expires first, or `None` if no client port uses such keys.
 pub fn first_expiring_keys(servers: &[(IcDatabase, Arc<ObservedServer>)]) -> Option<Arc<Tls>> {
     let keys = servers.iter().filter_map(|(_, it)| it.keys_of_rows());
     keys.min_by_key(|tls| tls.current().certificate().not_after)

@@ -15,7 +15,7 @@ use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 
 use crate::schemas::Schemas;
 
-/// Without IDs, each zone would fetch all rows after each lost connection.
+/// Without transaction IDs, a zone would fetch all rows on every reconnection.
 const IDS: TransactionIds = TransactionIds::Derived;
 
 /// Opens and locks the file of `database` if it exists. Blocks.
@@ -60,7 +60,7 @@ pub fn prepare(
         tracing::warn!(db, "{dropped}");
     }
     if protects_zones && let Some(marked) = marked_if_backup(database, &Disk, &file)? {
-        // A server whose disk is full still serves reads.
+        // Not fatal: a server whose disk is full can still serve reads.
         if let Err(error) = file.rewrite(marked) {
             tracing::error!(db, "zones are not protected from this backup: {error}");
         }
@@ -92,8 +92,8 @@ pub fn prepare(
     Ok(file)
 }
 
-/// Returns the data of a northbound file with the [`empty_mark`], if the file is a backup that was put in its place.
-/// Blocks.
+/// Returns the data of a northbound file with the [`empty_mark`] added, if the file is a backup that was copied into
+/// place. Blocks.
 pub(crate) fn marked_if_backup(
     database: IcDatabase,
     fs: &dyn FileSystem,

@@ -102,7 +102,7 @@ impl Hold {
             host: request.host.clone(),
             last: timestamp(),
             transaction: Some(transaction),
-            // The OVN release that added this table also introduced the silent behavior.
+            // The OVN release that added this table is also the first that writes nothing while it is held.
             is_silent: monitors("Transit_Router"),
         };
         let is_first = self.with_unfilled(request.database, |unfilled, _| {

@@ -1,4 +1,5 @@
-//! Gives up a database file for another cluster: renames it to `FILE.gave-way-DATE`, and starts over as a new server.
+//! Abandons a database file in favor of another cluster: renames it to `FILE.gave-way-DATE`, and starts over as a new
+//! server.
 //!
 //! [`other_clusters`](super::other_clusters) decides when. The file of a removed server, a damaged file and a
 //! standalone database are replaced in the same way, under other names.
@@ -30,21 +31,20 @@ use super::{ClusterMember, MemberPhase};
 pub enum BackupReason {
     /// It is a standalone database, and the other nodes have a cluster.
     Standalone {
-        /// The number of rows.
         rows: usize,
     },
     /// It cannot be read.
     Damaged,
     /// The server has left its cluster, or was removed from it.
     Left,
-    /// Its cluster is discarded for another one, as it has no data.
+    /// Its cluster has no data, and is discarded for another one.
     Discarded,
-    /// Its cluster is discarded for another one by decision of an administrator.
+    /// An administrator has chosen to discard its cluster for another one.
     AdminDecision,
 }
 
 impl BackupReason {
-    /// Returns the word for the name of the backup.
+    /// Returns the word used in the backup's file name.
     fn word(self) -> &'static str {
         match self {
             BackupReason::Standalone { .. } => "standalone",
@@ -77,8 +77,9 @@ impl fmt::Display for BackupReason {
 }
 
 impl ClusterMember {
-    /// Stops the member, renames its file to a backup, and starts the discovery of a cluster as a new server does.
-    /// The file of a removed member is only renamed when the node can join. Starts the member again instead if its file has got data that only an administrator may discard.
+    /// Stops the member, renames its file to a backup, and starts cluster discovery as a new server. The file of a
+    /// removed member is renamed only when the node can join. If the file now contains data that only an administrator
+    /// may discard, restarts the member instead.
     pub(super) async fn give_way(
         &self,
         member: &Arc<ClusteredDatabase>,
@@ -142,8 +143,8 @@ fn has_only_generated_switches(
 /// Renames a file to a backup and creates the file of a joining server in its place. Returns the new file and the path
 /// of the backup. Blocks.
 ///
-/// The backup is durable before the new file takes the name in one step. So a crash leaves the old file under one or
-/// both names, and never a node without a file, which could create yet another cluster.
+/// The backup is durable before the new file atomically takes over the name. A crash therefore leaves the old file
+/// under one or both names. It never leaves the node without a file, which could make it create yet another cluster.
 pub fn replace_with_joining(
     builder: &FileBuilder,
     lock: Lock,
@@ -157,7 +158,7 @@ pub fn replace_with_joining(
     let original = fs.id(&path);
     let replaced = ClusterFile::replace(fs.clone(), lock, &contents);
     let file = replaced.inspect_err(|_| {
-        // Otherwise, each failed start would leave another backup. It stays if the original file is gone.
+        // Remove the backup, or each failed start would leave another one. Keep it if the original file is gone.
         if original.is_ok_and(|original| fs.id(&path).ok() == Some(original)) {
             let _ = fs.remove(&backup);
         }

@@ -1,4 +1,4 @@
-//! The disk and the network of a member. The simulator replaces them, and so runs all other code of this module.
+//! A member's disk and network. The simulator replaces them, so that it can run the rest of this module unchanged.
 
 use std::io;
 use std::sync::Arc;

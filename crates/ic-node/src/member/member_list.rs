@@ -10,7 +10,7 @@ use ovsdb_raft::node::Node;
 
 use ic_schemas::IcDatabase;
 
-/// Time that a node of `NODE_IPS` may have no member before it is reported. The members of a new cluster join one by
+/// How long a node in `NODE_IPS` may have no member before this is reported. The members of a new cluster join one by
 /// one.
 const MAX_ABSENCE: Duration = Duration::from_secs(60);
 /// Subject of the issue that `status` reports.
@@ -19,7 +19,7 @@ const ISSUE_SUBJECT: &str = "members";
 /// The result of the last check.
 #[derive(Debug, Default)]
 pub struct MemberList {
-    /// The time since when at least one node has no member, or `None` if each has one.
+    /// Since when at least one node has had no member, or `None` if each has one.
     absent_since: Option<Instant>,
     /// The issue that was last reported, or `None` if the members match.
     reported: Option<String>,

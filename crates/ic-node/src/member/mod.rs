@@ -74,7 +74,7 @@ pub struct ClusterMember {
     switches: DesiredSwitches,
     switch_interval: Duration,
     protects_zones: bool,
-    /// What this node's standalone files contained at startup.
+    /// The kind of data that this node's standalone files contained at startup.
     standalone_data: StandaloneData,
     tls: Option<Arc<Tls>>,
     /// The client port, which is the same on all nodes.
@@ -82,11 +82,11 @@ pub struct ClusterMember {
     /// Whether TLS is configured, so that servers that only accept TLS can be queried.
     client_tls: bool,
     run_directory: PathBuf,
-    /// The replies of members of other clusters from before the current member was started.
+    /// Replies from members of other clusters, received before the current member was started.
     replies: Mutex<Vec<MembershipReply>>,
     /// The decisions that wait for an administrator.
     decisions: Arc<Decisions>,
-    /// What the rows decide about the client port, or `None` without such a port.
+    /// The TLS configuration that database rows set for the client port, or `None` without such a port.
     tls_rows: Option<Arc<TlsRows>>,
     context: Arc<ServerContext>,
     host: Arc<dyn Host>,
@@ -106,7 +106,8 @@ impl ClusterMember {
         let mut features = crate::guard::announcement();
         (features.features).extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
         if settings.cluster.is_some() {
-            // The real list needs the database. Without any list, a removed node would take this for an earlier version.
+            // The real list needs the database. Without any list, a removed node would mistake this member for an
+            // earlier version.
             features = features.with_fact(LISTED_FACT, "");
         }
         ClusterMember {
@@ -149,15 +150,15 @@ impl ClusterMember {
         self
     }
 
-    /// Makes the client port follow the rows that the member gets from its cluster.
+    /// Applies the TLS rows that the member receives from its cluster to the client port.
     #[must_use]
     pub(crate) fn with_tls_rows(mut self, tls_rows: Arc<TlsRows>) -> Self {
         self.tls_rows = Some(tls_rows);
         self
     }
 
-    /// Starts with the file that this node has. Returns a future that discovers a cluster and runs the member. It ends
-    /// only with an error, when the database cannot be served any longer.
+    /// Starts with this node's existing file. Returns a future that discovers a cluster and runs the member. The future
+    /// ends only with an error, when the database can no longer be served.
     ///
     /// # Errors
     /// If the file or the settings do not allow a start.
@@ -166,7 +167,7 @@ impl ClusterMember {
         local_file: LocalFile,
     ) -> anyhow::Result<impl Future<Output = anyhow::Error> + Send> {
         self.adopt_transport(&local_file)?;
-        // Names may take any time to resolve, and the other database must start meanwhile.
+        // Name resolution can take arbitrarily long, and must not delay the other database's startup.
         let phase = match self.has_names(&local_file) {
             true => Err(local_file),
             false => Ok(self.first_phase(local_file).await?),
@@ -187,7 +188,7 @@ impl ClusterMember {
         })
     }
 
-    /// Starts the member of the file, or else the discovery of a cluster.
+    /// Starts the member that the file belongs to, or else starts cluster discovery.
     async fn first_phase(&self, local_file: LocalFile) -> anyhow::Result<MemberPhase> {
         let state = local_file.state();
         Ok(match local_file {
@@ -249,8 +250,8 @@ impl ClusterMember {
         }
     }
 
-    /// Runs the background tasks of a member until its file has to be renamed to a backup. Returns as
-    /// [`ConflictContext::watch`] does.
+    /// Runs the background tasks of a member until its file has to be renamed to a backup. Returns the same values as
+    /// [`ConflictContext::watch`].
     async fn run_member(
         &self,
         member: &Arc<ClusteredDatabase>,
@@ -309,7 +310,7 @@ impl ClusterMember {
             IcDatabase::Northbound => StandaloneData::Northbound,
             IcDatabase::Southbound => StandaloneData::Southbound,
         };
-        // A node with data, or with a cluster's file, creates no empty cluster.
+        // A node that has data, or a file from a cluster, never creates an empty cluster.
         let may_create_empty: bool = self.standalone_data < own_data
             && !matches!(
                 local_file.state(),
@@ -344,7 +345,7 @@ impl ClusterMember {
         self.start_member(file, connections).await
     }
 
-    /// Starts the member whose file is `file`. `connections` are those of a discovery, if there was one.
+    /// Starts the member for `file`. `connections` are the connections opened during discovery, if any.
     async fn start_member(
         &self,
         file: ClusterFile,
@@ -354,7 +355,8 @@ impl ClusterMember {
         self.launch_member(file, connections).await
     }
 
-    /// Asks the other nodes about the cluster of a member's file, and notes those that belong to other clusters.
+    /// Asks the other nodes whether they are in the same cluster as `file`, and records those that are in other
+    /// clusters.
     async fn ask_other_nodes(&self, file: &ClusterFile) -> Survey {
         let cluster: Option<ClusterId> = (file.replayed().header.identity.cluster_id)
             .filter(|_| file.replayed().membership() == FileMembership::Member);
@@ -431,7 +433,7 @@ impl ClusterMember {
         })
     }
 
-    /// Runs `create` on a blocking thread. Adds a hint to an error of the disk.
+    /// Runs `create` on a blocking thread. Adds a hint to a disk error.
     async fn create_file(
         &self,
         create: impl FnOnce() -> anyhow::Result<ClusterFile> + Send + 'static,
@@ -457,6 +459,6 @@ enum MemberPhase {
     Member(Arc<ClusteredDatabase>),
     /// The file lists only this node, but other nodes belong to its cluster too.
     OldCopy(Box<ClusterFile>),
-    /// This node has no cluster yet. The file is the one that it has now.
+    /// This node has no cluster yet. Holds the node's current file.
     Discovery(Box<Discovery>, LocalFile),
 }

@@ -1,7 +1,7 @@
 //! Keeps a member from electing itself if its file is an old copy, from before the other members were added.
 //!
-//! Such a file lists only its own server, which would be a second leader of the same cluster. It has also forgotten the
-//! votes and entries of its server ID, so the node joins under a new one, as after a lost disk.
+//! Such a file lists only its own server, which would become a second leader of the same cluster. It also lacks the
+//! later votes and entries of its server ID, so the node joins under a new ID, as after a lost disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +24,8 @@ pub(super) fn is_alone(file: &Replayed) -> bool {
 }
 
 impl ClusterMember {
-    /// Watches the other nodes until it is certain whether they have a leader, other than this server's last process.
-    /// Returns the discovery of the cluster if they do, and the member of the file otherwise.
+    /// Watches the other nodes until it is certain whether they have a leader other than this server's previous
+    /// process. If they do, starts cluster discovery. Otherwise, starts the member from the file.
     pub(super) async fn examine_old_copy(&self, file: ClusterFile) -> anyhow::Result<MemberPhase> {
         let identity: &Identity = &file.replayed().header.identity;
         let (server, address) = (identity.server_id, &identity.local_address);

@@ -14,8 +14,8 @@ const SWITCH_TABLE: &str = "Transit_Switch";
 
 /// Classifies the data of a database.
 ///
-/// Generated are transit switches as `wanted` or any `TS_NUM` of another node describes them, and global rows with
-/// default values or the [`empty_mark`] only. Everything else is [`ClusterData::Other`].
+/// Two kinds of rows count as generated: transit switches that match `wanted` or any `TS_NUM` on another node, and
+/// global rows that contain only default values or the [`empty_mark`]. Everything else is [`ClusterData::Other`].
 pub fn cluster_data(version: &Version, wanted: &DesiredSwitches) -> ClusterData {
     let Ok(version) = &empty_mark::removed_from(version) else {
         return ClusterData::Other;
@@ -64,7 +64,7 @@ pub fn standalone_data(
     }
 }
 
-/// Maximum number of transit switches that [`describe`] names. Of more, it only shows the first ones.
+/// Maximum number of transit switches that [`describe`] lists by name. The rest are omitted.
 const MAX_LISTED_SWITCHES: usize = 5;
 
 /// Returns a short list of the tables and their row counts, for the administrator who decides about the database.

@@ -1,6 +1,6 @@
-//! Waits for the host names without which a member does not know its own address.
+//! Waits until the host names that determine a member's own address resolve.
 //!
-//! The names of other nodes are not waited for: such a node is unreachable until its name resolves.
+//! It does not wait for other nodes' names: such a node is simply unreachable until its name resolves.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use ovsdb_net::names;
 use super::ClusterMember;
 use super::unjoined::UnjoinedMember;
 
-/// Time for a round of lookups, and pause after it.
+/// Timeout for a round of lookups, and also the pause between rounds.
 pub const LOOKUP_TIME: Duration = Duration::from_secs(1);
 
 impl ClusterMember {
-    /// Returns the hosts in the settings, and that of the file.
+    /// Returns the hosts in the settings, plus the one recorded in the file.
     fn hosts(&self, file: &LocalFile) -> Vec<Host> {
         let nodes = self.cluster.iter().map(|cluster| &cluster.nodes);
         let listed = nodes.flat_map(|it| it.all.iter().chain(&it.leader).chain([&it.own]));
@@ -44,7 +44,7 @@ impl ClusterMember {
             let nodes = self.cluster.as_ref().map(|cluster| &cluster.nodes);
             let found = (|| {
                 let nodes = nodes.map(|it| identify(it, is_member)).transpose()?;
-                // A name that resolves to another machine can be out of date, so that is no error either.
+                // A name that resolves to another machine may be a stale record, so keep waiting instead of failing.
                 recorded.as_ref().map_or(Ok(()), check_local)?;
                 Ok::<_, String>(nodes)
             })();
@@ -72,7 +72,7 @@ impl ClusterMember {
     }
 }
 
-/// Checks that a name resolves to this machine. Listening shows that for an IP address.
+/// Checks that a host name resolves to this machine. An IP address needs no check, because binding to it would fail.
 fn check_local(host: &Host) -> Result<(), String> {
     match host.is_name() {
         true => names::local_addresses(host)
@@ -92,7 +92,7 @@ pub fn loopback_address(host: &Host, nodes: &[Host]) -> Option<IpAddr> {
     own.first().copied().filter(|_| is_hidden)
 }
 
-/// Returns the nodes with `LOCAL_IP` and `LEADER_IP` as `NODE_IPS` spells them, or why that is not possible yet.
+/// Returns the nodes with `LOCAL_IP` and `LEADER_IP` spelled as in `NODE_IPS`, or why that is not possible yet.
 fn identify(nodes: &ClusterNodes, is_member: bool) -> Result<ClusterNodes, String> {
     let unresolved = |host: &Host| {
         let is_unresolved = names::addresses(host).is_empty();
@@ -110,7 +110,7 @@ fn identify(nodes: &ClusterNodes, is_member: bool) -> Result<ClusterNodes, Strin
         let cause = cause.map_or_else(String::new, |cause| format!(", and {cause}"));
         return Err(format!("{} is not one of NODE_IPS{cause}", nodes.own));
     };
-    // It may be this node, which would then wait for itself to create the cluster.
+    // An unresolved `LEADER_IP` may name this node, which would then wait for itself to create the cluster.
     let leader = nodes.leader.as_ref();
     let unlisted = leader.filter(|it| !is_member && !nodes.all.contains(it));
     if let Some(cause) = unlisted.and_then(unresolved) {
@@ -140,7 +140,7 @@ impl NameWait {
         }
     }
 
-    /// Reports a reason unless it is the last one. `address` is that of this server.
+    /// Reports a reason, unless it is unchanged. `address` is this server's address.
     pub fn report(&mut self, address: &str, reason: String) {
         if self.reported.as_ref() == Some(&reason) {
             return;
@@ -148,7 +148,7 @@ impl NameWait {
         tracing::warn!(db = self.database.short(), "cluster: waiting, as {reason}");
         let member = UnjoinedMember::waiting(self.database, ovsdb::Uuid::nil(), address, &reason);
         Arc::new(member).register(&self.context);
-        // Clients must not be held for so long, and `status` is one of them.
+        // The wait can be long, so stop delaying clients, which include `status`.
         self.context.service.set_starting(false);
         self.reported = Some(reason);
     }

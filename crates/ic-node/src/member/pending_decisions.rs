@@ -24,14 +24,14 @@ pub struct PendingDecision {
     pub file: PathBuf,
     /// The client addresses of the servers of the other cluster.
     pub servers: Vec<Address>,
-    /// Makes the member join the other cluster.
+    /// The channel that tells the member to join the other cluster.
     pub join: mpsc::Sender<RenamedFile>,
 }
 
-/// Expects the path of the backup to which the file of the member is renamed.
+/// The channel for the backup's path, sent once the member's file has been renamed.
 pub type RenamedFile = oneshot::Sender<PathBuf>;
 
-/// The pending decisions by name of the database.
+/// The pending decisions, by database name.
 #[derive(Debug, Default)]
 pub struct Decisions(Mutex<BTreeMap<&'static str, PendingDecision>>);
 
@@ -72,7 +72,7 @@ pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>, tls: Option
         async move {
             let (reply, renamed) = oneshot::channel();
             tracing::warn!("{JOIN_OTHER} {}: requested", names.join(" "));
-            // A request that cannot be sent is dropped together with its reply channel.
+            // If the request cannot be sent, its reply channel is dropped, which causes the error below.
             let _ = pending?.join.try_send(reply);
             let path = renamed.await;
             let path = path.map_err(|_| "the file was not renamed; see the server's log")?;

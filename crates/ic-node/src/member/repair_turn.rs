@@ -1,13 +1,13 @@
 //! Decides which members with damaged files continue with their readable part.
 //!
-//! Such a member may have forgotten entries that it has confirmed. If enough of them formed a quorum, they could elect a
-//! leader without entries that another member still has. So only as many continue as the intact members lack for a
-//! quorum, and these are the ones with the newest readable logs. Every quorum then consists of all of them and all intact
-//! members, so its leader has the newest log that can be read anywhere. A forgotten vote is harmless for the same reason:
-//! each election needs every server that remembers anything of that term. The other damaged members join that leader as
-//! new servers.
+//! Such a member may have lost entries that it acknowledged. If enough of these members formed a quorum, they could
+//! elect a leader that lacks entries that another member still has. So only as many continue as the intact members need
+//! to reach a quorum, namely those with the newest readable logs. Every quorum then consists of all of them and all
+//! intact members, so its leader has the newest log that is readable anywhere. A lost vote is harmless for the same
+//! reason: each election needs every server that remembers anything about that term. The other damaged members join
+//! that leader as new servers.
 //!
-//! The members decide at different times, but agree: one that continues leaves the ranking and counts as intact.
+//! The members decide at different times, but consistently: one that continues leaves the ranking and counts as intact.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -16,7 +16,7 @@ use ic_bootstrap::NodeNames;
 use ovsdb_net::address::Host;
 use ovsdb_raft::entry::{Index, Term};
 
-/// What another node has.
+/// The state of another node's file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeFile {
     /// It runs as a member of the same cluster.

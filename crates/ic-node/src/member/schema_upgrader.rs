@@ -1,7 +1,7 @@
 //! Converts a cluster's database to the schema that the settings select.
 //!
-//! The schema stays while the cluster has an `ovsdb-server` member, so that the deployment can be rolled back, and while
-//! the settings of members differ.
+//! The schema is not converted while the cluster has an `ovsdb-server` member, so that the deployment can be rolled
+//! back, or while the members' settings differ.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -145,7 +145,7 @@ impl SchemaUpgrader<'_> {
             .context("cannot create the backup")
         };
         let copy = tokio::task::spawn_blocking(back_up).await??;
-        // Clients may have written since the trial, so the check is repeated on the very rows that are converted.
+        // Clients may have written since the trial run, so check again on the rows that are actually converted.
         let schema = Arc::clone(&conversion.to);
         let check = move |rows: &Version| conversion.check(rows);
         self.member.convert_if(schema, check).await?;

@@ -24,7 +24,7 @@ use crate::transit_switches::plan::generated_uuid;
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl ClusterMember {
-    /// Keeps the set of those `nodes` up to date that serve a standalone database with data.
+    /// Keeps `serving` up to date with the `nodes` that serve a standalone database with data.
     pub(super) async fn find_standalone_servers(
         &self,
         nodes: Vec<Host>,
@@ -65,7 +65,7 @@ async fn serves_data(mut client: Client, database: IcDatabase) -> Result<Option<
     if row["model"] != "standalone" {
         return Ok(None);
     }
-    // A table that the schema lacks ends the transaction, so the newest one comes last.
+    // Selecting from a missing table aborts the transaction, so the newest table comes last.
     let tables: &[&str] = match database {
         IcDatabase::Northbound => &["Transit_Switch", "Transit_Router"],
         IcDatabase::Southbound => &["Availability_Zone"],

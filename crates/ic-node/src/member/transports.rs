@@ -1,7 +1,7 @@
-//! Finds out which members use TLS, for a node that joins while they change to it one at a time.
+//! Finds out which members use TLS, for a node that joins during a rolling migration to TLS.
 //!
-//! Anything on the path can make a handshake fail, so that is no reason to connect without TLS. Instead, each member is
-//! asked for its Raft address on a TLS connection to its client port.
+//! Anything on the network path can make a handshake fail, so a failure must not cause a fallback to plaintext.
+//! Instead, each member is asked for its Raft address over a TLS connection to its client port.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -68,7 +68,7 @@ impl ClusterMember {
         let params = format!("[{}]", quoted(self.database.database()));
         let reply = client.call(report::METHOD, &params).await.ok()?;
         let status: DatabaseStatus = serde_json::from_slice(&reply).ok()?;
-        // These versions would keep the `tcp:` member of this host beside its `ssl:` successor.
+        // These versions would keep this host's old `tcp:` member alongside its `ssl:` successor.
         let version = status.process.program.strip_prefix("ovn-ic-db ")?;
         if ["0.1.", "0.2."].iter().any(|it| version.starts_with(it)) {
             return None;

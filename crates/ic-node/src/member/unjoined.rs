@@ -56,8 +56,8 @@ impl UnjoinedMember {
         }
     }
 
-    /// Creates the status of a server that does not search yet. It has the nil ID if it cannot use its address, because of
-    /// a host name.
+    /// Creates the status of a server that has not started discovery yet. `server` is the nil ID while the server waits
+    /// for its host name to resolve.
     pub fn waiting(
         database: IcDatabase,
         server: ServerId,

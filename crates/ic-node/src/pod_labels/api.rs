@@ -38,7 +38,7 @@ const MERGE_PATCH: &str = "application/merge-patch+json";
 /// files again, as Kubernetes replaces them while the program runs.
 pub struct PodApi {
     pod: PodSettings,
-    /// Held while the files are read, so that a disk that hangs takes only one thread.
+    /// Held while the files are read, so that a hung disk blocks only one thread.
     reading: Arc<Mutex<()>>,
 }
 
@@ -123,7 +123,7 @@ impl Account {
     }
 }
 
-/// Returns a TLS configuration that only trusts the authorities of the Kubernetes cluster.
+/// Returns a TLS configuration that trusts only the Kubernetes cluster's CAs.
 fn tls(authorities: &Path) -> Result<ClientConfig, Failure> {
     let failure = |why: &dyn std::fmt::Display| {
         Failure::account(format_args!("{}: {why}", authorities.display()))

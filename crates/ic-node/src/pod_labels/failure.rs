@@ -25,10 +25,8 @@ pub enum FailureKind {
     Ignored,
 }
 
-/// A failed request.
 #[derive(Debug)]
 pub struct Failure {
-    /// The kind of the failure.
     pub kind: FailureKind,
     /// The minimum delay before the next request (`Retry-After`), or `None` if the server does not set one.
     pub retry_after: Option<Duration>,

@@ -82,7 +82,6 @@ impl PodLabels {
     }
 }
 
-/// The state of the task.
 struct LabelReconciler {
     name: String,
     api: PodApi,

@@ -11,7 +11,6 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Maximum delay that the server can request. A wrong number must not leave the labels outdated for hours.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
-/// The next action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LabelAction {
     /// Send no request now.
@@ -159,7 +158,7 @@ mod tests {
                 plan.next(BOTH, end + FIRST_RETRY_DELAY),
                 LabelAction::Set(BOTH)
             );
-            // The exit of the program does not wait for it.
+            // Shutdown does not wait for the delay.
             plan.retry_now(now);
             assert_eq!(plan.next(BOTH, now), LabelAction::Set(BOTH));
         }

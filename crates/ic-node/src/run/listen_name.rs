@@ -1,5 +1,5 @@
-//! Resolves the host name that the client ports are bound to. Until it resolves, servers without these ports and
-//! without databases answer `status` and probes.
+//! Resolves the host name that the client ports are bound to. Until it resolves, temporary servers without client ports
+//! or databases answer `status` and probes.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use ovsdb_net::tls::Tls;
 use super::{RunningServers, serve};
 use crate::member::own_name::{LOOKUP_TIME, NameWait};
 
-/// Returns the addresses of the name that this machine has, or `None` if the program is stopped before there are any.
+/// Returns the name's addresses that belong to this machine, or `None` if the program is stopped before there are any.
 pub(super) async fn resolve(
     name: &Host,
     settings: &Settings,
@@ -43,7 +43,7 @@ pub(super) async fn resolve(
     outcome
 }
 
-/// Lets the servers report the name until it resolves to this machine.
+/// Reports through the servers that the name is unresolved, until it resolves to this machine.
 pub(super) async fn report(name: &Host, settings: &Settings, servers: &mut [DatabaseServer]) {
     let mut waits = Vec::new();
     for (database, server) in IcDatabase::BOTH.into_iter().zip(servers) {

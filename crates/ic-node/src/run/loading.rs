@@ -25,8 +25,8 @@ use crate::tls_rows::TlsRows;
 use crate::transit_switches::reconciler::SwitchReconciler;
 use crate::{hints, standalone};
 
-/// Time for which clients wait for a server that has yet to join a cluster. Joining can take any time, so they are then
-/// told that the database is not available, and try other servers.
+/// How long clients are kept waiting by a server that has not joined a cluster yet. Joining can take arbitrarily long,
+/// so they are then told that the database is unavailable, and try other servers.
 const MAX_JOIN_WAIT: Duration = Duration::from_secs(3);
 
 /// Opens the files of both databases, so that both are checked before either is changed.
@@ -168,7 +168,7 @@ async fn serve_standalone(
         reconciler.start().await;
         server.spawn(reconciler.run());
     }
-    // The first client must find the options of its row, such as `read_only`. Errors are in the log.
+    // Apply the `Connection` rows' options, such as `read_only`, before the first client connects. Errors are logged.
     let reconciler = &server.context().remote_reconciler;
     let _ = reconciler.reconcile().instrument(span).await;
     let version = opened.committed().version.clone();

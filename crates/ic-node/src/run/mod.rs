@@ -66,7 +66,7 @@ pub async fn run(
         tokio::spawn(Arc::clone(tls).watch());
     }
     if let Some(cluster) = &settings.cluster {
-        // The guards of the other nodes know this one by that address.
+        // The other nodes' guards recognize this node by that source address.
         source::share(cluster.nodes.own.clone());
     }
     if let Some(name) = settings.listen_name.clone() {
@@ -101,18 +101,18 @@ struct RunningServers {
     servers: Vec<DatabaseServer>,
     labels: Option<PodLabels>,
     interconnection: Option<Interconnection>,
-    /// What they have started with.
+    /// The settings that the servers started with.
     startup: StartupSettings,
 }
 
 impl RunningServers {
     /// Closes the databases, and resets the pod labels at the same time.
     async fn close(self) {
-        // The end of all sessions must not look as if the zones had disconnected.
+        // Stop the observer first, so that closing the sessions does not look as if the zones had disconnected.
         if let Some(interconnection) = self.interconnection {
             interconnection.close().await;
         }
-        // A leader needs several syncs to stop. In turn, two of them could outlast the grace period of a pod.
+        // A leader needs several syncs to stop. Stopping two in sequence could exceed a pod's grace period.
         let servers = join_all(self.servers.into_iter().map(DatabaseServer::close));
         let labels = async {
             if let Some(labels) = self.labels {
@@ -123,8 +123,8 @@ impl RunningServers {
     }
 }
 
-/// Opens a server for each database, loads the databases, and accepts clients. Returns only with an error, or when
-/// the name has resolved that the client ports wait for.
+/// Opens a server for each database, loads the databases, and accepts clients. Returns only with an error, or, if the
+/// client ports are waiting for a host name, when that name resolves.
 async fn serve(
     settings: &Settings,
     directories: &Directories,
@@ -316,7 +316,7 @@ fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {
     HttpServer::open(address, has_tls).map_err(|error| hints::with_http_hint(error, address))
 }
 
-/// Gives a server its guard, and returns the parts that are observed.
+/// Installs a server's guard, and returns the parts that the view, metrics and probes read.
 fn observe(
     database: IcDatabase,
     server: &DatabaseServer,

@@ -1,4 +1,4 @@
-//! Which schema the databases of a node get, and what became of their conversions.
+//! Selects the schemas of a node's databases, and records the outcome of conversions.
 //!
 //! A standalone database is converted at startup, a clustered one by its leader (`member/schema_upgrader.rs`).
 
@@ -14,18 +14,18 @@ use ovsdb_raft::wire::Announcement;
 use ovsdb_server::service::Service;
 use parking_lot::Mutex;
 
-/// Name of the fact by which a member announces its schema settings. A member without settings omits it, so that it
-/// agrees with earlier versions.
+/// Name of the fact in which a member announces its schema settings. A member with default settings omits it, so that
+/// it agrees with earlier versions.
 const SETTINGS_FACT: &str = "schema";
 
 /// The state that both databases of a node share.
 pub struct Schemas {
     setting: SchemaPolicy,
-    /// Whether a standalone file showed Incus at startup.
+    /// Whether a standalone file contained Incus's rows at startup.
     had_incus: AtomicBool,
     /// The standalone files that could not drop their counters at startup, and why.
     kept_counters: Mutex<Vec<(IcDatabase, String)>>,
-    /// The servers of both databases. The northbound rows also decide about the southbound schema.
+    /// The servers of both databases. The northbound rows also affect the choice of the southbound schema.
     services: OnceLock<Vec<Arc<Service>>>,
     /// Why the last conversion of each database has failed.
     failures: Mutex<Vec<ConversionFailure>>,
@@ -47,7 +47,7 @@ impl Schemas {
         self.services.get_or_init(|| services);
     }
 
-    /// Takes the rows of a standalone file. Both files must be added before either is converted.
+    /// Inspects the rows of a standalone file. Both files must be added before either is converted.
     pub fn add_file(&self, database: IcDatabase, version: &Version) {
         self.had_incus
             .fetch_or(shows_incus(version), Ordering::Relaxed);
@@ -58,8 +58,9 @@ impl Schemas {
         }
     }
 
-    /// Returns why a database must keep the counters of `--wait=sb`, or `None` if it may drop them. They leave both
-    /// databases or neither: with counters in only one, each `ovn-ic` from OVN 24.03 on can write without end. Blocks.
+    /// Returns why a database must keep the `--wait=sb` counters, or `None` if it may drop them. They must be dropped
+    /// from both databases or from neither: with counters in only one, `ovn-ic` from OVN 24.03 on can write in an
+    /// endless loop. Blocks.
     pub fn reason_for_counters(&self, database: IcDatabase) -> Option<String> {
         let other = IcDatabase::BOTH.into_iter().find(|it| *it != database)?;
         match self.served(other) {
@@ -74,7 +75,7 @@ impl Schemas {
         }
     }
 
-    /// Converts a copy of the data if the setting removes its counters.
+    /// Tries the conversion on a copy of the data, if the setting would drop its counters.
     fn try_dropping_counters(&self, database: IcDatabase, version: &Version) -> anyhow::Result<()> {
         let schema = selected_schema(self.setting, database)?;
         let conversion = Conversion::of(self.setting, version, &schema);
@@ -170,7 +171,7 @@ fn has_index_that_incus_rejects(southbound: &Version) -> bool {
     })
 }
 
-/// Returns whether a database has a transit switch of Incus: by its mark, or by its default name.
+/// Returns whether a database has a transit switch created by Incus, recognized by its mark or its default name.
 fn shows_incus(version: &Version) -> bool {
     let any = |table: &str, column: &str, test: &dyn Fn(&ovsdb::Datum) -> bool| {
         let schema = version.schema();

@@ -1,4 +1,4 @@
-//! The screen that `run` shows on a terminal: the addresses for the zones, and how to look at the server.
+//! The screen that `run` shows on a terminal: the addresses for the zones, and how to check the server's status.
 
 mod host_address;
 
@@ -15,7 +15,7 @@ use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_util::text::shell_word;
 
-/// The facts on the screen.
+/// The information on the start screen.
 #[derive(Debug)]
 pub struct StartScreen {
     /// The addresses for the zones: of all nodes if they are known, otherwise of this one.
@@ -33,7 +33,7 @@ pub struct StartScreen {
 }
 
 impl StartScreen {
-    /// Collects the facts. `ports` and `http` are those of the open sockets, as port 0 selects a free one.
+    /// Collects the information. `ports` and `http` come from the open sockets, because port 0 selects a free port.
     pub fn new(
         settings: &Settings,
         directories: &Directories,
@@ -71,7 +71,8 @@ impl StartScreen {
         }
     }
 
-    /// Prints the screen after the warnings so far. A thread does it, as a stopped terminal must not block the server.
+    /// Prints the screen after any pending warnings. Uses a thread, because a suspended terminal must not block the
+    /// server.
     pub fn show(&self) {
         let text = self.to_string();
         let printer = std::thread::Builder::new().spawn(move || {

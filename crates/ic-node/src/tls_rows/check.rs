@@ -1,4 +1,4 @@
-//! Keeps comparing the rows and their key files with what the port serves, for the member's report.
+//! Periodically compares the TLS rows and their key files with what the client port serves, for the member's report.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -20,7 +20,7 @@ use crate::view::sessions::is_ovn_ic;
 
 /// Pause between two comparisons.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum number of hosts with TLS, and of those without, in a report. Further ones are left out.
+/// Maximum length of each of a report's two host lists, TLS and plaintext. Further hosts are omitted.
 const MAX_HOSTS: usize = 1_024;
 
 /// The comparison for one database.
@@ -65,7 +65,7 @@ impl TlsCheck {
         let (port, in_use) = (remotes.served_port()?, remotes.keys().current());
         let database = context.service.database(self.database.database())?;
         let rows = TlsConfig::read(self.database, database.committed().version.clone());
-        // The files are read again, as the next start will do: keys stay in use when their files are gone.
+        // Read the files again, as a restart would: the loaded keys keep working even if their files are gone.
         let is_used = rows.targets().any(|it| it.starts_with("pssl:"));
         let loaded = is_used.then(|| rows.load_keys());
         let keys = match (&loaded, &in_use) {

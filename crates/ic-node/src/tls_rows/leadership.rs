@@ -1,5 +1,5 @@
-//! Keeps a member with a closed client port from leading. Clients that are not handed over would find no leader, and
-//! the other members could not ask it which zones are connected.
+//! Keeps a member with a closed client port from being the leader. Otherwise, clients that are not handed over would
+//! find no leader, and the other members could not ask it which zones are connected.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest pause after a transfer. The pause doubles each time, as the other members may lack the keys too.
 const MAX_PAUSE: Duration = Duration::from_secs(600);
 
-/// Transfers the leadership whenever the member has it, to each of the others in turn. Returns once no keys are missing.
+/// Transfers the leadership whenever this member has it, to each of the others in turn. Returns once the keys are
+/// available.
 pub(super) async fn avoid_while_closed(
     database: IcDatabase,
     member: &ClusteredDatabase,

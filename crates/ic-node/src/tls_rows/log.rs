@@ -1,5 +1,5 @@
-//! Finds the rows `SSL` and `Connection` in a member's file. A search of the bytes comes first, so that the file of a
-//! database without such rows is not parsed twice.
+//! Finds the `SSL` and `Connection` rows in a member's file. Searches the raw bytes first, so that a file without such
+//! rows is not parsed twice.
 
 use ic_files::inspection;
 use memchr::memmem;
@@ -7,7 +7,7 @@ use ovsdb_engine::Version;
 use ovsdb_raft::entry::{Index, Payload};
 use ovsdb_raft::file::Replayed;
 
-/// Returns the data after all entries, or `None` if it can have neither a `pssl:` row nor a TLS version. Blocks.
+/// Returns the data after all entries, or `None` if the file mentions neither `pssl:` nor a TLS version. Blocks.
 pub(super) fn version_with_tls_rows(file: &Replayed) -> Option<Version> {
     let is_possible = ["pssl:", "TLSv1"]
         .iter()
@@ -17,7 +17,7 @@ pub(super) fn version_with_tls_rows(file: &Replayed) -> Option<Version> {
 
 /// Returns the index of the last entry that may change the rows, or 0 if there is none. Blocks.
 pub(super) fn last_change_of_rows(file: &Replayed) -> Index {
-    // A record need not list the rows that are removed with their last reference.
+    // Also match the referring columns, because a record need not list garbage-collected rows.
     let names = ["\"SSL\"", "\"ssl\"", "\"Connection\"", "\"connections\""];
     let has_text = |data: &[u8]| {
         names

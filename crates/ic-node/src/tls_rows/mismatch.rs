@@ -1,4 +1,4 @@
-//! Decides whether the rows of a database ask for other TLS than its client port serves.
+//! Detects whether a database's rows request a different TLS configuration than its client port serves.
 
 use ic_observer::reports::tls::TlsMismatch;
 use ic_settings::RowAuthority;
@@ -6,7 +6,7 @@ use ic_settings::tls_rows::demand::{self, PlainClients};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::Remote;
 
-/// The keys that the row `SSL` names.
+/// The state of the keys named in the `SSL` row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RowKeys {
     /// There is no such row.
@@ -20,7 +20,7 @@ pub(super) enum RowKeys {
 /// The rows, the settings and the state of a client port.
 pub(super) struct PortFacts<'a> {
     pub port: u16,
-    /// The targets of the rows `Connection`.
+    /// The targets of the `Connection` rows.
     pub targets: &'a [&'a str],
     pub keys: RowKeys,
     /// Whether `ssl_protocols` is ignored.
@@ -28,7 +28,7 @@ pub(super) struct PortFacts<'a> {
     pub authority: RowAuthority,
     /// Whether the settings name the keys.
     pub has_own_keys: bool,
-    /// What the rows decided at startup about clients without TLS. `None` if they did not turn TLS on.
+    /// The plaintext policy that the rows set at startup. `None` if they did not turn TLS on.
     pub by_rows: Option<Plaintext>,
     /// Whether any keys are loaded.
     pub has_keys: bool,
@@ -61,7 +61,7 @@ pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
             _ if tls_ports.contains(&facts.port) => TlsMismatch::OpenUntilRestart,
             _ => TlsMismatch::ClosesAtRestart,
         },
-        // `OVN_IC_DB_PLAINTEXT` does not decide about the clients that use TLS now.
+        // `OVN_IC_DB_PLAINTEXT` has no effect on the clients that use TLS now.
         keys if has_tls_by_rows && (asked.is_none() || keys == RowKeys::Missing) => {
             TlsMismatch::EndsAtRestart
         }

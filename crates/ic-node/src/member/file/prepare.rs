@@ -1,4 +1,4 @@
-//! Creates the file of a cluster's first member or of a joining server, in place of the file that the node has.
+//! Creates the file of a cluster's first member or of a joining server, replacing the node's existing file.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -32,14 +32,14 @@ pub struct FileBuilder {
     pub cluster: ClusterSettings,
     /// The policy that selects the schema of a new cluster.
     pub schemas: Arc<Schemas>,
-    /// The current time, for the names of backups and for the records.
+    /// The current time, for backup names and record dates.
     pub now: SystemTime,
     /// Whether a new northbound database gets the [`empty_mark`].
     pub protects_zones: bool,
 }
 
-/// Creates the file of a new cluster's first member. It contains the rows of an existing standalone database, of which
-/// a backup is made, or none. Blocks.
+/// Creates the file of a new cluster's first member. An existing standalone database is backed up and its rows are
+/// kept; otherwise the cluster starts empty. Blocks.
 ///
 /// `server_id` is the ID with which the node has sent join requests. An `ovsdb-server` that received them ignores any
 /// other ID from its address.
@@ -136,8 +136,8 @@ pub fn join_cluster(
 impl FileBuilder {
     /// Returns the first file of an empty cluster, whose log starts at index 1.
     ///
-    /// Clients of an earlier cluster know a higher index and take this server for a stale one. So they do not use a
-    /// node that has lost its disk and cannot reach the others.
+    /// Clients of an earlier cluster have seen a higher index and reject this server as stale. This keeps them away
+    /// from a node that has lost its disk and cannot reach the others.
     fn new_empty_cluster(
         &self,
         schema: Arc<Schema>,

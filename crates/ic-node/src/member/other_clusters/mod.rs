@@ -1,4 +1,4 @@
-//! Notices members of other clusters on the configured nodes, and decides when a member has to give way.
+//! Detects members of other clusters on the configured nodes, and decides when a member must discard its cluster.
 //!
 //! [`ConflictDetector`] decides which cluster wins. This module collects its input and executes its decisions.
 
@@ -44,9 +44,7 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Configuration of the conflict check for one member.
 pub struct ConflictContext {
-    /// The database of the member.
     pub database: IcDatabase,
-    /// The database file.
     pub path: PathBuf,
     /// The cluster settings, or `None` if only the database file makes this node a member.
     pub cluster: Option<ClusterSettings>,
@@ -64,7 +62,7 @@ pub struct ConflictContext {
     pub decisions: Arc<Decisions>,
     /// The directory of the control socket, for the commands that log lines recommend.
     pub run_directory: PathBuf,
-    /// The replies of members of other clusters from before the member was started.
+    /// Replies from members of other clusters, received before the member was started.
     pub replies: Vec<MembershipReply>,
     pub host: Arc<dyn super::Host>,
 }
@@ -76,8 +74,8 @@ struct FileData {
 }
 
 impl ConflictContext {
-    /// Runs until the member's file has to be renamed to a backup. Returns the reason. If an administrator has decided
-    /// it, also returns the channel that expects the path of the backup.
+    /// Runs until the member's file has to be renamed to a backup, and returns the reason. If an administrator
+    /// requested the rename, also returns the channel on which to send the backup's path.
     pub(super) async fn watch(
         &self,
         member: &Arc<ClusteredDatabase>,
@@ -95,7 +93,7 @@ impl ConflictContext {
         // entries that were never committed.
         let mut file_data: Option<FileData> = None;
         let mut conflicts: Option<ConflictDetector> = None;
-        // Whether the disk says that the cluster was replaced, or `None` until it has been read.
+        // Whether the cluster is marked as replaced on disk, or `None` until the mark has been read.
         let mut is_marked: Option<bool> = None;
         let mut queries = JoinSet::new();
         let mut next_query = Instant::now();
@@ -178,7 +176,8 @@ impl ConflictContext {
             }
             let action = conflicts.decide(&own, now);
             if let ConflictAction::Replaced(_) = action {
-                // The file is read before the conflict is reported, and clients must not be served meanwhile.
+                // Suspend now: the conflict is reported only after the file has been read, and clients must not be
+                // served meanwhile.
                 if !std::mem::replace(&mut reported.suspended, true) {
                     node.suspend(true);
                 }
@@ -225,7 +224,7 @@ impl ConflictContext {
         }
     }
 
-    /// Returns a host as the settings spell it.
+    /// Returns a host as it is spelled in the settings.
     fn listed(&self, host: &Host) -> Host {
         match &self.cluster {
             Some(cluster) => cluster.nodes.listed(host),
@@ -233,7 +232,7 @@ impl ConflictContext {
         }
     }
 
-    /// Returns the nodes of Raft addresses.
+    /// Maps Raft addresses to nodes.
     fn nodes_at<'a>(&self, addresses: impl IntoIterator<Item = &'a String>) -> BTreeSet<Host> {
         let hosts = addresses.into_iter().filter_map(|it| Host::of_address(it));
         hosts.map(|host| self.listed(&host)).collect()

@@ -1,4 +1,4 @@
-//! Asks other nodes at their client ports which cluster they belong to. An `ovsdb-server` answers that, too.
+//! Asks other nodes, through their client ports, which cluster they belong to. This also works with `ovsdb-server`.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::ConflictContext;
 
 /// Time limit for the reply to a query. A node that does not reply in time is queried again later.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time that the start of a member waits for replies.
+/// Maximum time that a starting member waits for replies.
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
 
 /// The address of a node, and the cluster that its server belongs to.
@@ -24,7 +24,7 @@ pub type MembershipReply = (Host, Membership);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoReply {
     Unreachable,
-    /// A server has accepted the connection and closed it, as its guard or its TLS settings do not admit this node.
+    /// The server accepted the connection and then closed it, because its guard or TLS settings reject this node.
     Closed,
 }
 
@@ -48,7 +48,7 @@ pub struct Survey {
 impl ConflictContext {
     /// Queries all nodes before a member is started.
     ///
-    /// Returns as soon as a node of this cluster is connected to its quorum, as that one handles conflicts already.
+    /// Returns early if a node of this cluster is connected to its quorum, because that node already handles conflicts.
     pub async fn survey(&self, own: ClusterId) -> Survey {
         let nodes = self.cluster.iter().flat_map(|cluster| {
             let others = cluster
@@ -97,8 +97,8 @@ impl ConflictContext {
         Q: Fn(Client) -> F + Send + Sync,
         F: Future<Output = Result<T, CallError>> + Send,
     {
-        // If this node has keys, the others probably log or refuse each connection without TLS, and operators would look
-        // for a client that lacks a certificate.
+        // Try TLS first. If this node has keys, the others probably log or refuse each plaintext connection, and
+        // operators would go looking for a client without a certificate.
         let remotes = self.has_keys().then_some(true).into_iter().chain([false]);
         let remotes: Vec<Address> = remotes.map(|tls| self.server(node, tls)).collect();
         let host = Arc::clone(&self.host);

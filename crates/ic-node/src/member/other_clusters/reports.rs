@@ -36,8 +36,8 @@ pub(super) struct ReportedState {
 impl ConflictContext {
     /// Announces this member's cluster to other nodes.
     ///
-    /// Only a cluster that has the majority of the nodes connects to non-members. Older versions of this program would
-    /// discard their cluster for any other one, even for a smaller one.
+    /// Only a cluster with a majority of the nodes connects to non-members, because older versions of this program
+    /// would discard their cluster for any other one, even a smaller one.
     pub(super) fn announce_cluster(
         &self,
         node: &Node,
@@ -59,7 +59,7 @@ impl ConflictContext {
             true => ClusterData::Other,
             false => own.data,
         };
-        // All members know these spellings, whatever their settings have.
+        // Announce the hosts as spelled in the Raft addresses, which all members know whatever their settings.
         let connected = connected.iter().filter_map(|it| Host::of_address(it));
         let report = NodeReport {
             listed: self.listed_nodes(own, added),
@@ -79,8 +79,8 @@ impl ConflictContext {
         }
     }
 
-    /// Returns the nodes that may join with the file of a former member, or `None` without `NODE_IPS`. Names come with their
-    /// addresses, as such a node may know itself by either.
+    /// Returns the nodes that may join with a former member's file, or `None` without `NODE_IPS`. Includes both host
+    /// names and their addresses, because such a node may identify itself by either.
     fn listed_nodes(&self, own: &ClusterSummary, added: &AddedNodes) -> Option<BTreeSet<Host>> {
         let mut nodes: BTreeSet<Host> = own.members.clone();
         nodes.extend(self.cluster.as_ref()?.nodes.all.iter().cloned());

@@ -134,7 +134,7 @@ fn missing_file_becomes_a_new_cluster() -> Result<()> {
     let node = Node::new()?;
     let local_file = node.open()?;
     assert_eq!(local_file.state(), LocalFileState::Missing);
-    // Only an ID in a file is used again.
+    // Each call generates a new ID, unless the file stores one.
     assert_ne!(local_file.candidate_id(), local_file.candidate_id());
     assert_eq!(node.files()?, Vec::<String>::new());
     let file = create_cluster(&node.builder(), local_file, Uuid::new_v4())?;

@@ -1,4 +1,4 @@
-//! What a node makes of the file that it finds.
+//! Tests how a node classifies its existing file.
 
 use super::*;
 
