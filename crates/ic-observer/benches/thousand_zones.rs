@@ -1,4 +1,4 @@
-//! Prints what a server spends on the view of 1,000 zones with 200 subnets each.
+//! Measures how long a server takes to build the view of 1,000 zones with 200 subnets each.
 
 use std::hint::black_box;
 use std::time::Instant;

@@ -86,7 +86,7 @@ mod tests {
 
     use super::*;
 
-    /// Decides for port 1. The words are the targets, and what differs from a server without settings and TLS.
+    /// Runs the check for port 1. `words` lists the targets, and the differences from a server without settings or TLS.
     fn decide(words: &str) -> Option<TlsMismatch> {
         let words = Vec::from_iter(words.split(' '));
         let has = |word| words.contains(&word);

@@ -1,11 +1,11 @@
-//! TLS on a client port as the rows `SSL` and `Connection` ask for it.
+//! Applies the TLS configuration in the `SSL` and `Connection` rows to a client port.
 //!
 //! `ovsdb-server` opens only the ports that it is told to, whereas this program always has a client port. If the rows
-//! ask for TLS only, a port that took any client would open the databases to all hosts.
+//! ask for TLS only, a port that accepted any client would open the databases to all hosts.
 //!
-//! The rows are examined in the file before the first client is accepted, and once more when a member has caught up with
-//! its cluster. A port that has begun to follow them does so until the program exits.
-//! `check` reports where the rows and the port differ meanwhile.
+//! The rows are read from the file before the first client is accepted, and again when a member has caught up with its
+//! cluster. Once a port follows the rows, it does so until the program exits. Meanwhile, `check` reports any difference
+//! between the rows and the port.
 
 mod check;
 mod leadership;
@@ -46,15 +46,16 @@ const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the progress of a member is checked while its port is held.
 const HOLD_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What a server does if its port must take only TLS, and the keys cannot be used.
+/// What a server does if its port must accept only TLS, but the keys are unusable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WithoutKeys {
     Exit,
-    /// A member that exited could take the quorum with it. The port opens when the reconciler has loaded the keys.
+    /// Keep running, because a member that exits could break the quorum. The port opens when the reconciler has loaded
+    /// the keys.
     ClosePort,
 }
 
-/// The client port of one database, and what its rows may decide.
+/// One database's client port, and how far its rows may configure it.
 pub(crate) struct TlsRows {
     database: IcDatabase,
     authority: RowAuthority,
@@ -70,12 +71,12 @@ pub(crate) struct TlsRows {
     /// Index of the entry that the member must apply before the port is released, unless it catches up first. `None` if
     /// the port is not held.
     held_until: Mutex<Option<Index>>,
-    /// The warning that the port does not follow the rows.
+    /// Ensures that the warning about a port that ignores the rows is logged only once.
     warning: Once,
 }
 
 impl TlsRows {
-    /// Examines the rows of the file that this node starts with, and changes nothing in it.
+    /// Examines the rows in the node's file at startup, without changing the file.
     ///
     /// # Errors
     /// If they ask for TLS only, and the keys cannot be used, unless the node `is_member` of a cluster.
@@ -119,13 +120,14 @@ impl TlsRows {
         Ok(rows)
     }
 
-    /// Examines the file of a member that is about to start, and keeps the port's clients from its data while the rows
-    /// there may be out of date. A member begins with a snapshot, which can have a `ptcp:` row that was removed since.
+    /// Examines the file of a member that is about to start, and holds back the port's clients while the member's rows
+    /// may be out of date. A member starts from a snapshot, which can contain a `ptcp:` row that has since been
+    /// removed.
     ///
     /// # Errors
     /// If the blocking task fails.
     pub async fn before_member_starts(self: &Arc<Self>, file: &Replayed) -> anyhow::Result<()> {
-        // The file is another than at startup if it was repaired.
+        // A repair may have changed the file since startup.
         if !*self.is_decided.borrow()
             && let Some(version) = run_blocking(|| log::version_with_tls_rows(file))
         {
@@ -146,8 +148,8 @@ impl TlsRows {
         Ok(())
     }
 
-    /// Releases the port when the member's rows are those of its file. Then waits until the member has what its cluster
-    /// had committed, and examines those rows. If that closes the port, it keeps the member from leading.
+    /// Releases the port once the member has applied the rows in its file. Then waits until the member has caught up
+    /// with its cluster, and examines the rows again. If that closes the port, keeps the member from being the leader.
     ///
     /// # Errors
     /// If the blocking task fails.
@@ -164,7 +166,7 @@ impl TlsRows {
             self.examine_member(member).await?;
             self.port.set_held(false, &self.context.service);
         }
-        // The member has the sender, so waiting cannot fail.
+        // The member owns the sender, so waiting cannot fail.
         drop(leadership.wait_for(|it| it.connected && has_data()).await);
         self.examine_member(member).await?;
         leadership::avoid_while_closed(self.database, member, &self.port).await;
@@ -179,14 +181,14 @@ impl TlsRows {
         }
         let span = logging::of_database(self.database);
         let reconciling = self.context.remote_reconciler.reconcile();
-        // Errors are in the log.
+        // The reconciler logs its own errors.
         let _ = reconciling.instrument(span).await;
         Ok(())
     }
 
     /// Keeps the [list of keys](key_list) up to date, until it is cancelled.
     pub async fn keep_key_list(self: Arc<Self>) {
-        // The first round also removes the list of an earlier process.
+        // The first iteration also removes the list left by an earlier process.
         let mut listed = None;
         let mut decision = self.is_decided.subscribe();
         loop {

@@ -11,7 +11,7 @@ use ovsdb_raft::wire::Announcement;
 
 /// Name of the fact by which a member announces its `TS_NUM`.
 const COUNT_FACT: &str = "switches";
-/// Time for which a silent member still counts, as it may be restarting.
+/// How long a silent member still counts, because it may be restarting.
 const MAX_ABSENCE: Duration = Duration::from_secs(30);
 
 /// Adds this node's `TS_NUM` to the announcement of a member.
@@ -32,8 +32,8 @@ pub fn kept_by_others(node: &Node, tenure: Duration) -> u32 {
         let silence = server
             .last_message
             .map_or(Duration::MAX, Duration::from_millis);
-        // Followers send each other nothing, so only the silence since the election counts. Heartbeats can be as rare as
-        // the election timer allows.
+        // Followers do not talk to each other, so only the silence since the election counts. Allow for heartbeats that
+        // are up to one election timer apart.
         let absence = silence
             .min(tenure)
             .saturating_sub(Duration::from_millis(status.election_timer));

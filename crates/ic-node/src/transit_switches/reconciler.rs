@@ -1,4 +1,4 @@
-//! Creates, changes and deletes transit switches as the settings describe them, with transactions of its own.
+//! Runs the transactions that create, change and delete transit switches to match the settings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub struct SwitchReconciler {
     database: Arc<Database>,
     wanted: DesiredSwitches,
     interval: Duration,
-    /// Whether the switches of earlier Kube-OVN versions have been marked since the start.
+    /// Whether the switches created by earlier Kube-OVN versions have been marked since startup.
     marked: bool,
     /// The number of switches that other members want to keep.
     kept: u32,
@@ -144,7 +144,7 @@ impl SwitchReconciler {
         Ok(log_lines)
     }
 
-    /// Makes a plan and executes it, again if the rows change meanwhile. Returns the plan that has succeeded.
+    /// Makes a plan and executes it, retrying if the rows change meanwhile. Returns the plan that succeeded.
     async fn execute(
         &self,
         planned: impl Fn(&DesiredSwitches, &[TransitSwitch]) -> SwitchPlan,

@@ -1,4 +1,4 @@
-//! Work on files that the view does not wait for, as a disk can hang.
+//! Background file I/O. The view does not wait for it, because a disk can hang.
 
 use std::time::{Duration, Instant};
 
@@ -35,7 +35,8 @@ impl<T: Send + 'static> Background<T> {
         job.map_or(Duration::ZERO, |(_, started)| started.elapsed())
     }
 
-    /// Starts a job, unless [`Background::idle`] has not seen the end of the last one. Must be called in a runtime.
+    /// Starts a job, unless the last one is still running as far as [`Background::idle`] has seen. Must be called in a
+    /// runtime.
     pub fn start(&mut self, work: impl FnOnce(&mut T) + Send + 'static) {
         if let Some(mut value) = self.value.take() {
             let job = spawn_blocking(move || {

@@ -1,6 +1,7 @@
-//! Describes the commits of clients that are no `ovn-ic`: who has changed what, with which command line.
+//! Describes commits by clients other than `ovn-ic`: who changed what, and with which command line.
 //!
-//! All texts come from the client, and go to the log, the page and other members. So they are escaped and cut here.
+//! All of this text comes from the client and ends up in the log, on the status page and at other members, so it is
+//! escaped and truncated here.
 
 use ic_observer::reports::clients::ClientChange;
 use ic_view::format::counted;
@@ -11,13 +12,13 @@ use ovsdb_util::text::line;
 
 /// Maximum length of a name, in characters. The middle of a longer one is left out.
 const MAX_NAME: usize = 64;
-/// The same for a command line, and for the description of the rows.
+/// Maximum length of a command line or of the description of the rows, in characters.
 const MAX_TEXT: usize = 240;
 /// Maximum number of deleted transit switches that a change names. Further ones are only counted.
 const MAX_SWITCHES: usize = 16;
 /// What OVN's tools write before their command line.
 const TOOL_PREFIXES: [&str; 2] = ["ovs-ic_nbctl: ", "ovs-ic_sbctl: "];
-/// Parts of the names of settings whose values are secret.
+/// Substrings that identify settings with secret values.
 const SECRET_NAMES: [&str; 6] = [
     "passw",
     "passphrase",
@@ -27,7 +28,7 @@ const SECRET_NAMES: [&str; 6] = [
     "psk",
 ];
 
-/// Returns what a commit of a session has changed.
+/// Describes what a session's commit changed.
 pub fn describe(now: Timestamp, session: &ClientSession, commit: &PastCommit) -> ClientChange {
     let (mut parts, mut deleted_switches) = (Vec::new(), Vec::new());
     for verb in ["deleted", "inserted", "updated"] {
@@ -81,12 +82,12 @@ fn command_line(comment: &str) -> String {
     let mut prefixes = TOOL_PREFIXES.iter();
     let command = prefixes.find_map(|prefix| comment.strip_prefix(prefix));
     let mut command = line(command.unwrap_or(comment)).into_owned();
-    // Where a value ends depends on the quoting of an unknown program, so all that follows its name is left out.
+    // Where a value ends depends on an unknown program's quoting, so hide everything after the name.
     let lower = command.to_ascii_lowercase();
     let value_after = |start: usize| {
         let end = start + lower[start..].find(['=', ':', ' '])?;
         let word = lower[..start].rsplit(' ').next().unwrap_or_default();
-        // A space ends the name of a flag, but also that of a switch or a file.
+        // A space introduces a value only after a flag, not after the name of a switch or a file.
         (!lower[end..].starts_with(' ') || word.starts_with('-')).then_some(end + 1)
     };
     let names = SECRET_NAMES.iter().flat_map(|it| lower.match_indices(it));
@@ -96,7 +97,7 @@ fn command_line(comment: &str) -> String {
     shortened(&command, MAX_TEXT)
 }
 
-/// Returns a text without its middle if it has more than `max` characters. A command line has its flags there.
+/// Elides the middle of a text that is longer than `max` characters. In a command line, the middle holds the flags.
 fn shortened(text: &str, max: usize) -> String {
     let length = text.chars().count();
     if length <= max {

@@ -1,4 +1,4 @@
-//! The clock of the view. It begins at the time of day, and is monotonic.
+//! The view's monotonic clock, which starts at the wall-clock time.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,10 +9,10 @@ use ic_view::view::Timestamp;
 use ovsdb_daemon::control::Commands;
 pub use ovsdb_server::report::milliseconds;
 
-/// The control command that sets this clock ahead by some milliseconds. It is not listed: tests use it, so that they
-/// need not wait for the delays of findings.
+/// The control command that advances this clock by a number of milliseconds. It is hidden: tests use it to skip the
+/// delays before findings appear.
 const SKIP_TIME: &str = "ovn-ic-db/skip-time";
-/// A smaller change of the step is ignored, in milliseconds. Otherwise rounding would keep changing all times.
+/// Clock steps up to this many milliseconds are ignored. Otherwise rounding would keep shifting all times.
 const TOLERANCE: i64 = 10;
 
 /// The first reading of the monotonic clock, and the time of day at that moment.
@@ -25,7 +25,7 @@ pub fn timestamp() -> Timestamp {
     timestamp_of(Instant::now())
 }
 
-/// Returns the time of an instant, which is the same at each call.
+/// Converts an instant to a timestamp, with the same result on every call.
 pub fn timestamp_of(instant: Instant) -> Timestamp {
     let (start, time) = *START;
     let skipped = SKIPPED.load(Ordering::Relaxed);
@@ -38,12 +38,13 @@ pub fn time_of_day() -> Timestamp {
     now.map_or(0, milliseconds)
 }
 
-/// Returns by how much the system clock has stepped. That is `known`, unless it has stepped again.
+/// Returns the total step of the system clock since startup: `known`, unless the clock has stepped again.
 pub fn step(known: ClockStep) -> ClockStep {
     step_between(known, [timestamp(), time_of_day(), timestamp()])
 }
 
-/// The thread can be interrupted between two readings, so those before and after that of the time of day are limits.
+/// The thread can be preempted between readings, so the monotonic readings before and after the wall-clock reading only
+/// give bounds for the step.
 fn step_between(known: ClockStep, readings: [Timestamp; 3]) -> ClockStep {
     let [before, of_day, after] = readings.map(|time| i64::try_from(time).unwrap_or(i64::MAX));
     let (least, most) = (of_day - after, of_day - before);

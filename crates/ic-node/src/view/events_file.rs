@@ -1,8 +1,8 @@
-//! The file with this node's events. The server works without it, so that a failure is only a warning.
+//! The file that stores this node's events. The server works without it, so a failure is only a warning.
 //!
-//! After a header, each line is a [`HistoryChange`] as JSON. New lines are appended without a sync, which would compete
-//! with those of the databases: a power cut can cost the last ones, and leave an incomplete line, which is skipped. The
-//! beginning of a finding and its event are in one line, so that neither is there without the other.
+//! After a header, each line is a [`HistoryChange`] as JSON. Lines are appended without a sync, which would compete
+//! with the databases' syncs. A power cut can therefore lose the last lines and leave an incomplete one, which is
+//! skipped. A finding's start and its event share one line, so that neither is stored without the other.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
@@ -14,32 +14,31 @@ use ovsdb_util::text::os_error_text;
 
 use super::remembered::{replace, warn};
 
-/// Name of the file, which is beside the databases.
+/// Name of the file, in the database directory.
 const NAME: &str = "ovn_ic_events.jsonl";
-/// The first line. Later versions may add members to the other lines, and keep this one.
+/// The first line. Later versions may add JSON members to the other lines without changing it.
 const HEADER: &str = "{\"format\":\"ovn-ic-db events\",\"version\":1}\n";
-/// Maximum number of bytes that are read. Of a larger file, these are the last ones.
+/// Maximum number of bytes that are read. Only the end of a larger file is read.
 const MAX_READ: u64 = 16 << 20;
-/// Number of bytes that may be appended. Then the file is written anew, without the events that are not kept.
+/// Number of bytes that may be appended before the file is rewritten without its old events.
 const MAX_APPENDED: u64 = 512 << 10;
 /// Time between two attempts to write after a failure, in milliseconds.
 const RETRY_INTERVAL: u64 = 10_000;
 
-/// The file.
 pub struct EventsFile {
     path: PathBuf,
     /// What the file contains, or will after the next successful write.
     history: History,
-    /// The size of the file. `None` if it must be written anew before lines are appended.
+    /// The size of the file. `None` if it must be rewritten before lines are appended.
     size: Option<u64>,
-    /// The size beyond which the file is written anew.
+    /// The size above which the file is rewritten.
     max_size: u64,
     /// Time of the last attempt to write, if it has failed. Only the first failure is logged.
     failed: Option<Timestamp>,
 }
 
 impl EventsFile {
-    /// Reads the file in a directory. What cannot be used is logged, and is gone after the next write.
+    /// Reads the file in `directory`. Unusable content is logged, and dropped by the next write.
     pub fn open(directory: &Path) -> EventsFile {
         let path = directory.join(NAME);
         let mut history = History::default();
@@ -65,7 +64,7 @@ impl EventsFile {
         &self.history
     }
 
-    /// Adds a change. It may be empty: then only what could not be written before is tried again.
+    /// Adds a change. An empty change only retries an earlier write that failed.
     pub fn write(&mut self, now: Timestamp, change: HistoryChange) {
         let line = (change != HistoryChange::default()).then(|| line(&change));
         if change.is_whole {
@@ -85,7 +84,7 @@ impl EventsFile {
         self.failed = written.is_err().then_some(now);
     }
 
-    /// Appends a line, or writes the file anew if it is too large or not as it was left.
+    /// Appends a line, or rewrites the file if it is too large or was changed externally.
     fn append(&mut self, line: &[u8]) -> io::Result<()> {
         let found = fs::metadata(&self.path).ok().filter(fs::Metadata::is_file);
         let size = found.map(|found| found.len());
@@ -114,7 +113,7 @@ fn length(bytes: &[u8]) -> u64 {
 }
 
 fn line(change: &HistoryChange) -> Vec<u8> {
-    // Strings and numbers always have a JSON form.
+    // Serializing strings and numbers cannot fail.
     let mut line = serde_json::to_vec(change).unwrap_or_default();
     line.push(b'\n');
     line
@@ -125,7 +124,7 @@ fn whole_text(history: &History) -> Vec<u8> {
     HEADER.bytes().chain(lines).collect()
 }
 
-/// Applies all lines that can be read. Returns the size of the file, or an error if it had anything else.
+/// Applies all readable lines. Returns the size of the file, or an error if any part of it was unusable.
 fn read(path: &Path, history: &mut History) -> io::Result<u64> {
     let found = fs::metadata(path)?;
     if !found.is_file() {
@@ -135,7 +134,7 @@ fn read(path: &Path, history: &mut History) -> io::Result<u64> {
     let skipped = file.seek(SeekFrom::Start(found.len().saturating_sub(MAX_READ)))?;
     let mut lines = BufReader::new(file.take(MAX_READ));
     let mut line = Vec::new();
-    // Even without the header, what can be read as a change is one.
+    // Apply every line that parses as a change, even if the header is missing.
     let (mut has_header, mut is_damaged) = (false, false);
     while lines.read_until(b'\n', &mut line)? > 0 {
         match serde_json::from_slice(&line) {

@@ -1,4 +1,4 @@
-//! The files of the view, which are written in the background. While their disk hangs, the observer keeps the changes.
+//! The view's files, which are written in the background. While their disk hangs, the observer buffers the changes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,11 +15,11 @@ use crate::hold::Hold;
 /// Time after which a write that has not returned is logged, and the free space counts as unknown.
 const HANG_TIME: Duration = Duration::from_secs(10);
 
-/// The file of events, the file of zones, and the free space beside them.
+/// The events file, the zones file, and the free space on their disk.
 pub struct Files {
     directory: PathBuf,
     files: Background<(EventsFile, RememberedFile)>,
-    /// What the file of zones had at startup, or was last given. `None` if there is nothing.
+    /// The contents of the zones file, as read at startup or last submitted for writing. `None` if there are none.
     remembered: Option<Remembered>,
     has_logged_hang: bool,
     /// The free bytes as they were last measured, and the next measurement.
@@ -46,7 +46,8 @@ impl Files {
         self.remembered.clone()
     }
 
-    /// Starts to write what has changed, unless the last write is still in progress. `zones` says when to write those.
+    /// Starts writing the changes, unless the last write is still in progress. `zones` selects when the zones file is
+    /// written.
     pub fn save(&mut self, now: Timestamp, observer: &mut Observer, hold: &Hold, zones: SaveZones) {
         let Some((_, file)) = self.files.idle() else {
             if self.files.busy_for() >= HANG_TIME && !self.has_logged_hang {
@@ -93,7 +94,7 @@ impl Files {
     }
 }
 
-/// When the file of zones is written.
+/// When the zones file is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SaveZones {
     Never,

@@ -1,7 +1,7 @@
 //! Follows the commits of a database.
 //!
-//! The database's history has the recent commits with their clients. If it does not reach back to the last look, all
-//! changes since then are one commit without a client, before the recent ones.
+//! The database's history holds the recent commits and their clients. If it does not reach back to the last pass, all
+//! changes since then are reported as one commit without a client, followed by the recent commits.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -23,13 +23,13 @@ pub struct DatabaseFollower {
     service: Arc<Service>,
     database: IcDatabase,
     seen: Option<Seen>,
-    /// The changes by clients that are no `ovn-ic`, until they are taken.
+    /// Changes by clients other than `ovn-ic` that have not been taken yet.
     changes: Vec<ClientChange>,
-    /// The sequence number of the last of them, so that a commit that is read again is no second change.
+    /// The sequence number of the last such change, so that a commit that is read again is not reported twice.
     described: u64,
 }
 
-/// The version of the last look.
+/// The version seen in the last pass.
 struct Seen {
     version: Version,
     reader: RowReader,
@@ -52,7 +52,7 @@ impl DatabaseFollower {
         self.seen = None;
     }
 
-    /// Returns the changes by clients that are no `ovn-ic` among the commits that were read since the last call.
+    /// Returns the changes by clients other than `ovn-ic` that were read since the last call.
     pub fn take_client_changes(&mut self) -> Vec<ClientChange> {
         std::mem::take(&mut self.changes)
     }
@@ -62,8 +62,8 @@ impl DatabaseFollower {
         self.service.database(self.database.database()).is_some()
     }
 
-    /// Returns the commits since the last call, or all rows in one commit if the contents were loaded or replaced, or
-    /// have another schema. That can take long.
+    /// Returns the commits since the last call. If the contents were loaded or replaced, or the schema changed, returns
+    /// all rows in one commit, which can be slow.
     pub fn next_commits(&mut self, now: Timestamp) -> Vec<Commit> {
         let Some(database) = self.service.database(self.database.database()) else {
             // A member that joins another cluster has no data for a while.
@@ -107,8 +107,8 @@ impl DatabaseFollower {
                 recent.retain(|past| past.sequence <= version.sequence());
                 let mut commits = Vec::new();
                 if !is_complete {
-                    // The rows are those after the last commit, which the commits below then lead to once more. So the
-                    // clients of these are known.
+                    // Jump straight to the latest rows. The recent commits are then replayed on top: they end in the
+                    // same state, and reveal which clients made them.
                     let rows = changed_rows(&reader, &old.changes_to(version));
                     commits.extend(commit(now, None, rows));
                 }
@@ -120,8 +120,8 @@ impl DatabaseFollower {
         (Seen { version, reader }, commits)
     }
 
-    /// Returns all rows as they were before the commits of the history, and then these commits. So the clients are known
-    /// that have written between the start of the server and the first look.
+    /// Returns all rows as they were before the commits in the history, followed by those commits. This identifies the
+    /// clients that wrote between startup and the first pass.
     fn begin(
         &mut self,
         database: &Database,
@@ -198,7 +198,7 @@ fn replace(old: &Seen, version: &Version, now: Timestamp) -> (Seen, Vec<Commit>)
     (seen, commit(now, None, rows).into_iter().collect())
 }
 
-/// Returns a number that no session of the other database's service has.
+/// Maps a session ID to a number that is unique across both databases.
 pub fn session_number(database: IcDatabase, session: u64) -> u64 {
     let offset = match database {
         IcDatabase::Northbound => 0,

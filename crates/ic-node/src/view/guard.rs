@@ -1,4 +1,4 @@
-//! What the guards of this server add to its report, and tell the commands.
+//! The guard's part of this server's report, and its replies to the `guard` commands.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -76,11 +76,11 @@ impl Guards {
         })
     }
 
-    /// Returns the guard's part of this server's report, whose other parts are complete.
+    /// Returns the guard's part of this server's report. The other parts of `report` must be complete.
     pub fn report(&self, report: &MemberReport) -> GuardReport {
         let mut unguarded = BTreeSet::new();
         for ((_, server), database) in self.0.iter().zip(&report.databases) {
-            // Of a member that is not connected it is not known what it runs.
+            // Skip disconnected members, because it is unknown which program they run.
             let members = database.raft.iter().flat_map(|raft| &raft.members);
             let connected = members.filter(|member| !member.disconnected);
             let silent = server.guard.members_without_guard();

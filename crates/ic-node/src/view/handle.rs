@@ -15,7 +15,7 @@ use tokio::sync::{Notify, watch};
 
 use super::timestamp;
 
-/// Age from which a view counts as stopped. A new one is made each second.
+/// Age at which the view counts as stalled. Normally a new one is built every second.
 const MAX_AGE: Duration = Duration::from_secs(10);
 
 /// A cheap handle on the view of the interconnection.
@@ -27,11 +27,11 @@ struct Shared {
     current: Mutex<Current>,
     /// The number of the current view.
     changes: watch::Sender<u64>,
-    /// Notified when there is something to do before the next look.
+    /// Notified when there is work to do before the next scheduled pass.
     wake: Notify,
 }
 
-/// What was made at the last look.
+/// The results of the last pass.
 struct Current {
     view: Arc<View>,
     made: Instant,
@@ -41,7 +41,6 @@ struct Current {
 }
 
 impl InterconnectionHandle {
-    /// Creates the handle of an observer.
     pub(super) fn new(observer: Observer) -> InterconnectionHandle {
         let view = observer.view(timestamp());
         InterconnectionHandle(Arc::new(Shared {
@@ -57,10 +56,10 @@ impl InterconnectionHandle {
         }))
     }
 
-    /// Checks that views are still made. Nothing of one that has stopped may be shown, or reported to other members.
+    /// Checks that the view is still being updated. A stalled view must not be shown or reported to other members.
     ///
     /// # Errors
-    /// If the last view is too old. One that says that the server is starting stays true while large databases load.
+    /// If the last view is too old. A view that shows the server as starting stays valid while large databases load.
     pub fn check_current(&self) -> Result<(), String> {
         let current = self.0.current.lock();
         let age = current.made.elapsed();
@@ -88,7 +87,7 @@ impl InterconnectionHandle {
         self.observer().trace(timestamp(), from, to)
     }
 
-    /// Returns the events with higher numbers, oldest first.
+    /// Returns the events after `number`, oldest first.
     pub fn events_after(&self, number: u64) -> Vec<Event> {
         self.observer().events_after(number)
     }
@@ -99,7 +98,7 @@ impl InterconnectionHandle {
         self.0.wake.notify_one();
     }
 
-    /// Returns a number that grows whenever the view has changed in more than times and measured values.
+    /// Returns a counter that increases whenever the view changes, ignoring times and measurements.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.0.changes.subscribe()
     }
@@ -124,12 +123,11 @@ impl InterconnectionHandle {
         blocking::lock(&self.0.observer)
     }
 
-    /// Sets this server's report.
     pub(super) fn set_report(&self, report: MemberReport) {
         self.0.current.lock().report = report;
     }
 
-    /// Sets the view.
+    /// Sets the view, and notifies subscribers if it has changed.
     pub(super) fn set_view(&self, view: View) {
         let view = Arc::new(view);
         let mut current = self.0.current.lock();
@@ -141,7 +139,7 @@ impl InterconnectionHandle {
         }
     }
 
-    /// Waits until there is something to do before the next look.
+    /// Waits until there is work to do before the next scheduled pass.
     pub(super) async fn woken(&self) {
         self.0.wake.notified().await;
     }

@@ -5,7 +5,7 @@ use ic_view::format::sentence_list;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{JoinObstacle, MemberState, MemberStatus};
 
-/// Returns what a server waits for, or `None` if it has joined. A damaged file has a finding of its own.
+/// Returns what a server is waiting for, or `None` if it has joined. A damaged file has its own finding.
 pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {
     if member.state != MemberState::Joining || member.damage.is_some() {
         return None;
@@ -14,7 +14,7 @@ pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {
         let hosts = member.obstacles.iter().filter(|(_, it)| *it == wanted);
         Vec::from_iter(hosts.map(|(host, _)| host.clone()))
     };
-    // A server that runs from the file of `ovsdb-tool join-cluster` has connections instead of obstacles.
+    // A server started from a file made by `ovsdb-tool join-cluster` reports connections instead of obstacles.
     let lost = member.connections.iter().filter(|link| !link.connected);
     let mut unreachable = with(JoinObstacle::Unreachable);
     unreachable.extend(lost.map(|link| client_host(&link.address)));

@@ -29,9 +29,9 @@ pub const NAMES: &[&str] = &[
     EXPECTED,
 ];
 
-/// Number of texts that clients can record at once. Further ones are rejected.
+/// Maximum burst of events that clients can record. Further ones are rejected.
 const MAX_RECORDS: u32 = 20;
-/// Interval after which one more text can be recorded.
+/// Interval after which one more event can be recorded.
 const RECORD_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Deserialize)]

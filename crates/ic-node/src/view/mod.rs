@@ -1,8 +1,8 @@
-//! Feeds the observer of the interconnection with what happens in this server, and gives its view to others.
+//! Feeds this server's activity to the observer, and publishes the resulting view.
 //!
-//! A look happens once a second, and soon after each commit. It reads the new commits, the open sessions, this server's
-//! state and the answers of other members, and makes the view. All of that is on a blocking thread, and the pauses are
-//! much longer than the work, so that clients do not notice it.
+//! A pass (`Driver::look`) runs once a second, and soon after each commit. It reads the new commits, the open sessions,
+//! this server's state and the other members' replies, and builds the view. It runs on a blocking thread, and the
+//! pauses are much longer than the work, so that clients do not notice it.
 
 mod background;
 mod client_changes;
@@ -63,13 +63,13 @@ pub use self::methods::json;
 
 /// Time between two reports of this server, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;
-/// Maximum time for the last look, before the program ends.
+/// Timeout for the last pass when the program exits.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum number of events that are logged at once, and the time after which one more is.
+/// Maximum burst of logged events. After that, one more is logged per interval.
 const MAX_LOGGED_EVENTS: u32 = 500;
 const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What the program knows at its start.
+/// The inputs that are known at startup.
 pub struct InterconnectionConfig {
     /// Name and version of the program.
     pub program: &'static str,
@@ -83,7 +83,7 @@ pub struct InterconnectionConfig {
     pub shared_settings: BTreeMap<String, String>,
     /// The databases with their servers, the northbound one first.
     pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
-    /// The schema settings, and what became of conversions.
+    /// The schema settings and the outcome of conversions.
     pub schemas: Arc<Schemas>,
     /// The directory of the database files.
     pub directory: PathBuf,
@@ -95,7 +95,7 @@ pub struct InterconnectionConfig {
     pub nodes: Option<(String, BTreeSet<String>)>,
 }
 
-/// The running task.
+/// The task that keeps the view up to date.
 pub struct Interconnection {
     handle: InterconnectionHandle,
     stop: oneshot::Sender<()>,
@@ -125,7 +125,7 @@ impl Interconnection {
         self.handle.clone()
     }
 
-    /// Ends the task, and writes the file with what is kept over a restart.
+    /// Stops the task, and saves the state that must survive a restart.
     pub async fn close(self) {
         // The task has ended if the receiver is gone.
         let _ = self.stop.send(());
@@ -133,12 +133,12 @@ impl Interconnection {
     }
 }
 
-/// Does the work of each look.
+/// Performs each pass.
 struct Driver {
     handle: InterconnectionHandle,
     host: String,
     followers: Vec<DatabaseFollower>,
-    /// Whether each database had data at the last look.
+    /// Whether each database had data in the last pass.
     served: Vec<bool>,
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     sessions: SessionReader,
@@ -151,9 +151,9 @@ struct Driver {
     /// The leaders that this server's members knew at the last report.
     leaders: Vec<Option<String>>,
     client_ports: [u16; 2],
-    /// The sessions that made the commits of the last look.
+    /// The sessions whose commits the last pass read.
     writers: BTreeSet<u64>,
-    /// Whether clients that are not known yet may write soon: the last look found a new one, or no commit.
+    /// Whether unknown clients may write soon, because the last pass found a new writer or no commit at all.
     expects_writers: bool,
     nodes: BTreeSet<String>,
     /// The hosts of the members at the last report.
@@ -163,7 +163,8 @@ struct Driver {
     peers: Peers,
     files: Files,
     step: ClockStep,
-    /// Whether both databases have had data. Until then no file is written: a startup that fails must change nothing.
+    /// Whether both databases have had data. Until then no file is written, because a failed startup must change
+    /// nothing.
     has_started: bool,
     event_log_limit: LogRateLimiter,
 }
@@ -270,7 +271,8 @@ impl Driver {
             match answer {
                 PeerAnswer::Report(mut report) => {
                     self.spellings.apply(&mut report);
-                    // A cluster that `cluster recover` has replaced has the same mark, but other transactions.
+                    // Trust only current members: a cluster that `cluster recover` has replaced has the same mark, but
+                    // different transactions.
                     if let Some(known) = report.transactions_of_hold.take()
                         && self.members.contains(&host)
                     {
@@ -318,15 +320,15 @@ impl Driver {
         }
     }
 
-    /// Returns this server's report if it is time for one. Also determines the members to ask.
+    /// Returns this server's report if one is due. Also updates the set of members to poll.
     fn due_report(&mut self, now: Timestamp, disk_free: Option<u64>) -> Option<MemberReport> {
         let leaders = self
             .reporter
             .members()
             .map(|member| member.leader.map(|id| id.to_string()));
         let leaders: Vec<_> = leaders.collect();
-        // The exit status of `status` depends on the report, so a change of leader does not wait. Nor does the return
-        // of a member, which a rolling restart waits for.
+        // The exit status of `status` depends on the report, so report a leader change immediately. The same goes for a
+        // member's return, which a rolling restart waits for.
         let view = self.handle.view();
         let all_count = view.members.iter().all(|it| it.impairment.is_none());
         let is_steady = leaders == self.leaders && view.is_served() && all_count;
@@ -350,10 +352,11 @@ impl Driver {
         self.members = members.map(|it| self.spellings.of(it)).collect();
         let mut hosts: BTreeSet<String> = hosts.iter().map(|it| self.spellings.of(it)).collect();
         hosts.remove(&self.host);
-        // Until the files are read, it is not known whether the other members take only TLS.
+        // Until the files are read, it is unknown whether the other members accept only TLS.
         let mut accepts = self.servers.iter().map(|(_, server)| &server.accepts);
         if accepts.any(|it| it.load(std::sync::atomic::Ordering::Acquire)) {
-            // Zones also know the nodes that have yet to join. A cluster without zones may be the one that is astray.
+            // Zones also use the addresses of nodes that have not joined yet. But a cluster without zones may itself be
+            // the stray one, so it expects only its own members.
             let has_zones: bool = !self.members.is_empty() && !view.zones.is_empty();
             let expected: &BTreeSet<String> = if has_zones { &hosts } else { &self.members };
             self.peers.set_hosts(&hosts, expected);
@@ -392,7 +395,7 @@ impl Driver {
         }
     }
 
-    /// Starts to write what is kept over a restart: only the events, if this server lacks data.
+    /// Starts saving the state that must survive a restart. Saves only the events while this server lacks data.
     fn save(&mut self, now: Timestamp, zones: SaveZones) {
         let has_data = !self.served.contains(&false);
         self.has_started |= has_data;

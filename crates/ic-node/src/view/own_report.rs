@@ -1,4 +1,4 @@
-//! What this server knows of itself: its databases, its members of their clusters, its disk and its certificate.
+//! This server's report about itself: its databases, its Raft members, its disk and its certificate.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ use crate::open_files;
 pub struct OwnReporter {
     /// The server's address in its cluster, or `None` if the settings have none.
     address: Option<String>,
-    /// The name of this machine at the start of the server.
+    /// The machine's host name at startup.
     host_name: String,
     /// The parts of the report that never change.
     fixed: MemberReport,
@@ -69,7 +69,7 @@ impl OwnReporter {
 
     /// Returns the server's address in its cluster, or the host name of a standalone server.
     pub fn host(&self) -> String {
-        // The other members know this one as its file spells it.
+        // Prefer the spelling in the member's file, which is the one that the other members know.
         let member = self.members().find_map(|it| Host::of_address(&it.address));
         let member = member.map(|host| host.to_string());
         let address = member.or_else(|| self.address.clone());
@@ -96,8 +96,8 @@ impl OwnReporter {
         counts.sum()
     }
 
-    /// Returns the report, without the free space and what the observer adds, and with only those ports of members that the cluster itself
-    /// cannot reach.
+    /// Returns the report, without the free space and the observer's additions. Its list of unreachable ports contains
+    /// only Raft ports.
     pub fn report(&mut self, now: Timestamp) -> MemberReport {
         let handles: Vec<DatabaseHandle> = self
             .servers
@@ -216,13 +216,13 @@ fn election(now: Timestamp, handle: &DatabaseHandle) -> Option<Election> {
     })
 }
 
-/// Returns a path for a command that is typed in any directory.
+/// Makes a path absolute, so that a suggested command works from any directory.
 fn absolute(path: &Path) -> String {
     let absolute = std::path::absolute(path);
     ovsdb_util::text::path(absolute.as_deref().unwrap_or(path))
 }
 
-/// Returns what runs this server, as far as its environment shows it.
+/// Guesses from the environment how this server is deployed.
 fn deployment() -> Deployment {
     let is_set = |variable| std::env::var_os(variable).is_some();
     let markers = ["/.dockerenv", "/run/.containerenv"];
@@ -252,7 +252,7 @@ fn host_name() -> String {
     }
 }
 
-/// Returns the average rate of events in a minute.
+/// Converts a count per minute to a rate per second.
 fn per_second(in_minute: u64) -> f64 {
     f64::from(u32::try_from(in_minute).unwrap_or(u32::MAX)) / 60.0
 }

@@ -1,4 +1,4 @@
-//! Asks the other members of the cluster for their reports, and whether their client ports answer.
+//! Polls the other cluster members for their reports, and checks whether their client ports answer.
 //!
 //! Each member has a task with one connection to each of its client ports.
 
@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clock::{time_of_day, timestamp};
 
-/// Pause between two questions.
+/// Pause between two polls.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Time within which a member must answer, connecting included.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -34,9 +34,9 @@ const MAX_PEERS: usize = 64;
 /// The answer of a member.
 #[derive(Debug, Clone, PartialEq)]
 pub enum PeerAnswer {
-    /// Its report. That of another program or version only has a host, a program and a time.
+    /// Its report. For another program or an old version, it holds only the host, the program and the time.
     Report(Box<MemberReport>),
-    /// Why there is none.
+    /// The reason why it did not answer.
     Lost(String),
 }
 
@@ -47,7 +47,7 @@ struct PeerState {
     answer: Option<(Timestamp, PeerAnswer)>,
     /// Ports that do not answer, with reasons.
     unreachable: Vec<String>,
-    /// Whether zones would take a standalone server there for a member of this cluster.
+    /// Whether zones would mistake a standalone server at that address for a member of this cluster.
     is_expected: bool,
 }
 
@@ -64,7 +64,6 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Creates it without tasks.
     pub fn new(ports: [u16; 2]) -> Peers {
         Peers {
             ports,
@@ -77,7 +76,7 @@ impl Peers {
     /// Sets the hosts to ask, and those among them that must not run an empty standalone server. Must be called in a
     /// runtime.
     pub fn set_hosts(&mut self, hosts: &BTreeSet<String>, expected: &BTreeSet<String>) {
-        // The ports of others are unknown if this server has free ones.
+        // If this server uses ephemeral ports, the other members' ports are unknown.
         let is_known = !self.ports.contains(&0);
         let wanted: BTreeSet<&String> = match is_known {
             true => hosts.iter().take(MAX_PEERS).collect(),
@@ -106,7 +105,7 @@ impl Peers {
         }
     }
 
-    /// Returns the answers since the last call, with the members' clocks as they are now.
+    /// Returns the answers since the last call. Each report's time is advanced by the time since it arrived.
     pub fn take_answers(&self, now: Timestamp) -> Vec<(String, PeerAnswer)> {
         let mut states = self.states.lock();
         let answers = states.iter_mut().filter_map(|(host, state)| {
@@ -120,7 +119,7 @@ impl Peers {
         answers.collect()
     }
 
-    /// Returns the client ports that do not answer, as [`MemberReport::unreachable`] has them.
+    /// Returns the client ports that do not answer, in the format of [`MemberReport::unreachable`].
     pub fn unreachable(&self) -> Vec<String> {
         let states = self.states.lock();
         let ports = states.values().flat_map(|state| &state.unreachable);
@@ -195,7 +194,7 @@ impl PeerPort {
             match self.call("echo", "[]").await {
                 Err(error) => return PeerAnswer::Lost(reason(&error)),
                 Ok(_) if self.other_program.is_some() => return self.report_of_other_program(host),
-                // The connection is new, and so may be the program.
+                // The connection was reopened, so the program may have changed.
                 Ok(_) => {}
             }
         }
@@ -287,10 +286,10 @@ impl PeerPort {
     }
 }
 
-/// Connects to the first address that works. That is the one with TLS, unless it is not on yet at the member.
+/// Connects to the first address that works: the TLS one, unless the member has not enabled TLS yet.
 async fn connect_to_any(addresses: &[Address]) -> Result<Client, CallError> {
     let mut first_error = None;
-    // The rows of a database can bring keys while this server runs.
+    // Check on every attempt, because a database's rows can supply keys at runtime.
     let is_usable = |address: &&Address| match address {
         Address::Network {
             transport: Transport::Ssl,

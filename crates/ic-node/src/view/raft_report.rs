@@ -20,7 +20,7 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
     let leader = known().find(|server| Some(server.id) == member.leader);
     let last_index = member.log.end.saturating_sub(1);
     let mut members: Vec<RaftMember> = Vec::new();
-    // The first server at a host stands for it, so the one that runs comes first.
+    // The first server at a host represents that host, so sort the running one first.
     let mut servers: Vec<&ServerStatus> = known().collect();
     servers.sort_by_key(|it| {
         let is_absent: bool = it.id != member.server_id && !is_connected(member, it);
@@ -89,7 +89,7 @@ pub fn unreachable(member: &MemberStatus) -> Vec<String> {
         server.id == member.server_id
             || links.any(|link| link.dialled && link.connected && link.server == Some(server.id))
     };
-    // The address of a former ID is reached if that of the node's present server is.
+    // A former ID's address counts as reachable if the node's current server is reachable.
     let lost = member.servers.iter().filter(|server| {
         let host: String = client_host(&server.address);
         !(member.servers.iter()).any(|it| client_host(&it.address) == host && is_reached(it))

@@ -1,4 +1,4 @@
-//! Quantiles of the last minutes, from histograms that count since the start.
+//! Computes quantiles over the last few minutes from cumulative histograms.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,8 +21,7 @@ pub struct RecentDurations {
 }
 
 impl RecentDurations {
-    /// Returns the duration in milliseconds that 99 of 100 durations of the last minutes did not exceed. Returns `None`
-    /// if there were none.
+    /// Returns the 99th percentile of the last few minutes' durations, in milliseconds, or `None` if there were none.
     pub fn percentile_99(
         &mut self,
         now: Timestamp,
@@ -36,7 +35,7 @@ impl RecentDurations {
             }
         }
         let total = |counts: &Counts| counts[BUCKET_BOUNDS.len()];
-        // A member that has begun again counts from 0.
+        // The histograms restart from 0 when a member is restarted.
         if let Some((_, last)) = self.samples.back()
             && total(last) > total(&current)
         {
@@ -59,8 +58,7 @@ impl RecentDurations {
     }
 }
 
-/// Returns the duration in milliseconds that `percent` of the durations did not exceed, as if those of a bucket were
-/// distributed evenly.
+/// Returns a percentile in milliseconds, interpolating linearly within a bucket.
 fn quantile(counts: &Counts, percent: u64) -> Option<f64> {
     let total = counts[BUCKET_BOUNDS.len()];
     if total == 0 {
@@ -106,7 +104,7 @@ mod tests {
         }
         let fast = at(8, &histogram).expect("durations");
         assert!((0.5..=1.0).contains(&fast), "{fast}");
-        // The member has begun again.
+        // The member has restarted.
         assert_eq!(at(9, &Histogram::default()), None);
     }
 }

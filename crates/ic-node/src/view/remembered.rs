@@ -1,5 +1,5 @@
-//! The file with what the observer keeps over a restart: which hosts wrote which zones. The server works without it, so
-//! that a failure is only a warning.
+//! The file in which the observer remembers across restarts which hosts wrote which zones. The server works without it,
+//! so a failure is only a warning.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
@@ -13,14 +13,13 @@ use ic_view::view::Timestamp;
 use ovsdb_util::text::os_error_text;
 use serde_json::Value;
 
-/// Name of the file, which is beside the databases.
+/// Name of the file, in the database directory.
 const NAME: &str = "ovn_ic_zones.json";
 /// Minimum time between two writes, in milliseconds.
 const WRITE_INTERVAL: u64 = 10_000;
 /// Maximum size of the file, in bytes. A larger one is not read: 1,000 zones take less than 1 MiB.
 const MAX_SIZE: u64 = 64 << 20;
 
-/// The file.
 pub struct RememberedFile {
     path: PathBuf,
     /// Time of the last attempt to write.
@@ -81,7 +80,7 @@ impl RememberedFile {
     }
 }
 
-/// Logs that a file beside the databases cannot be used.
+/// Logs that a file in the database directory cannot be used.
 pub fn warn(path: &Path, reason: &str) {
     let db = IcDatabase::Southbound.short();
     tracing::warn!(db, "{}: {reason}", path.display());
@@ -113,7 +112,8 @@ fn write(path: &Path, remembered: &Remembered) -> anyhow::Result<()> {
     replace(path, &text, false).map_err(|error| anyhow::anyhow!(os_error_text(&error)))
 }
 
-/// Replaces a file, so that a reader never finds an incomplete one. With `sync`, that also holds after a power cut.
+/// Replaces a file atomically, so that a reader never finds an incomplete one. With `sync`, that also holds after a
+/// power cut.
 pub fn replace(path: &Path, text: &[u8], sync: bool) -> std::io::Result<()> {
     let new = path.with_added_extension("new");
     let written = (|| {
@@ -127,7 +127,7 @@ pub fn replace(path: &Path, text: &[u8], sync: bool) -> std::io::Result<()> {
         fs::rename(&new, path)
     })();
     written.inspect_err(|_| {
-        // An incomplete file takes room on a full disk.
+        // An incomplete file wastes space on a full disk.
         let _ = fs::remove_file(&new);
     })
 }

@@ -1,4 +1,4 @@
-//! Decides when the next look happens.
+//! Schedules the observer's passes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,17 +12,17 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Driver, SaveZones, timestamp};
 
-/// Minimum pause between two looks.
+/// Minimum pause between two passes.
 const MIN_PAUSE: Duration = Duration::from_millis(200);
-/// The pause is this many times as long as the look before it, within the other two limits.
+/// The pause is this many times as long as the preceding pass, clamped to the minimum and maximum.
 const PAUSE_FACTOR: u32 = 20;
-/// Maximum pause between two looks, which is also the pause without commits.
+/// Maximum pause between two passes, which is also the pause without commits.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// Pause between two readings of commits while new clients write. A database keeps the clients of its last 100 commits
-/// only, and a zone whose only commit is missed stays unknown.
+/// Pause between two reads of the commits while new clients are writing. A database remembers the clients of only its
+/// last 100 commits, and a zone whose only commit is missed stays unidentified.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
 
-/// Looks at the databases until `stopped` is ready.
+/// Runs passes until `stopped` is ready, and then saves the files.
 pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
     let Some(mut driver) = look_until(driver, stopped).await else {
         return;
@@ -40,7 +40,7 @@ async fn look_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> O
         .map(|(_, server)| Arc::clone(&server.service))
         .collect();
     loop {
-        // A commit during the look must also end the wait after it.
+        // Subscribe first, so that a commit during the pass also ends the wait that follows.
         let changed = next_commit(&services);
         let started = Instant::now();
         driver = work(driver, Driver::look).await?;
@@ -56,7 +56,7 @@ async fn look_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> O
             sleep(FOLLOW_PAUSE).await;
             driver = work(driver, Driver::follow).await?;
         }
-        // A database that is ready again shows at once.
+        // Poll faster while a database is unavailable, so that its recovery shows at once.
         let latest = if driver.handle.view().is_served() {
             ended + MAX_PAUSE
         } else {

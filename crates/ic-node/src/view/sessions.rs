@@ -1,4 +1,4 @@
-//! Finds the sessions of `ovn-ic` among those of all clients, and the clients that have left at once.
+//! Identifies the `ovn-ic` sessions among all client sessions, and the clients that disconnected right away.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ const SOUTHBOUND_TABLES: &[&str] = &["Availability_Zone", "Gateway", "Port_Bindi
 /// Errors of a transaction that has only lost a race.
 const RACES: &[&str] = &["timed out", "aborted", "not owner"];
 
-/// Maximum duration of a session that only checks the role. A longer one has watched it.
+/// Maximum duration of a session that only checks the server's role. A longer session counts as having stayed.
 const MAX_ROLE_CHECK_TIME: Duration = Duration::from_secs(6);
 
 /// Minimum duration of a session whose client is taken to have waited for a reply. An `ovn-ic` answers the first replies
@@ -54,7 +54,8 @@ impl SessionReader {
         for (database, server, _) in &self.servers {
             let open = server.service.open_sessions().into_iter();
             let open = open.filter(|session| is_ovn_ic(*database, &session.behavior));
-            // Only an enforced rule is evidence. Before that it may be wrong, which `guard enforce` has to notice.
+            // Only an enforced rule is evidence of a session's zone. Until then the rule may be wrong, which
+            // `guard enforce` must be able to detect.
             let is_enforced = server.guard.rules().mode() == Mode::Enforce;
             sessions.extend(open.map(|session| {
                 let caller = is_enforced.then(|| server.guard.identity_of(session.id));
@@ -70,7 +71,8 @@ impl SessionReader {
         sessions
     }
 
-    /// Returns the visits that have ended since the last call, and records those that are failures of their hosts.
+    /// Returns the visits that have ended since the last call. Records a host failure for each session that missed a
+    /// reply.
     pub fn visits(&mut self, now: Timestamp) -> Vec<Visit> {
         let mut visits = Vec::new();
         for (database, server, read) in &mut self.servers {
@@ -87,8 +89,9 @@ impl SessionReader {
     }
 }
 
-/// Returns whether a client has left long after the server had answered its first monitor, without going on. A client
-/// that has read the answer either asks for the database or leaves at once. One that waits only sends a probe.
+/// Returns whether a client disconnected long after the server answered its first monitor request, without a further
+/// request. A client that has read the reply either monitors the database or disconnects at once. A client that is
+/// still waiting sends only a probe.
 fn has_missed_reply(database: IcDatabase, session: &ClientSession) -> bool {
     let behavior: &Behavior = &session.behavior;
     behavior.has_accepted_role.is_some()
@@ -98,7 +101,7 @@ fn has_missed_reply(database: IcDatabase, session: &ClientSession) -> bool {
         && session.host != LOCAL_SOCKET
 }
 
-/// Returns what an ended session shows about its client's opinion of this server, or `None` if it shows nothing.
+/// Returns whether an ended session's client accepted or rejected this server, or `None` if the session does not tell.
 fn visit(database: IcDatabase, session: ClientSession, time: Timestamp) -> Option<Visit> {
     let behavior = &session.behavior;
     let is_other_client = behavior.monitor(server_database::NAME).is_none();
@@ -147,7 +150,7 @@ fn time_of(now: Timestamp, instant: Instant) -> Timestamp {
     now.saturating_sub(milliseconds(instant.elapsed()))
 }
 
-/// Returns whether a session is one of an `ovn-ic`.
+/// Returns whether a session belongs to an `ovn-ic`.
 ///
 /// `ovsdb-client` and the libraries for Go and Python choose other monitor IDs, a relay lists no columns, and
 /// `ovn-ic-sbctl` is not change-aware.
@@ -170,7 +173,7 @@ fn describe(
     zones: Vec<String>,
 ) -> Session {
     let behavior = &session.behavior;
-    // Each transaction of an ovn-ic has a comment with such a line.
+    // Every ovn-ic transaction has a comment with an `AZ NAME` line.
     let mut lines = behavior.comment.lines();
     let claimed_zone = lines.find_map(|line| line.strip_prefix("AZ "));
     let rejection = behavior.rejection.as_ref();

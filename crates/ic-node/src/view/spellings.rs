@@ -1,5 +1,5 @@
-//! One spelling for each node in the view. The settings, the members of the two databases and the reports of other
-//! nodes may each have a node's name or its IP address.
+//! Picks one spelling for each node in the view. The settings, the two databases' members and other nodes' reports may
+//! each refer to a node by name or by IP address.
 
 use ic_observer::reports::member::MemberReport;
 use ovsdb_net::address::Host;
@@ -10,7 +10,7 @@ use ovsdb_net::names;
 pub struct Spellings(pub Vec<Host>);
 
 impl Spellings {
-    /// Returns the spelling of a host that is shown.
+    /// Returns the canonical spelling of a host.
     pub fn of(&self, text: &str) -> String {
         let first = |host: Host| self.0.iter().find(|it| names::is_same_host(it, &host));
         let first = Host::parse(text).and_then(first);
@@ -24,7 +24,7 @@ impl Spellings {
         node.is_name().then(|| node.to_string())
     }
 
-    /// Changes the nodes in a report to the spellings that are shown.
+    /// Rewrites the nodes in a report to their canonical spellings.
     pub fn apply(&self, report: &mut MemberReport) {
         for failure in report.clients.iter_mut().flat_map(|it| &mut it.failures) {
             failure.node_name = self.name_of(&failure.host);

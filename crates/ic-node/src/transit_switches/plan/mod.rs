@@ -1,5 +1,5 @@
-//! Plans the changes to generated transit switches: from the existing rows and the settings to the text of a
-//! transaction for the northbound database. This module does not access the database itself.
+//! Plans the changes to generated transit switches: turns the existing rows and the settings into a northbound
+//! transaction. This module does not access the database itself.
 //!
 //! Each plan contains `wait` operations (RFC 7047 5.2.6). If a client has changed one of the rows meanwhile, the
 //! transaction fails as a whole, and the caller makes a new plan.
@@ -14,7 +14,7 @@ use uuid::Uuid;
 /// Mark of generated switches in `external_ids`. Only marked switches are deleted, and Kube-OVN controllers since
 /// v1.15.3 ignore all others.
 const VENDOR: (&str, &str) = ("vendor", "kube-ovn");
-/// Key in `external_ids` of the subnet for the routers at a switch.
+/// The `external_ids` key that holds the subnet for the routers attached to a switch.
 const SUBNET: &str = "subnet";
 /// Namespace of the UUIDs that are derived from the names of switches. It must never change.
 const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_6645_6646);
@@ -24,9 +24,7 @@ const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_664
 pub struct TransitSwitch {
     /// The `_uuid` of the row as text.
     pub uuid: String,
-    /// Its name.
     pub name: String,
-    /// Its `external_ids`.
     pub external_ids: BTreeMap<String, String>,
 }
 
@@ -75,8 +73,9 @@ impl SwitchPlan {
     }
 
     fn add(&mut self, name: &str, subnet: &str, present: &[TransitSwitch]) {
-        // Kube-OVN rebuilds its zone if the switches come in another order, and that follows their UUIDs. So a server that
-        // has lost its files makes the same ones. A switch that was renamed may have the UUID still.
+        // Kube-OVN rebuilds its zone if the order of the switches changes, and that order depends on their UUIDs.
+        // Derive the UUID from the name, so that a server that has lost its files recreates the same ones. A renamed
+        // switch may still be using that UUID.
         let uuid = generated_uuid(name).to_string();
         let uuid = match present.iter().any(|switch| switch.uuid == uuid) {
             true => String::new(),
@@ -149,8 +148,8 @@ impl SwitchPlan {
 
 /// Plans to mark the switches that earlier versions of Kube-OVN created without a mark.
 ///
-/// They are recognized by name and subnet. As an administrator can have chosen the same, a switch that `TS_NUM` would
-/// then delete is not marked.
+/// They are recognized by name and subnet. Because an administrator may have chosen the same values, a switch is not
+/// marked if `TS_NUM` would then delete it.
 pub fn plan_marks(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> SwitchPlan {
     let limit = match wanted {
         DesiredSwitches::Number { count, .. } => *count,
