@@ -1,8 +1,8 @@
-//! Converts between the observer's times and times of day.
+//! Converts between the observer's clock and wall-clock time.
 //!
-//! The observer's clock begins at the time of day and is monotonic, so that a step of the system clock changes no
-//! duration. Times that leave the observer are converted by the clock as it is now: a step usually corrects the clock,
-//! and readers compute ages as differences of times.
+//! The observer's clock starts at the wall-clock time and is monotonic, so a step of the system clock does not change
+//! any duration. Times that leave the observer are converted with the current offset, because a step usually corrects
+//! the clock, and readers compute ages by subtracting times.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use ic_view::view::{Connection, Refusal, Timestamp, Trace, View};
 use crate::reports::clients::ClientReport;
 use crate::reports::member::MemberReport;
 
-/// The time of day less the time of the observer's clock, in milliseconds: the sum of all steps since startup.
+/// Wall-clock time minus the observer's time, in milliseconds: the sum of all clock steps since startup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClockStep(pub i64);
 
 impl ClockStep {
-    /// Returns the time of day for a time of the observer. 0 stands for an unknown time, and stays.
+    /// Converts an observer time to wall-clock time. 0 means unknown, and is left unchanged.
     pub fn apply(self, time: Timestamp) -> Timestamp {
         match time {
             0 => 0,
@@ -32,14 +32,14 @@ impl ClockStep {
         value
     }
 
-    /// Returns the step that converts times of day to those of the observer.
+    /// Returns the inverse step, which converts wall-clock times to observer times.
     pub fn reversed(self) -> ClockStep {
         ClockStep(self.0.saturating_neg())
     }
 }
 
-/// A value with times that a server has measured. Dates from elsewhere, such as that of a certificate or an acceptance,
-/// are not among them. Neither are those of events, which have their own rule.
+/// A value that contains times measured by a server. This excludes external dates, such as those of a certificate or an
+/// acceptance, and event times, which the event log adjusts itself.
 pub trait HasTimes {
     fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp));
 }

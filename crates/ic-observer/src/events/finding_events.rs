@@ -1,4 +1,4 @@
-//! The beginning and the end of findings, as events.
+//! Generates events when findings begin and end.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,14 @@ use ic_view::view::{Finding, Subject, Timestamp};
 use super::history::{MAX_OPEN_FINDINGS, OpenFinding};
 use crate::verdict::tracker::Tracker;
 
-/// More findings that begin or end at the same time are one event, so that they do not displace all other events.
+/// If more findings than this begin or end at once, they share one event, so that they do not displace all other
+/// events.
 const MAX_SINGLE_EVENTS: usize = 20;
 
-/// The findings whose beginning has been told, and whose end has not.
+/// Tracks the open findings: those with a "began" event but no "ended" event yet.
 #[derive(Debug, Default)]
 pub struct FindingEvents {
-    /// Each with when its issue was last seen: `None` if that was before the observer's start.
+    /// The open findings, each with the time its issue was last seen. `None` if that was before the observer started.
     open: BTreeMap<String, (OpenFinding, Option<Timestamp>)>,
     /// What has changed since the last call of [`FindingEvents::take_changes`].
     changes: BTreeMap<String, Option<OpenFinding>>,
@@ -26,7 +27,7 @@ pub struct FindingEvents {
 pub type FindingEvent = (Timestamp, String, Text);
 
 impl FindingEvents {
-    /// Creates it with the findings that were open before a restart.
+    /// Creates the state from the findings that were open before a restart.
     pub fn with_open(findings: &BTreeMap<String, OpenFinding>) -> FindingEvents {
         let findings = findings.iter();
         FindingEvents {
@@ -37,14 +38,14 @@ impl FindingEvents {
         }
     }
 
-    /// Forgets which findings were seen, for an observer that starts again and needs time to find them.
+    /// Forgets when the findings were seen, because a restarted observer needs time to detect them again.
     pub fn start_again(&mut self) {
         self.open.values_mut().for_each(|(_, seen)| *seen = None);
     }
 
-    /// Returns the findings that have begun since the last call. `own` is the subject of those that have none.
+    /// Returns events for the findings that have begun since the last call. `own` is the default subject.
     pub fn began(&mut self, now: Timestamp, own: &str, tracker: &Tracker) -> Vec<FindingEvent> {
-        // Nothing takes them while the file of events hangs.
+        // Limit the backlog: nothing takes the changes while a write to the events file hangs.
         if self.changes.len() > MAX_OPEN_FINDINGS {
             self.changes.clear();
             self.has_dropped_changes = true;
@@ -70,8 +71,8 @@ impl FindingEvents {
         summarize(now, own, "began", events)
     }
 
-    /// Returns the findings that have ended since the last call. While `is_start`, those of before the start are kept:
-    /// it takes time to find some of them again.
+    /// Returns events for the findings that have ended since the last call. While `is_start` is true, findings from the
+    /// previous run stay open, because some take time to detect again.
     pub fn ended(
         &mut self,
         now: Timestamp,
@@ -123,7 +124,7 @@ fn event(time: Timestamp, key: &str, verb: &str, open: OpenFinding) -> FindingEv
     (time, open.subject, text!("{}{}", what, open.what))
 }
 
-/// Returns the events, or one with their number if there are too many.
+/// Returns the events, or a single event with their count if there are too many.
 pub fn summarize(
     now: Timestamp,
     own: &str,

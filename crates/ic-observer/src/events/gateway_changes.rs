@@ -1,4 +1,4 @@
-//! What has happened to the gateways of a zone: they come, go, and take ports over.
+//! Events for a zone's gateways: additions, removals, and ports that move between them.
 
 use std::collections::HashMap;
 
@@ -39,7 +39,7 @@ fn by_chassis(zone: &Zone) -> HashMap<&str, &Gateway> {
     gateways.map(|it| (it.chassis.as_str(), it)).collect()
 }
 
-/// Returns an event for each port that was there before, and is bound to another gateway or to none.
+/// Returns an event for each existing port whose gateway has changed.
 fn bindings(before: &[Port], after: &[Port]) -> Vec<Text> {
     let former: HashMap<(&str, &str), Option<&str>> = before
         .iter()
@@ -64,7 +64,7 @@ fn bindings(before: &[Port], after: &[Port]) -> Vec<Text> {
 mod tests {
     use super::*;
 
-    /// Returns a zone from its gateways, as chassis, host and address, and the gateway of its port.
+    /// Builds a zone from its gateways (chassis, host, address) and the gateway of its port.
     fn zone(gateways: &[[&str; 3]], active: Option<&str>) -> Zone {
         let gateways = gateways.iter().map(|[chassis, host, address]| Gateway {
             chassis: (*chassis).to_owned(),

@@ -1,4 +1,4 @@
-//! The events that outlive a restart, and the findings whose beginning they have told.
+//! The history that survives a restart: the events and the open findings.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::wording;
 
-/// Maximum number of open findings. The beginning of a further one is not told until others have ended.
+/// Maximum number of open findings. A further finding gets no "began" event until others have ended.
 pub const MAX_OPEN_FINDINGS: usize = 1_000;
 
-/// Maximum number of an event, which is a time in milliseconds. An event with a larger one is dropped as damaged, as the
-/// numbers after it could not grow.
+/// Maximum event number, which is a time in milliseconds. An event with a larger number is dropped as damaged, because
+/// it could leave no room for later numbers.
 const MAX_NUMBER: u64 = 1 << 48;
 
-/// A finding whose beginning is an event, and whose end is not.
+/// A finding that has a "began" event but no "ended" event yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OpenFinding {
@@ -25,7 +25,7 @@ pub struct OpenFinding {
     pub what: Text,
 }
 
-/// What is added to a history at once. This form is stored data, which every later version must read.
+/// One atomic addition to a history. This is a storage format, which every later version must be able to read.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HistoryChange {
@@ -63,7 +63,7 @@ impl History {
                 self.events.pop_front();
             }
         }
-        // The ends make room for the beginnings.
+        // Remove ended findings first, to make room for new ones.
         let changed = &change.findings;
         self.findings.retain(|key, _| !changed.contains_key(key));
         for (key, finding) in change.findings {
@@ -76,7 +76,7 @@ impl History {
         }
     }
 
-    /// Returns changes that make this history from an empty one. Each is small, so that damage costs little.
+    /// Returns changes that rebuild this history from an empty one. Each is small, so that a damaged line loses little.
     pub fn changes(&self) -> impl Iterator<Item = HistoryChange> {
         let findings = self.findings.iter().map(|(key, finding)| HistoryChange {
             findings: [(key.clone(), Some(finding.clone()))].into(),
@@ -89,7 +89,7 @@ impl History {
     }
 }
 
-/// Number of events that are kept. Older ones are dropped, and are in the log.
+/// Number of events that are kept. Older ones remain only in the log.
 pub const MAX_EVENTS: usize = 500;
 
 /// Maximum length of a subject or a part of a text, in characters.
@@ -98,7 +98,7 @@ const MAX_TEXT: usize = 300;
 /// Maximum length of a whole text, in characters. The parts beyond it are left out.
 pub const MAX_WHOLE_TEXT: usize = 600;
 
-/// Cuts the texts of an event, which users choose, to their maximum length.
+/// Truncates an event's texts, which contain user-chosen names.
 pub fn shorten_event(subject: &mut String, what: &mut Text) {
     wording::shorten(subject, MAX_TEXT);
     // A text that was read from a file has one part.

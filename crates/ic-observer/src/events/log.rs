@@ -1,4 +1,4 @@
-//! The list of what has happened.
+//! The log of recent events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,38 +11,38 @@ use super::history::{History, MAX_EVENTS, shorten_event};
 use crate::clock_step::ClockStep;
 use crate::time::Time;
 
-/// Maximum number of events about one subject in [`LIMIT_TIME`]. The others are counted, and one event has their number.
+/// Maximum number of events per subject within [`LIMIT_TIME`]. Further ones are counted and summarized in one event.
 const MAX_PER_SUBJECT: u32 = 30;
 
 /// See [`MAX_PER_SUBJECT`].
 const LIMIT_TIME: Duration = Duration::from_secs(600);
 
-/// Maximum number of subjects that are limited one by one. Beyond it, all others share a limit.
+/// Maximum number of subjects with their own rate limit. All further subjects share one.
 const MAX_SUBJECTS: usize = 2_000;
 
 /// Maximum difference between the times of an event and its repetition.
 const REPETITION_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// What has happened lately. It is told the observer's times, and keeps times of day.
+/// The recent events. Takes observer times, and stores wall-clock times.
 #[derive(Debug, Default)]
 pub struct EventLog {
     events: VecDeque<Event>,
     last_number: u64,
     /// The number up to which [`EventLog::take_new`] has returned events.
     taken: u64,
-    /// The same for [`EventLog::take_unsaved`].
+    /// The number up to which [`EventLog::take_unsaved`] has returned events.
     saved: u64,
     /// The number of the last event of a former observer in this process, or 0 if there was none.
     inherited: u64,
-    /// The number of the last event of before the restart, or 0 if there was none.
+    /// The number of the last event from the previous run, or 0 if there was none.
     restored: u64,
-    /// Whether events have changed their times since [`EventLog::take_has_moved`] was last called.
+    /// Whether event times have been adjusted since [`EventLog::take_has_moved`] was last called.
     has_moved: bool,
     pub(crate) step: ClockStep,
     limits: BTreeMap<String, Limit>,
 }
 
-/// How many events there were about a subject.
+/// The rate limit state for one subject.
 #[derive(Debug)]
 struct Limit {
     began: Timestamp,
@@ -51,7 +51,7 @@ struct Limit {
 }
 
 impl EventLog {
-    /// Creates it with the events of before a restart, which are logged and saved already.
+    /// Creates a log with the events from the previous run, which have already been logged and saved.
     pub fn with_history(history: &History) -> EventLog {
         let last_number = history.events.back().map_or(0, |event| event.number);
         EventLog {
@@ -64,8 +64,8 @@ impl EventLog {
         }
     }
 
-    /// Moves the events since the restart along with the clock, so that they keep their ages and their order. Earlier
-    /// ones stay: a clock that was wrong at startup says nothing about them.
+    /// Shifts this run's events by the clock step, so that they keep their ages and order. Events from earlier runs are
+    /// not shifted: a clock that was wrong at startup says nothing about them.
     pub fn set_clock_step(&mut self, step: ClockStep) {
         let change = ClockStep(step.0.saturating_sub(self.step.0));
         self.step = step;
@@ -81,12 +81,12 @@ impl EventLog {
         }
     }
 
-    /// Returns whether events have changed their times since the last call.
+    /// Returns whether event times have been adjusted since the last call.
     pub fn take_has_moved(&mut self) -> bool {
         std::mem::take(&mut self.has_moved)
     }
 
-    /// Notes that the observer starts again. It reads the last commits once more, which must not repeat their events.
+    /// Records that the observer restarts. It will reread the last commits, which must not produce duplicate events.
     pub fn start_again(&mut self) {
         self.inherited = self.last_number;
     }
@@ -105,7 +105,7 @@ impl EventLog {
                 && event.time.apart(time_of_day) <= REPETITION_TOLERANCE
                 && (event.subject.as_str(), &event.what) == (subject, &what)
         };
-        // Numbers are times, so a later change cannot be a repetition.
+        // Event numbers are timestamps, so a change after the last inherited event cannot be a duplicate.
         if time_of_day <= self.inherited && self.events.iter().any(is_same) {
             return false;
         }
@@ -127,7 +127,7 @@ impl EventLog {
         true
     }
 
-    /// Reports how many events were left out, once their time is over.
+    /// Reports how many events were suppressed, once their rate limit period has ended.
     pub fn tick(&mut self, now: Timestamp) {
         let is_over = |limit: &Limit| now.since(limit.began) >= LIMIT_TIME;
         let mut over = Vec::new();
@@ -144,11 +144,11 @@ impl EventLog {
         }
     }
 
-    /// Adds an event that is never left out: a command, or a change of a connection or a member.
+    /// Adds an event that is not rate-limited: a command, or a change to a connection or a member.
     pub fn add(&mut self, now: Timestamp, time: Timestamp, subject: &str, mut what: Text) {
         let mut subject = subject.to_owned();
         shorten_event(&mut subject, &mut what);
-        // Numbers also grow over a restart, so that a client that asks for later events misses none.
+        // Numbers also increase across a restart, so that a client that asks for later events misses none.
         let next = self.last_number.saturating_add(1);
         self.last_number = next.max(self.step.apply(now));
         self.events.push_back(Event {
@@ -174,7 +174,7 @@ impl EventLog {
         self.after(after)
     }
 
-    /// Returns the events with larger numbers.
+    /// Returns the events after `number`.
     pub fn after(&self, number: u64) -> Vec<Event> {
         let events = self.events.iter();
         events
@@ -183,7 +183,7 @@ impl EventLog {
             .collect()
     }
 
-    /// Returns all events by time. An end that was noticed late stands where it belongs.
+    /// Returns all events sorted by time, so that an event that was noticed late appears where it happened.
     pub fn by_time(&self) -> Vec<Event> {
         let mut events = self.after(0);
         events.sort_by_key(|event| (event.time, event.number));

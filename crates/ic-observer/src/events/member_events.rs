@@ -1,11 +1,11 @@
-//! What has happened to the members and databases of the cluster.
+//! Events for changes to the cluster's members and databases.
 
 use std::collections::BTreeMap;
 
 use ic_view::text::{Text, text};
 use ic_view::view::{Database, Member};
 
-/// The members and databases as the last events have told.
+/// The state of the members and databases, as last reported in events.
 #[derive(Debug, Default)]
 pub struct MemberEvents {
     /// `None` until a leader was known.
@@ -25,13 +25,13 @@ struct MemberFacts {
     is_gone: bool,
     votes: bool,
     is_disk_full: bool,
-    /// Its note if it takes no entries for another reason.
+    /// The member's note, if it accepts no log entries for a reason other than a full disk.
     stall: Option<String>,
 }
 
 impl MemberEvents {
-    /// Returns what has happened since the last call, each with the host that it is about. `is_gone` tells whether a
-    /// member does not take part any more.
+    /// Returns the events since the last call, each with the host that it is about. `is_gone` returns whether a member
+    /// has stopped taking part.
     pub fn update(
         &mut self,
         own: &str,
@@ -40,7 +40,7 @@ impl MemberEvents {
         is_gone: impl Fn(&Member) -> bool,
     ) -> Vec<(String, Text)> {
         let mut events = Vec::new();
-        // A removed node knows nothing of the members any more. Its finding is the event.
+        // A removed node no longer knows anything about the members. Its finding already produces an event.
         if databases.iter().any(|database| database.removed) {
             return events;
         }
@@ -145,7 +145,7 @@ impl MemberEvents {
     }
 }
 
-/// Returns the hosts that lead databases which another host led before, with these databases.
+/// Returns the new leaders, each with the databases that it has taken over.
 fn new_leaders<'a>(
     before: &BTreeMap<String, String>,
     now: &'a BTreeMap<String, String>,

@@ -1,4 +1,4 @@
-//! The event log, and what is added to it.
+//! The event log and the sources of events.
 
 pub mod finding_events;
 mod gateway_changes;

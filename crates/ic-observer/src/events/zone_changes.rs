@@ -1,4 +1,4 @@
-//! What has changed in the zones' rows, as events: each one has the changes of a moment, not of a row.
+//! Events for changes to the zones' rows. Changes that occur close together are combined, not reported row by row.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::guard::GuardObserver;
 use crate::time::Time;
 use crate::wording;
 
-/// A zone that has not changed for so long has written all that belongs together.
+/// A zone's batch of changes counts as complete after this time without a change.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 
 /// Longest delay of an event while a zone keeps changing.
@@ -22,10 +22,10 @@ const MAX_DELAY: Duration = Duration::from_secs(15);
 /// Maximum number of subnets that an event names.
 const MAX_NAMED: usize = 3;
 
-/// What is said of a new zone.
+/// The event text for a new zone.
 const REGISTERED: &str = "registered";
 
-/// The zones whose rows have changed, as they were before.
+/// The previous state of each zone whose rows have changed.
 #[derive(Debug, Default)]
 pub struct ZoneChanges {
     zones: BTreeMap<RowId, ChangedZone>,
@@ -45,12 +45,12 @@ pub struct ZoneEvent {
     pub zone: String,
     pub time: Timestamp,
     pub what: Text,
-    /// Whether it says no more than that the zone is registered.
+    /// Whether the event only reports the zone's registration.
     pub is_registration: bool,
 }
 
 impl ZoneChanges {
-    /// Keeps a zone as it is, before its rows change.
+    /// Saves a zone's state before its rows change.
     pub fn begin(&mut self, contents: &Contents, time: Timestamp, zone: RowId) {
         let changed = self.zones.entry(zone).or_insert_with(|| ChangedZone {
             before: find(contents, zone),
@@ -60,8 +60,8 @@ impl ZoneChanges {
         changed.last = time;
     }
 
-    /// Returns what has happened to the zones that do not change any more. Those of which `is_contested` is true are left
-    /// for later: several clusters write them.
+    /// Returns the events for zones that have stopped changing. Defers zones for which `is_contested` is true, which
+    /// means that several clusters write them.
     pub fn finish(
         &mut self,
         now: Timestamp,
@@ -83,7 +83,7 @@ impl ZoneChanges {
             if !is_over || name.or(before).is_some_and(&is_contested) {
                 return true;
             }
-            // The rows of a restored database can have other UUIDs: such a zone is compared with the one of its name.
+            // The rows of a restored database can have different UUIDs, so match such a zone by name.
             let after = match (&changed.before, name) {
                 (None, Some(name)) if former.contains(name) => return false,
                 (Some(before), None) => contents.zone(&before.name),
@@ -152,7 +152,7 @@ fn compare(
     events.map(|what| (zone.name.clone(), what)).collect()
 }
 
-/// Returns the subnets that are advertised over more switches than before, those over the same ones together.
+/// Describes the subnets that are advertised over more switches than before, grouped by those switches.
 fn advertised(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
     let new = added(before, after);
     let texts = new.into_iter().map(|(switches, subnets)| {
@@ -162,7 +162,7 @@ fn advertised(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
     texts.collect()
 }
 
-/// Returns the subnets that are offered over fewer switches than before, after `verb`.
+/// Describes the subnets that are advertised over fewer switches than before. Each text starts with `verb`.
 fn lost(verb: &str, before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
     let left: BTreeSet<&str> = after.iter().map(|subnet| &*subnet.network).collect();
     let mut whole = Vec::new();
@@ -182,7 +182,7 @@ fn lost(verb: &str, before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
     texts
 }
 
-/// Returns what the second list has and the first one lacks: subnets by the switches that they are added to.
+/// Returns the subnets that gained switches between `before` and `after`, grouped by the added switches.
 fn added<'a>(before: &'a [Subnet], after: &'a [Subnet]) -> BTreeMap<Vec<&'a str>, Vec<&'a str>> {
     let before: HashMap<&str, &Vec<String>> = before
         .iter()

@@ -1,7 +1,7 @@
-//! The counters of `ovn-ic-nbctl --wait=sb`: zones that do not reach them, and zones that count past them.
+//! Watches the `ovn-ic-nbctl --wait=sb` counters for zones that lag behind them or count past them.
 //!
-//! While the counters of the two databases differ, each `ovn-ic` from OVN 24.03 on adds 1 to its zone's counter until
-//! that equals the northbound's. The last zone to arrive makes the two equal.
+//! While the two databases' counters differ, each `ovn-ic` from OVN 24.03 on increments its zone's counter until it
+//! equals the northbound counter. The last zone to get there makes the two databases' counters equal.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::reports::member::Sighting;
 use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
 
-/// A zone whose counter has not changed for this time does not count any more.
+/// A zone has stopped incrementing if its counter is unchanged for this long.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long zones must count past the northbound's counter before that is a finding.
+/// How long zones must count past the northbound counter before that is a finding.
 const RUNAWAY_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a zone may be late.
@@ -28,10 +28,10 @@ const LATE_GRACE: Duration = Duration::from_secs(15);
 /// How long a zone may take to answer a roll call. `doctor` waits for 5 s before it shows the findings.
 const SILENT_GRACE: Duration = Duration::from_secs(3);
 
-/// Maximum number of silent zones that have a command.
+/// Maximum number of silent zones for which a log command is suggested.
 const MAX_LOGS: usize = 3;
 
-/// The counters, and when each zone's has changed.
+/// The counters, and when each zone's counter last changed.
 #[derive(Debug, Default)]
 pub struct CounterWatch {
     counters: Counters,
@@ -40,7 +40,7 @@ pub struct CounterWatch {
 }
 
 impl CounterWatch {
-    /// Takes the present counters.
+    /// Records the current counters.
     pub fn update(&mut self, now: Timestamp, counters: Counters) {
         let former = std::mem::replace(&mut self.counters, counters);
         let former: HashMap<String, i64> = former.zones.into_iter().collect();
@@ -80,13 +80,13 @@ impl CounterWatch {
     }
 }
 
-/// Returns those of some zones that are connected, by an `ovn-ic` of a release that answers a roll call.
+/// Returns the zones in `names` that are connected through an `ovn-ic` release that answers roll calls.
 fn able_to_answer(names: &[String], zones: &ZoneList, sightings: &[Sighting]) -> Vec<String> {
     let mut able: HashMap<&str, bool> = HashMap::new();
     for sighting in sightings.iter().filter(|it| it.connected_since.is_some()) {
         *able.entry(&sighting.zone).or_insert(true) &= sighting.knows_roll_call;
     }
-    // Any session without a zone may be that of a zone without a session.
+    // An unidentified session (key `""`) may belong to any zone that has no known session.
     let zones = zones.named(names).filter(|zone| {
         matches!(zone.connection, Connection::Connected { .. })
             && able.get(zone.name.as_str()).or(able.get("")) == Some(&true)
@@ -142,7 +142,7 @@ fn runaway(counters: &Counters, zones: &[String]) -> Issue {
         "{}`nb_ic_cfg` in a loop",
         names(zones, " increments ", " increment ")
     );
-    // The zones' own counters are no target: they have moved on before a command is typed.
+    // Do not suggest a zone's own counter as the value: it will have moved on before the command is run.
     let remedy = text!(
         "Set the northbound counter to {} to match the southbound database.",
         reached

@@ -1,7 +1,8 @@
 //! Transit switches that were deleted, and the ports that the zones have lost with them.
 //!
-//! Each `ovn-ic` deletes its zone's copy of the switch with the ports on it, and does not make them again when the switch
-//! is back. The router's own port stays. The rows show none of this afterwards, so it is remembered.
+//! Each `ovn-ic` deletes its zone's copy of the switch together with the ports on it, and does not recreate the ports
+//! when the switch returns. The router's own port remains. The rows show none of this afterwards, so it is remembered
+//! here.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -33,10 +34,10 @@ const SKEW: Duration = Duration::from_secs(3);
 /// A zone may delete its port for this time after the switch is back.
 const REACTION_TIME: Duration = Duration::from_secs(30);
 
-/// A port that nothing has missed for this time is forgotten. A restore brings it back for a moment only.
+/// A port is forgotten once it has not been missing for this long. A restore brings it back only for a moment.
 const MEMORY: Duration = Duration::from_secs(60);
 
-/// How long a zone's controller may take to make a port again.
+/// How long a zone's controller may take to recreate a port.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// The switches whose deletion still matters.
@@ -47,7 +48,7 @@ pub struct DeletedSwitches {
     recent_ports: VecDeque<(String, LostPort)>,
 }
 
-/// A switch that was deleted. This form is stored data.
+/// A switch that was deleted. This is a storage format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DeletedSwitch {
@@ -57,7 +58,7 @@ pub struct DeletedSwitch {
     /// Its subnets, as its row had them.
     subnets: String,
     platform: Platform,
-    /// The change that has deleted it. `None` if no member has reported one.
+    /// The change that deleted it. `None` if no member has reported one.
     change: Option<ClientChange>,
     ports: Vec<LostPort>,
     /// When it was last missing in the northbound database.
@@ -68,26 +69,26 @@ pub struct DeletedSwitch {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct LostPort {
-    /// See [`Zone::id`]. Kube-OVN gives a zone another one when it makes its ports anew.
+    /// See [`Zone::id`]. Kube-OVN gives a zone a new ID when it recreates the zone's ports.
     zone: String,
     name: String,
     /// The addresses of the router's port behind it.
     mac: String,
     network: String,
-    /// When it was deleted, or has been back since. 0 while it is missed.
+    /// When the port was deleted, or when it stopped being missing. 0 while it is missing.
     #[serde(skip)]
     since: Timestamp,
 }
 
 impl DeletedSwitches {
-    /// Takes what was kept over a restart.
+    /// Restores the state that was saved before a restart.
     pub fn restore(&mut self, mut switches: Vec<DeletedSwitch>) {
         switches.truncate(MAX_SWITCHES);
         (switches.iter_mut()).for_each(|switch| switch.ports.truncate(MAX_PORTS));
         self.switches = switches;
     }
 
-    /// Takes changed rows, before `contents` has them.
+    /// Records changed rows. Must be called before they are applied to `contents`.
     pub fn commit(&mut self, time: Timestamp, contents: &Contents, rows: &[RowChange]) {
         let kept = std::cell::LazyCell::new(|| {
             let names = rows.iter().filter_map(|(_, row)| match row {
@@ -98,7 +99,7 @@ impl DeletedSwitches {
         });
         for (id, new) in rows {
             match contents.row(*id) {
-                // Incus deletes a switch with the last peering, and makes it again for the next one.
+                // Incus deletes a switch with the last peering, and recreates it for the next one.
                 Some(Row::Switch {
                     name,
                     is_router: false,
@@ -126,7 +127,7 @@ impl DeletedSwitches {
                     ..
                 }) if new.is_none() => {
                     let mut words = port_words(address);
-                    // Only the port of a router has a network.
+                    // Only a router port has a network address.
                     let (Some(mac), Some(network)) =
                         (words.next(), words.find(|it| parse_subnet(it).is_ok()))
                     else {
@@ -149,7 +150,8 @@ impl DeletedSwitches {
         }
     }
 
-    /// Returns an issue for each switch that zones miss a port on. `changes` are the recent ones at all members.
+    /// Returns an issue for each switch on which zones have lost a port. `changes` are all members' recent client
+    /// changes.
     pub fn issues<'a>(
         &mut self,
         now: Timestamp,
@@ -175,7 +177,7 @@ impl DeletedSwitches {
             switch.change = switch.change.take().or_else(|| deletions.next().cloned());
             let mut lost = Vec::new();
             switch.ports.retain_mut(|port| {
-                // A switch that stays away was meant to, unless that has cut the zone off.
+                // If the switch was not recreated, assume that the deletion was intended, unless it cut the zone off.
                 let zone = zones.get(port.zone.as_str()).filter(|zone| match exists {
                     true => zone.ports.iter().all(|it| it.switch != switch.name),
                     false => zone.ports.is_empty(),
@@ -199,8 +201,8 @@ impl DeletedSwitches {
         issues
     }
 
-    /// Returns the issue that the last switch was deleted, if zones seem to lack a gateway for that reason. Kube-OVN has
-    /// then registered them anew, and makes their ports by itself.
+    /// Returns an issue if the last switch was deleted and zones seem to lack a gateway as a result. Kube-OVN has then
+    /// registered them again, and will recreate their ports by itself.
     fn no_switch(&self, zones: &ZoneList) -> Option<Issue> {
         zones
             .iter()
@@ -224,7 +226,7 @@ impl DeletedSwitches {
 }
 
 impl DeletedSwitch {
-    /// Adds those of the deleted ports that were lost with the switch.
+    /// Adds the ports in `deleted` that were lost together with this switch.
     fn take_ports(&mut self, deleted: &VecDeque<(String, LostPort)>) {
         let times = self.time.minus(SKEW)..=self.missed.plus(REACTION_TIME);
         for (switch, port) in deleted {
@@ -295,8 +297,8 @@ impl DeletedSwitch {
         )
     }
 
-    /// Returns the commands that give the router's port its peer again. They fail as a whole if it has none with these
-    /// addresses.
+    /// Returns the commands that recreate the router port's peer on the switch. They fail as a whole if no router port
+    /// has these addresses.
     fn reconnection(&self, exists: bool, zone: &Zone, port: &LostPort) -> Vec<Command> {
         let (switch, name) = (shell_word(&self.name), shell_word(&port.name));
         let wait = match exists {
@@ -305,7 +307,7 @@ impl DeletedSwitch {
         };
         let mac = column_argument("mac", &port.mac);
         let network = shell_word(format!("networks{{>=}}\"{}\"", port.network));
-        // Without its ports, a zone of Kube-OVN may not look like one.
+        // Without its ports, a Kube-OVN zone can look like plain OVN.
         let may_be_kube_ovn = self.platform == Platform::KubeOvn && zone.platform == Platform::Ovn;
         let platform = if may_be_kube_ovn {
             Platform::Unknown

@@ -12,23 +12,22 @@ use crate::sessions::shortages::Shortage;
 use crate::sessions::zone_list::{ZoneList, row_id};
 use crate::wording;
 
-/// The beginning of the key of the finding that a zone is not connected.
+/// The key prefix of the finding that a zone is not connected.
 pub const GONE: &str = "gone";
 
 /// Maximum number of zones or hosts that a sentence names.
 const MAX_NAMES: usize = 3;
 
-/// What it means that a zone's `ovn-ic` is not connected.
+/// The effect of a disconnected `ovn-ic`.
 const EFFECT: &str = "The other zones keep their routes to this zone, and traffic may still flow. \
                       Route changes no longer propagate to or from this zone.";
 
-/// What it means that a zone's `ovn-ic` does not reach the northbound database.
+/// The effect of an `ovn-ic` that cannot reach the northbound database.
 const NORTHBOUND_EFFECT: &str = "The zone does not learn about new transit switches. An ovn-ic that starts \
                                  without this connection neither advertises nor learns routes.";
 
-/// Returns the finding that a zone is not connected, or `None` if it may be. `is_northbound_only` is whether its
-/// host has a session at that database, and none at the other. `failure` is how the connections of its host fail at
-/// present, if they do.
+/// Returns the finding that a zone is not connected, or `None` if it may be connected. `is_northbound_only` is whether
+/// its host has a northbound session but no southbound one. `failure` is its host's current connection failure, if any.
 pub fn not_connected(
     now: Timestamp,
     zone: &Zone,
@@ -43,7 +42,7 @@ pub fn not_connected(
         Northbound::Lost(_) => without_northbound(zone),
         _ => gone(&age(now, since), zone, presence, is_northbound_only),
     };
-    // A host whose connections fail has reached the port, so it must not be told to open it.
+    // A host whose connections fail has reached the port, so do not advise opening it.
     let is_told_to_open: bool = matches!(presence.northbound, Northbound::Lost(_))
         || (is_northbound_only && zone.possible_hosts.is_empty());
     if let Some((remedy, command)) = failure.and_then(unread_reply_remedy) {
@@ -115,7 +114,7 @@ fn without_northbound(zone: &Zone) -> Issue {
     issue
 }
 
-/// Returns how an `ovn-ic` that reaches only the other database gets to this one.
+/// Returns the remedy for an `ovn-ic` that reaches the other database, but not `side`.
 fn reach_remedy(platform: Platform, side: Side) -> Text {
     let (short, port) = match side {
         Side::Northbound => ("nb", 6645),
@@ -154,7 +153,7 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
     let platform = Platform::common(members().map(|zone| zone.platform));
     let hosts = listed(&shortage.hosts, |host| text!("{:address}", host), "and");
     let sessions = shortage.zones.len().saturating_sub(shortage.missing);
-    // No zone is in two shortages of the southbound database, and the northbound has one at most.
+    // The keys are unique: no zone is in two southbound shortages, and there is at most one northbound shortage.
     let first = members().next();
     let first = first.map(|zone| key_name(&zone.name, row_id(zone).unwrap_or_default()));
     let (kind, key, what, effect, evidence) = match shortage.side {

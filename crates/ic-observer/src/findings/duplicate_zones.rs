@@ -50,8 +50,8 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
     issue
 }
 
-/// The rows show the ports of one cluster at a time. If only those of the other one are named as Kube-OVN does it, the
-/// remedy would change with each write.
+/// Returns the platform, or `Unknown` if the clusters may differ. The rows show only one cluster's ports at a time, so
+/// if just one cluster uses Kube-OVN's port names, the remedy would otherwise change with each write.
 fn platform_of_twins(zone: &Zone) -> Platform {
     let mut ports = zone.writers.iter().flat_map(|writer| &writer.ports);
     let has_generated_name: bool =
@@ -63,9 +63,10 @@ fn platform_of_twins(zone: &Zone) -> Platform {
     }
 }
 
-/// Returns how one cluster gets another name. The rows of the old name belong to the cluster that keeps it, and whatever
-/// runs during the change takes them for its own: Kube-OVN's controller deletes them every second, also for
-/// `enable-ic: "false"`, and `ovn-ic` renames the zone. Neither knows the old name after a restart.
+/// Returns the instructions for renaming one of the clusters. The rows under the old name belong to the cluster that
+/// keeps it, but any program that runs during the rename treats them as its own: Kube-OVN's controller deletes them
+/// every second, even with `enable-ic: "false"`, and `ovn-ic` renames the zone. After a restart, neither remembers the
+/// old name.
 fn remedy(platform: Platform) -> Text {
     let kube_ovn = text!(
         "In one of the clusters, stop `ovn-ic-controller` first. Then change `az-name` and start the controller \

@@ -1,7 +1,7 @@
 //! Notices that a database keeps losing its leader.
 //!
-//! Only the winner of an election knows that it was no transfer. Members pass on what they have heard, so the count
-//! outlasts the restart of any of them.
+//! Only the winner of an election knows that it was not a leadership transfer. Members relay the elections that they
+//! have heard of, so the count survives the restart of any of them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,9 +17,9 @@ use crate::wording;
 /// How long an election counts, in minutes.
 const WINDOW_MINUTES: u64 = 10;
 const WINDOW: Duration = Duration::from_secs(WINDOW_MINUTES * 60);
-/// Number of elections of one database from which they are a finding. Killing three nodes in turn causes fewer.
+/// Number of elections for one database that triggers a finding. Killing three nodes in turn causes fewer.
 const MIN_ELECTIONS: usize = 4;
-/// Maximum number of elections that are kept. The oldest ones make room.
+/// Maximum number of elections that are kept. The oldest ones are dropped.
 const MAX_ELECTIONS: usize = 1_000;
 
 /// When the recent elections were won, by database and term.
@@ -29,8 +29,8 @@ pub struct Elections(BTreeMap<(String, u64), Timestamp>);
 impl Elections {
     /// Takes the elections out of a member's report.
     pub fn report(&mut self, now: Timestamp, report: &mut MemberReport) {
-        // Kept for longer than they count: each report makes an election seem a little later, so members could pass
-        // one back and forth for ever.
+        // Keep elections beyond the window: each report makes an election seem slightly later, so members could
+        // otherwise pass one back and forth forever.
         (self.0).retain(|_, time| now.since(*time) < 2 * WINDOW);
         let elections = std::mem::take(&mut report.elections).into_iter();
         for mut election in elections.take(MAX_ELECTIONS) {
@@ -48,7 +48,7 @@ impl Elections {
         }
     }
 
-    /// Returns the elections that count.
+    /// Returns the elections within the window.
     pub fn recent(&self, now: Timestamp) -> impl Iterator<Item = Election> {
         let all = self.0.iter();
         let recent = all.filter(move |(_, time)| now.since(**time) < WINDOW);

@@ -1,5 +1,5 @@
-//! Connections that have failed at any port of any member: as a part of the findings about a zone or node, and as a
-//! finding of their own.
+//! Reports connections that failed on any port of any member, both within findings about a zone or node and as a
+//! separate finding.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -17,18 +17,18 @@ use crate::time::Time;
 /// Maximum number of hosts in a report. Further ones are ignored.
 pub const MAX_HOSTS: usize = 1_024;
 
-/// Maximum number of hosts that are findings, and of those that another finding names.
+/// Maximum number of hosts that get their own finding, and of hosts that another finding names.
 const MAX_FINDINGS: usize = 20;
 const MAX_NAMED: usize = 3;
 
-/// A host keeps failing after so many failures over so many milliseconds.
+/// A host counts as failing persistently after this many failures over at least this long.
 const MIN_COUNT: u64 = 3;
 const MIN_DURATION: Duration = Duration::from_secs(20);
 
-/// A host has stopped trying after this time. OVN's programs pause for 8 s at most.
+/// A host that is silent for this long has stopped trying. OVN's programs back off for at most 8 s.
 const MAX_PAUSE: Duration = Duration::from_secs(20);
 
-/// The last failure of each host at any member, with the count of all members.
+/// Each host's last failure at any member, with the counts summed over all members.
 pub struct Failures<'a>(BTreeMap<&'a str, HostFailure>);
 
 impl<'a> Failures<'a> {
@@ -102,8 +102,8 @@ impl<'a> Failures<'a> {
         failing.take(MAX_FINDINGS).map(issue).collect()
     }
 
-    /// Adds to each issue how the hosts of its zones and nodes have failed last, unless that was before it. That goes
-    /// before the remedy, as a terminal shows no evidence.
+    /// Adds to each issue the last connection failure of its zones' and nodes' hosts, unless the failure predates the
+    /// issue. The text is prepended to the remedy, because the terminal does not show the evidence.
     pub fn add_to(&self, now: Timestamp, zones: &ZoneList, issues: &mut [Issue]) {
         if self.0.is_empty() {
             return;
@@ -138,13 +138,13 @@ fn is_of_node(failure: &HostFailure, node: &str) -> bool {
     failure.host == node || failure.node_name.as_deref() == Some(node)
 }
 
-/// Members report only the text of a reason.
+/// Matches on the text, because members report a reason only as text.
 fn is_at_raft_port(failure: &HostFailure) -> bool {
     failure.reason.ends_with("connected to a Raft port")
 }
 
-/// Returns what to do about a host that does not receive replies, or `None` for any other failure. The first large
-/// message of a session is the reply with the schemas, so this is how a path that drops large packets shows.
+/// Returns the remedy for a host that does not receive replies, or `None` for any other failure. The reply with the
+/// schemas is a session's first large message, so this is the symptom of a path that drops large packets.
 pub fn unread_reply_remedy(failure: &HostFailure) -> Option<(Text, Command)> {
     (failure.reason == HostFailure::UNREAD_REPLY).then(|| {
         let remedy: Text = text!(
@@ -156,7 +156,7 @@ pub fn unread_reply_remedy(failure: &HostFailure) -> Option<(Text, Command)> {
     })
 }
 
-/// Returns how a host has failed, and the remedy if the reason leaves only one.
+/// Describes a host's failure, and adds the remedy if the reason determines it.
 fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
     let (host, port, reason) = (&failure.host, failure.port, &failure.reason);
     let age = age(now, failure.last);

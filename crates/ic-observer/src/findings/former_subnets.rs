@@ -1,7 +1,7 @@
 //! The subnets that zones have stopped advertising, for the command that takes them off Kube-OVN's deny list.
 //!
-//! Emptying that list would need no memory, but would also publish subnets that are denied because of an overlap. The
-//! zone that has them would then withdraw its own.
+//! Emptying the whole list would need no history, but would also publish subnets that are denied because of an overlap.
+//! The other zone that has them would then withdraw its own.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +12,7 @@ use ic_view::kube_ovn;
 use ic_view::view::{FindingKind, Subject};
 use ipnet::IpNet;
 
-/// Maximum number of subnets of a zone. The one that was deleted first makes room.
+/// Maximum number of subnets per zone. The oldest deletion is dropped first.
 const MAX_SUBNETS: usize = 16;
 
 /// The last deleted subnets of each registered zone.
@@ -20,7 +20,7 @@ const MAX_SUBNETS: usize = 16;
 pub struct FormerSubnets(BTreeMap<RowId, VecDeque<IpNet>>);
 
 impl FormerSubnets {
-    /// Takes changed rows, before `contents` has them.
+    /// Records changed rows. Must be called before they are applied to `contents`.
     pub fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
         let deleted = rows
             .iter()
@@ -33,7 +33,7 @@ impl FormerSubnets {
         }
     }
 
-    /// Forgets removed zones, and replaces the placeholder in commands by the subnets that would cause no overlap.
+    /// Forgets removed zones, and replaces the placeholder in commands with the subnets that would cause no overlap.
     pub fn fill_in(&mut self, contents: &Contents, issues: &mut [Issue]) {
         self.0.retain(|zone, _| contents.row(*zone).is_some());
         for issue in issues

@@ -11,7 +11,7 @@ use ovsdb_util::text::shell_word;
 
 use super::disconnected_zones::{self, listed};
 
-/// Maximum number of gateways that are kept for a period. Further ones are not named.
+/// Maximum number of gateways recorded per period. Further ones are not named.
 const MAX_GATEWAYS: usize = 8;
 
 /// The recent gateways of a port, by chassis name.
@@ -25,7 +25,7 @@ pub struct GatewayMoves {
 }
 
 impl GatewayMoves {
-    /// Records the gateway that a commit has left the port with.
+    /// Records the port's gateway after a commit.
     pub fn add(&mut self, chassis: Option<String>) {
         if chassis.is_some() && chassis != self.last {
             if self.targets.len() < MAX_GATEWAYS {
@@ -42,8 +42,8 @@ impl GatewayMoves {
         self.rivals.len() > 1
     }
 
-    /// Returns the finding, or `None` unless the zone has several of the gateways at once. Two clusters under one name
-    /// also move the port, but delete each other's gateways.
+    /// Returns the finding, or `None` unless several of these gateways exist in the zone at the same time. Two clusters
+    /// with the same name also move the port, but they delete each other's gateways.
     pub fn issue(&self, zone: &Zone, port: &str) -> Option<Issue> {
         let gateways = zone
             .gateways
@@ -53,7 +53,8 @@ impl GatewayMoves {
         if hosts.len() < 2 {
             return None;
         }
-        // Names in this sentence are part of an acceptance, so it has the same ones as for any other loop.
+        // The names in this sentence are part of an acceptance's fingerprint, so use the same ones as for any other
+        // loop.
         let what = text!(
             "Port {:name} of {:name} keeps moving between gateways",
             port,

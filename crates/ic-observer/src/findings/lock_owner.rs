@@ -1,5 +1,5 @@
-//! The owner of the lock `ovn_ic_sb` that does not do its work. In the newest releases of OVN only that `ovn-ic` creates
-//! datapaths, and it keeps the lock for as long as it is connected.
+//! Detects an owner of the `ovn_ic_sb` lock that does not do its work. In the newest OVN releases, only that `ovn-ic`
+//! creates datapaths, and it keeps the lock for as long as it is connected.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::sessions::zone_list::ZoneList;
 /// How long a switch may lack its datapath.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// Returns the issue that the owner at `host` has not made the datapaths of `switches`, or `None` if there are none.
+/// Returns the issue that the lock owner at `host` has not created datapaths for `switches`, or `None` if the list is
+/// empty.
 pub fn issue(host: &str, switches: &[String], zones: &ZoneList) -> Option<Issue> {
     if switches.is_empty() {
         return None;

@@ -1,6 +1,6 @@
-//! Zones that are removed and registered again and again, so that no other finding about them lasts its delay.
+//! Detects zones that are removed and registered again so often that no other finding outlasts its grace period.
 //!
-//! Kube-OVN's controller does that each second while a change of its ConfigMap fails.
+//! Kube-OVN's controller does this every second while it fails to apply a ConfigMap change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use ic_view::view::{FindingKind, Subject, Timestamp};
 use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
 
-/// A zone that was not removed for this time is in no loop.
+/// A zone that has not been removed for this long is not in a loop.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
-/// Minimum number of removals. A change of the ConfigMap that works makes one or two.
+/// Minimum number of removals. A successful ConfigMap change causes one or two.
 const MIN_COUNT: u64 = 4;
 
 /// How long the removals must go on.
@@ -32,7 +32,7 @@ const MAX_ZONES: usize = 1_000;
 pub struct Registrations(BTreeMap<String, (u64, Timestamp, Timestamp)>);
 
 impl Registrations {
-    /// Takes changed rows, before `contents` has them.
+    /// Records changed rows. Must be called before they are applied to `contents`.
     pub fn commit(&mut self, time: Timestamp, contents: &Contents, rows: &[RowChange]) {
         for (id, _) in rows.iter().filter(|(_, row)| row.is_none()) {
             if let Some(Row::Zone { name }) = contents.row(*id)

@@ -1,7 +1,7 @@
-//! Zones whose transactions keep being rejected, with the value that another row has.
+//! Detects zones whose transactions keep being rejected, and names the value that conflicts with another row.
 //!
-//! An `ovn-ic` sends all its changes in one transaction. So one row that cannot be written holds back all others, and a
-//! transaction that succeeds shows that the trouble is over.
+//! An `ovn-ic` sends all its changes in one transaction. One row that cannot be written therefore blocks all others,
+//! and one successful transaction shows that the problem is over.
 
 use std::time::Duration;
 
@@ -22,32 +22,32 @@ const MIN_AGE: Duration = Duration::from_secs(8);
 /// Rejections count only if the transaction was repeated for this time.
 const MIN_DURATION: Duration = Duration::from_secs(2);
 
-/// Limits of the pause after which an `ovn-ic` has nothing to write any more. It repeats a transaction
-/// whenever it wakes, which its probes cause every 5 s unless they are set otherwise.
+/// Bounds for the pause after which an `ovn-ic` is assumed to have stopped retrying. It retries a transaction whenever
+/// it wakes up, which by default its probes cause every 5 s.
 const MIN_PAUSE: Duration = Duration::from_secs(15);
 const MAX_PAUSE: Duration = Duration::from_secs(150);
 
 /// Maximum number of characters of an error's text in a finding.
 const MAX_DETAILS: usize = 300;
 
-/// Two rows that a unique index does not allow, as the error's details describe them.
+/// A unique index violation, parsed from the error's details.
 #[derive(Debug, PartialEq, Eq)]
 struct Duplicate<'a> {
     table: &'a str,
     /// The values as a list in English: `geneve and "192.0.2.1"`.
     values: &'a str,
-    /// The columns, likewise.
+    /// The index's columns, in the same format.
     columns: &'a str,
     /// The row that has the values already. `None` if the transaction inserts both.
     holder: Option<RowId>,
 }
 
 impl Duplicate<'_> {
-    /// Reads the text that this server and `ovsdb-server` write. Returns `None` for any other.
+    /// Parses the error text of this server and of `ovsdb-server`. Returns `None` for any other text.
     fn parse(details: &str) -> Option<Duplicate<'_>> {
         let rest = details.strip_prefix("Transaction causes multiple rows in \"")?;
         let (table, rest) = rest.split_once("\" table to have identical values (")?;
-        // The values may contain anything, and what follows them does not.
+        // Split from the right: the values may contain anything, but the text after them cannot.
         let (values, rest) = rest.rsplit_once(") for index on column")?;
         let (columns, rows) = rest.split_once(".  ")?;
         let holder = rows.split(" row, with UUID ").find_map(|row| {
@@ -69,7 +69,7 @@ impl Duplicate<'_> {
     }
 }
 
-/// Returns whether the client still repeats its transaction.
+/// Returns whether the client is still retrying its transaction.
 pub fn is_current(now: Timestamp, rejection: &Rejection) -> bool {
     let duration = rejection.last.saturating_sub(rejection.first);
     let usual = Duration::from_millis(duration / rejection.count.saturating_sub(1).max(1));
@@ -77,7 +77,7 @@ pub fn is_current(now: Timestamp, rejection: &Rejection) -> bool {
     now.since(rejection.last) <= pause
 }
 
-/// Returns the finding about a session whose transactions are rejected, or `None` if that has not lasted yet.
+/// Returns the finding about a session whose transactions are rejected, or `None` if that has not lasted long enough.
 pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -> Option<Issue> {
     let rejection = &session.rejection;
     if rejection.last.since(rejection.first) < MIN_DURATION {
@@ -117,7 +117,7 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     let kind = FindingKind::WritesRejected;
     let mut issue = match zone {
         Some(zone) => disconnected_zones::issue(kind, "rejected", zone, what, remedy),
-        // Its first transaction would have registered it.
+        // The zone is not registered, because even its first transaction was rejected.
         None if !session.zone.is_empty() => {
             let key = key_of("rejected", &session.zone);
             let mut issue = Issue::critical(kind, key, what, remedy);
@@ -157,7 +157,7 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     issue
 }
 
-/// Returns what to do about an error, in words that lead up to its text.
+/// Returns the advice for an error, worded so that the error text can follow.
 fn advice(error: &str) -> Text {
     if error.starts_with("unknown column") || error.contains("No table named") {
         text!(
@@ -244,10 +244,10 @@ fn explain(
     }
 }
 
-/// Returns the commands that give a gateway of plain OVN another value for a table's index.
+/// Returns the commands that change the conflicting value on a plain OVN gateway.
 fn gateway_commands(table: &str, value: &str) -> Vec<String> {
     let set = "ovs-vsctl set Open_vSwitch . external_ids";
-    // The router's ports would stay bound to the old name, which is now that of another zone's gateway.
+    // Otherwise the router's ports would stay bound to the old name, which now means another zone's gateway.
     let rebind = |table: &str| {
         let old = column_argument("chassis_name", value);
         let find = format!("ovn-nbctl --bare --columns=_uuid find {table} {old}");
@@ -266,7 +266,7 @@ fn gateway_commands(table: &str, value: &str) -> Vec<String> {
     }
 }
 
-/// Returns the zone that has the values already, and its gateway if they are a gateway's.
+/// Returns the zone that already has the values, and the gateway if they belong to one.
 fn holder<'a>(
     duplicate: &Duplicate,
     zones: &'a ZoneList,

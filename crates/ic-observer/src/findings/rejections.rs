@@ -1,7 +1,7 @@
-//! Transactions that the southbound schema rejects again and again, while no session of an `ovn-ic` is known to send them.
+//! Detects repeated southbound constraint violations that cannot be attributed to an `ovn-ic` session.
 //!
-//! That is so if the client is another program, or at a member of an earlier version, which reports only a count. The
-//! zone is then known only by the rows that are missing. [`super::rejected_zones`] has the usual case.
+//! This happens if the client is another program, or is connected to a member of an earlier version, which reports only
+//! a count. The zone can then be identified only by its missing rows. [`super::rejected_zones`] handles the usual case.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub struct Rejections {
 }
 
 impl Rejections {
-    /// Takes the report of a member.
+    /// Records the violation count in a member's report.
     pub fn report(&mut self, now: Timestamp, report: &MemberReport) {
         self.counts
             .retain(|_, (time, _)| now.since(*time) <= MAX_PAUSE);
@@ -42,7 +42,7 @@ impl Rejections {
         }
     }
 
-    /// Forgets the rejections so far, as they are explained otherwise.
+    /// Forgets the rejections so far, because another finding explains them.
     pub fn forget_series(&mut self) {
         self.series = None;
     }

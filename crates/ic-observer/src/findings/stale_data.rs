@@ -1,11 +1,12 @@
-//! The finding about clients that keep leaving the leader. Only their own logs say why, so a restart depends on those.
+//! The finding about clients that keep disconnecting from the leader. Only their own logs say why, so the advice to
+//! restart them is conditional on those logs.
 
 use ic_view::finding::Issue;
 use ic_view::kube_ovn;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Platform, Zone};
 
-/// Maximum number of zones that have commands of their own. More share them.
+/// Maximum number of zones that get individual commands. Above it, one set of commands covers all zones.
 const MAX_NAMED: usize = 3;
 
 /// Returns the finding for a standalone server. It has no log index, so no client finds its data stale.

@@ -1,9 +1,9 @@
-//! Clients that connect and leave at once, again and again.
+//! Detects clients that repeatedly connect and immediately disconnect.
 //!
-//! OVN's programs read a member's role and log index first. They leave a follower that cannot hand them over. They leave the
-//! leader if they have seen a higher index before, which means that its data is older than theirs, or if they look for
-//! the other database at this port. The server cannot tell these two apart. A command that times out before the reply
-//! arrives sends the same requests, but leaves later.
+//! OVN's programs first read a member's role and log index. They leave a follower that cannot hand them over. They
+//! leave the leader if they have seen a higher index before, which means that its data is older than theirs, or if they
+//! expect the other database on this port. The server cannot tell these two cases apart. A command that times out
+//! before the reply arrives sends the same requests, but leaves later.
 //!
 //! Other clients that read the role and leave may need the leader too, or may only monitor a member.
 
@@ -29,7 +29,7 @@ pub const MAX_HOSTS: usize = 4_096;
 /// The longest pause of OVN's programs between two attempts. They try one member after the other.
 const BACKOFF: Duration = Duration::from_secs(8);
 
-/// Visits in this time after a change of leader are ignored: the roles were others when they began.
+/// Visits are ignored for this long after a leader change, because the roles were different when they began.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// A host has stopped trying after this time without a departure at any member.
@@ -41,11 +41,11 @@ const MIN_DEPARTURES: u64 = 3;
 /// Departures that include the leader count when they have gone on for this time.
 const MIN_STALE_TIME: Duration = Duration::from_secs(12);
 
-/// A client that refuses the leader leaves after two round trips. One that takes longer than this may have timed out:
-/// the shortest `--timeout` of OVN's commands is a second.
+/// A client that rejects the leader leaves after two round trips. One that takes longer than this may have timed out:
+/// the shortest `--timeout` of OVN's commands is one second.
 const MAX_REFUSAL_TIME: Duration = Duration::from_millis(800);
 
-/// Time in which the leader reports a client that a follower has just seen leave.
+/// How long the leader may take to report a client that has just left a follower.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// The recent visits at this member.
@@ -73,15 +73,15 @@ fn round(database: &Database) -> Duration {
 }
 
 impl Visits {
-    /// Takes the sessions that have ended.
+    /// Queues visits for the next tick.
     pub fn add(&mut self, visits: Vec<Visit>) {
         let room = MAX_HOSTS.saturating_sub(self.new.len());
         self.new.extend(visits.into_iter().take(room));
     }
 
-    /// Counts the new visits, by the role that this member has now.
+    /// Counts the new visits according to this member's current role.
     pub fn tick(&mut self, now: Timestamp, own: &str, databases: &[Database], members: &[Member]) {
-        // A member in trouble may have used up a client's timeout before the leader's session began.
+        // An impaired member may have used up the client's timeout before its session at the leader began.
         let is_delayed = |visit: &Visit| {
             let mut on_path = members
                 .iter()
@@ -132,7 +132,7 @@ impl Visits {
         is_delayed: bool,
         memory: Duration,
     ) {
-        // A client that is content with a follower says nothing about the others on its host.
+        // A client that stays on a follower says nothing about the other clients on its host.
         if visit.is_other_client && visit.has_stayed && !is_at_leader {
             return;
         }
@@ -152,7 +152,8 @@ impl Visits {
             return;
         }
         if is_at_leader && is_delayed && !visit.is_other_client {
-            // The client has found the leader. Some timeouts look like refusals by chance, so each cancels one.
+            // The client found the leader, and probably timed out. Some timeouts look like rejections by chance, so
+            // each recognized timeout cancels one departure.
             visits.stayed = Some(visit.time);
             visits.departures = visits.departures.saturating_sub(1);
             return;
@@ -174,8 +175,8 @@ impl Visits {
     }
 }
 
-/// Returns the findings about hosts whose clients do not stay. `visits` are those at all members, and `databases` are
-/// those whose leaders report theirs.
+/// Returns the findings about hosts whose clients do not stay connected. `visits` come from all members, and
+/// `databases` are the databases whose leaders report visits.
 pub fn issues<'a>(
     now: Timestamp,
     visits: impl Iterator<Item = &'a HostVisits>,
@@ -226,7 +227,7 @@ pub fn issues<'a>(
         };
         let platform = Platform::common(zones.iter().map(|zone| zone.platform));
         let mut issue = match cause {
-            // They are no zone's `ovn-ic`, so they explain nothing about a zone.
+            // These clients are not a zone's `ovn-ic`, so they explain nothing about a zone.
             Cause::OthersAtFollowers => return others_at_followers(clients, &databases, members),
             Cause::StaleData if is_clustered => {
                 stale_data::of_cluster(clients, &databases, &zones, hosts.len())
@@ -257,7 +258,7 @@ fn cause(now: Timestamp, visits: &[&HostVisits], round: Duration) -> Option<Caus
         return None;
     }
     let duration = last.since(first);
-    // Commands such as `ovn-ic-nbctl` pass the followers too, and then stay at the leader.
+    // Commands such as `ovn-ic-nbctl` also try the followers first, but then stay connected to the leader.
     let stayed = visits.iter().filter_map(|visits| visits.stayed).max();
     let in_vain = last.since(first.max(stayed.unwrap_or(0)));
     match left().find(|visits| visits.is_at_leader) {
@@ -270,7 +271,7 @@ fn cause(now: Timestamp, visits: &[&HostVisits], round: Duration) -> Option<Caus
     }
 }
 
-/// Returns the same as [`cause`] for the clients of a host that are not OVN's programs.
+/// Like [`cause`], but for clients that are not OVN's programs.
 fn cause_of_others(now: Timestamp, visits: &[&HostVisits], round: Duration) -> Option<Cause> {
     let checks = || visits.iter().filter(|it| it.role_checks > 0);
     let first = checks().map(|it| it.first).min()?;

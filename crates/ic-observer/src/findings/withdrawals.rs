@@ -1,7 +1,8 @@
 //! Subnets that a zone has withdrawn because of an overlap.
 //!
-//! From v1.15.24 on, Kube-OVN puts an own subnet on the deny list within a second of learning a route that overlaps it,
-//! and keeps it there for good. The rows then show neither the overlap nor the subnet, so both are remembered.
+//! From v1.15.24 on, Kube-OVN puts a local subnet on the deny list within a second of learning a route that overlaps
+//! it, and keeps it there permanently. The rows then show neither the overlap nor the subnet, so both are remembered
+//! here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::reports::clients::{Rival, Withdrawal};
 use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
 
-/// A subnet that is withdrawn within this time of a new overlap is taken to be withdrawn for it.
+/// A subnet that is withdrawn within this time after a new overlap is assumed to be withdrawn because of it.
 const REACTION_TIME: Duration = Duration::from_secs(10);
 
 /// How long a subnet may be missing, as it is while Kube-OVN rebuilds a zone.
@@ -28,7 +29,7 @@ const GRACE: Duration = Duration::from_secs(10);
 /// Maximum number of withdrawals, and of subnets with a new overlap. Further ones are not remembered.
 const MAX_SUBNETS: usize = 1_000;
 
-/// Maximum number of overlapping routes, and of the zone's other subnets, that a withdrawal has.
+/// Maximum number of overlapping routes, and of the zone's other subnets, that are stored per withdrawal.
 const MAX_RIVALS: usize = 8;
 const MAX_KEPT: usize = 64;
 
@@ -36,13 +37,13 @@ const MAX_KEPT: usize = 64;
 #[derive(Debug, Default)]
 pub struct Withdrawals {
     pub all: Vec<Withdrawal>,
-    /// The routes that have an overlap since a moment ago, by zone and prefix.
+    /// The routes with a recent overlap, by zone and prefix.
     recent: BTreeMap<(RowId, IpNet), (Timestamp, Vec<Rival>)>,
 }
 
 impl Withdrawals {
-    /// Takes what was kept over a restart, or what the leader knows. A follower that catches up gets the commits of hours
-    /// at once, so its own conclusions do not count.
+    /// Replaces the withdrawals with those saved before a restart, or with the leader's. A follower that catches up
+    /// receives hours of commits at once, so its own conclusions are unreliable.
     pub fn replace(&mut self, mut all: Vec<Withdrawal>) {
         all.truncate(MAX_SUBNETS);
         for withdrawal in &mut all {
@@ -52,7 +53,7 @@ impl Withdrawals {
         self.all = all;
     }
 
-    /// Takes changed rows, before `contents` has them. Returns the routes that they add.
+    /// Records changed rows before they are applied to `contents`. Returns the routes that they add.
     pub fn before(
         &mut self,
         time: Timestamp,
@@ -87,7 +88,7 @@ impl Withdrawals {
         new.map(|(id, _)| *id).collect()
     }
 
-    /// Takes the result of [`Withdrawals::before`], when `contents` has the rows.
+    /// Records the overlaps of the routes that [`Withdrawals::before`] returned, once `contents` has the rows.
     pub fn after(&mut self, time: Timestamp, contents: &Analysis, added: &[RowId]) {
         for (id, new) in added
             .iter()
@@ -120,7 +121,7 @@ impl Withdrawals {
         }
     }
 
-    /// Forgets the withdrawals that have ended, and returns an issue for each zone that has others.
+    /// Forgets the withdrawals that have ended, and returns an issue for each zone that still has some.
     pub fn issues(&mut self, contents: &Analysis, zones: &ZoneList) -> Vec<Issue> {
         // A member that has not read the database yet has no zones.
         if zones.iter().len() > 0 {
@@ -233,7 +234,7 @@ fn has_ended(withdrawal: &Withdrawal, contents: &Analysis) -> bool {
     let Withdrawal {
         zone, subnet, kept, ..
     } = withdrawal;
-    // Of a zone with more subnets than are kept, those after the last one are not known.
+    // If the zone had more than `MAX_KEPT` subnets, those after the last stored one may not be new.
     let is_known =
         |it: &IpNet| kept.contains(it) || (kept.len() == MAX_KEPT && Some(it) > kept.last());
     let subnets = contents.prefixes(zone, true);

@@ -17,7 +17,7 @@ use super::gateway_moves::GatewayMoves;
 use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
 
-/// Maximum number of rows that are followed for a zone. The one with the oldest write is dropped first.
+/// Maximum number of rows that are tracked per zone. The one with the oldest write is dropped first.
 const MAX_ROWS: usize = 8;
 
 /// A row that was not written for this time is not in a loop.
@@ -33,7 +33,7 @@ const MIN_RATE: u64 = 2;
 /// Number of earlier contents of an address set that a new one is compared with.
 const MAX_DIGESTS: usize = 4;
 
-/// What stays the same when a row is deleted and inserted again.
+/// Identifies a row in a way that survives deleting and reinserting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Identity<T> {
     Route {
@@ -42,7 +42,7 @@ enum Identity<T> {
     },
     Port(T),
     Gateway(T),
-    /// By the name of its switch, or else by the row of its router.
+    /// Identified by the name of its switch, or else by the row ID of its router.
     Datapath(T, Option<RowId>),
     HealthCheck {
         backend: T,
@@ -53,7 +53,7 @@ enum Identity<T> {
     AddressSet(T),
 }
 
-/// Whose rows a series is among.
+/// The group of rows that a series belongs to.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Owner {
     Zone(String),
@@ -61,7 +61,7 @@ enum Owner {
     HealthChecks,
 }
 
-/// The row that stands for a commit.
+/// The row that represents a commit.
 #[derive(Debug)]
 pub struct WrittenRow {
     identity: Identity<String>,
@@ -92,8 +92,8 @@ struct Series {
     rate: u64,
 }
 
-/// Returns the row that stands for a commit, which is the same for each commit with the same rows. `None` if the commit
-/// only deletes.
+/// Returns the row that represents a commit. Commits with the same rows yield the same one. Returns `None` if the
+/// commit only deletes.
 pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
     let identities = rows.iter().filter_map(|(_, row)| match row.as_ref()? {
         Row::Route { prefix, switch, .. } => Some((Identity::Route { prefix, switch }, None, None)),
@@ -153,7 +153,7 @@ pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
 }
 
 impl WriteLoops {
-    /// Records a commit of a zone's rows, or of no zone's.
+    /// Records a commit. `zone` is the owner of its rows, if they have one.
     pub fn add(&mut self, time: Timestamp, zone: Option<&str>, row: WrittenRow) {
         let owner: Owner = match (&row.identity, zone) {
             (Identity::Datapath(..), _) => Owner::Datapaths,
@@ -164,7 +164,7 @@ impl WriteLoops {
         let all = self.zones.entry(owner).or_default();
         if let Some(series) = all.iter_mut().find(|series| series.row == row.identity) {
             series.moves.add(row.gateway);
-            // A set follows the pods of its zone, and so may change all the time. Only a loop repeats its contents.
+            // An address set tracks its zone's pods, so it may change constantly. Only a loop repeats earlier contents.
             series.writes += u64::from(row.digest.is_none_or(|it| series.repeats(it)));
             series.last = series.last.max(time);
             return;
@@ -208,7 +208,7 @@ impl WriteLoops {
             .min_by_key(|series| (series.first, &series.row))
     }
 
-    /// Returns the finding that zones undo each other's changes of a datapath, or `None` if they do not.
+    /// Returns the finding that zones keep undoing each other's changes to a datapath, or `None` if they do not.
     pub fn datapath_issue(&self) -> Option<Issue> {
         let series = self.oldest_loop(&Owner::Datapaths)?;
         let what = Text::from("The datapath of ");
@@ -229,7 +229,7 @@ impl WriteLoops {
         Some(series.explain(issue))
     }
 
-    /// Returns the finding that zones undo each other's options of a health check, or `None` if they do not.
+    /// Returns the finding that zones keep overwriting each other's health check options, or `None` if they do not.
     pub fn health_check_issue(&self, zones: &ZoneList) -> Option<Issue> {
         let series: &Series = self.oldest_loop(&Owner::HealthChecks)?;
         let Identity::HealthCheck {
@@ -296,7 +296,7 @@ impl WriteLoops {
 }
 
 impl Series {
-    /// Records the contents of an address set, and returns whether it has had them lately.
+    /// Records the contents of an address set, and returns whether they repeat recent contents.
     fn repeats(&mut self, digest: u32) -> bool {
         let is_repeated: bool = self.digests.contains(&digest);
         self.digests.truncate(MAX_DIGESTS - 1);

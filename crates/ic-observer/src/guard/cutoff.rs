@@ -9,18 +9,19 @@ use ic_view::view::{Connection, View, Zone};
 use super::privileged_hosts::role_of;
 use crate::reports::guard::{GuardClient, known_writers};
 
-/// What enforcing the rules does to today's clients. Each entry is a sentence without a full stop.
+/// The effect of enforcing the rules on the current clients. Each entry is a sentence without a full stop.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cutoff {
-    /// What cuts off the caller, or a zone that is or may be connected.
+    /// Problems that would cut off the caller, or a zone that is or may be connected.
     pub obstacles: Vec<String>,
-    /// What cuts off other clients, or zones that are away.
+    /// Problems that would cut off other clients, or disconnected zones.
     pub warnings: Vec<String>,
     /// The zones that the guard does not confine, as they are connected from an operator's host.
     pub unconfined: Vec<String>,
 }
 
-/// Returns what enforcing the rules does. `registered` has the zones of the database, which the view may lack yet.
+/// Returns the effect of enforcing the rules. `registered` lists the zones in the database, which the view may not have
+/// yet.
 pub fn cutoff(
     rules: &Rules,
     registered: &[String],
@@ -79,7 +80,7 @@ pub fn cutoff(
             None => without_certificate(host).may_write(rules, name),
         };
         let (allowed, refused): (Vec<&str>, Vec<&str>) = hosts.into_iter().partition(may_write);
-        // Of several clusters under one name, the rule chooses one.
+        // If several clusters share a name and the rule allows one of them, refusing the others is only a warning.
         let list = match allowed.is_empty() {
             true => &mut cutoff.obstacles,
             false => &mut cutoff.warnings,

@@ -1,4 +1,4 @@
-//! What a change of the southbound rows does to routes and paths.
+//! Predicts how a change to the southbound rows affects routes and paths.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -16,12 +16,12 @@ const MAX_TRACES: usize = 2_000;
 /// The rows of the southbound database.
 pub type Rows = HashMap<RowId, Row>;
 
-/// What a change does. Each entry is a sentence without a full stop.
+/// The effects of a change. Each entry is a sentence without a full stop.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Effects {
-    /// What costs traffic or protection.
+    /// Effects that lose traffic or protection.
     pub harms: Vec<String>,
-    /// What an operator should know besides.
+    /// Other effects that an operator should know about.
     pub notes: Vec<String>,
 }
 
@@ -71,7 +71,7 @@ fn prefixes<'a>(networks: impl IntoIterator<Item = &'a Network>) -> impl Iterato
     })
 }
 
-/// Returns what replacing the rows does. Both must have the marks that the server gives them.
+/// Returns the effects of replacing `before` with `after`. Both must already carry the guard's marks.
 pub fn effects(before: &Rows, after: &Rows) -> Effects {
     let (old, new, none) = (offers(before), offers(after), Offer::default());
     let mut effects = Effects::default();
@@ -108,7 +108,7 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
         }
         let routes = counted(published.len(), "route");
         let text = format!("this publishes {routes} of {name}: {}", listed(&published));
-        // Such a route takes traffic from the subnet that it lies in.
+        // A newly published route diverts traffic from any subnet that contains it.
         let published: BTreeSet<IpNet> = prefixes(published).collect();
         let is_entered = |outer: &IpNet| {
             published
@@ -135,7 +135,7 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
     effects
 }
 
-/// Returns a sentence for each zone with routes that a backup has withheld, and that its restore brings back published.
+/// Returns a sentence for each zone with routes that were withheld in a backup, but that restoring it would publish.
 /// Routes in `before` are left to [`effects`].
 pub fn published_from_backup(backup: &Rows, before: &Rows, after: &Rows) -> Vec<String> {
     let (old, new, none) = (offers(before), offers(after), Offer::default());

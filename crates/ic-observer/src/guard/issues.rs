@@ -19,9 +19,9 @@ use crate::time::Time;
 
 /// A command writes the two copies of the rules one after the other. They may differ for this long.
 const COPY_GRACE: Duration = Duration::from_secs(10);
-/// A member announces the guard a moment after it has connected. It may take this long.
+/// How long a member may take to announce guard support after it has connected.
 const ANNOUNCEMENT_GRACE: Duration = Duration::from_secs(5);
-/// Maximum number of broken rules of a database that are findings.
+/// Maximum number of broken rules per database that become findings.
 const MAX_BROKEN: usize = 20;
 /// Maximum number of withheld prefixes that a finding names.
 const MAX_NAMED: usize = 3;
@@ -161,7 +161,7 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
         guard_wording::refusal(refusal),
         duration(0.plus(REFUSAL_TIME))
     );
-    // The zone whose rows were protected has no problem.
+    // The subject is the client's zone, not the zone whose rows were protected.
     if let [zone] = &refusal.zones[..] {
         issue.subjects = vec![Subject::Zone(zone.clone())];
     }
@@ -174,7 +174,7 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
         );
         if refusal.enforced {
             issue.severity = Severity::Critical;
-            // Kube-OVN makes the zone's ports again, possibly with other tunnel keys.
+            // Kube-OVN recreates the zone's ports, possibly with different tunnel keys.
             issue.remedy = text!("{} {}", issue.remedy, ovn_bugs::stale_flows());
             let recompute = "ovn-appctl -t ovn-controller inc-engine/recompute  # on its gateways, if traffic does not return";
             issue.commands.push(Command::new(new, recompute));

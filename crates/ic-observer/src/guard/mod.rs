@@ -38,7 +38,7 @@ pub use rule_changes::{RuleChange, rule_changes};
 pub use suggest::{Advertised, Suggestion, suggest};
 pub use unconfined::shared_hosts;
 
-/// Follows the guard of the whole cluster.
+/// Tracks the guard's state across the whole cluster.
 #[derive(Debug, Default)]
 pub struct GuardObserver {
     /// The northbound and the southbound rules. `None` until they are known, and for a server without a guard.
@@ -54,7 +54,7 @@ pub struct GuardObserver {
 }
 
 impl GuardObserver {
-    /// Takes the northbound and the southbound rules. Returns the events of their change, each with its subject.
+    /// Sets the northbound and southbound rules. Returns an event for each change, with its subject.
     pub fn set_rules(&mut self, rules: [Arc<Rules>; 2]) -> Vec<(String, Text)> {
         let is_same = |old: &[Arc<Rules>; 2]| old.iter().zip(&rules).all(|(old, new)| old == new);
         if self.rules.as_ref().is_some_and(is_same) {
@@ -76,7 +76,7 @@ impl GuardObserver {
         events.unwrap_or_default()
     }
 
-    /// Takes changed rows, before `contents` has them.
+    /// Records changed rows. Must be called before they are applied to `contents`.
     pub fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
         self.routes.commit(contents, rows);
     }

@@ -1,7 +1,7 @@
-//! The hosts of operators and readers on which an `ovn-ic` runs whose zone is not known.
+//! Detects operator and reader hosts that run an `ovn-ic` whose zone is unknown.
 //!
-//! No zone's rule names such a session. An `ovn-ic` that has moved there, or is a standby, has nothing to write either,
-//! so the finding names the host.
+//! No zone's rule matches such a session. An `ovn-ic` that has moved there, or is a standby, also writes nothing that
+//! would identify its zone, so the finding names the host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::remedies::command;
 use crate::reports::guard::GuardClient;
 use crate::reports::member::Sighting;
 
-/// Maximum number of hosts that are findings.
+/// Maximum number of hosts that get a finding.
 const MAX_FINDINGS: usize = 20;
 
 /// One client of each such host, with its role.
@@ -33,7 +33,8 @@ pub fn role_of(rules: &Rules, client: &GuardClient) -> Option<Role> {
 }
 
 impl PrivilegedHosts {
-    /// Finds them among the open sessions. The hosts in `named` have a finding about their zone already.
+    /// Finds the privileged hosts among the open sessions. Skips the hosts in `named`, whose zones already have a
+    /// finding.
     pub fn find(
         rules: &Rules,
         sightings: &[Sighting],
@@ -107,7 +108,7 @@ impl PrivilegedHosts {
     }
 }
 
-/// Returns the command that removes the rule from which a client has a role, or `guard` if there is none.
+/// Returns the command that removes the rule that gives a client its role, or plain `guard` if there is none.
 pub fn removal(rules: &Rules, role: Role, client: &GuardClient) -> String {
     let holders = || rules.holders(role).values();
     let by_certificate = client.certificate.as_ref().and_then(|own| {

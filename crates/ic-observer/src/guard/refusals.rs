@@ -1,4 +1,4 @@
-//! What the guards of all members report.
+//! Collects the guard reports of all members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,11 +15,11 @@ pub const REFUSAL_TIME: Duration = Duration::from_secs(300);
 const MAX_SHOWN: usize = 50;
 /// Maximum number of members whose reports are kept. Further ones are ignored.
 const MAX_MEMBERS: usize = 100;
-/// Maximum number of refusals, and of clients, that are kept of a report.
+/// Maximum number of refusals, and of clients, that are kept per report.
 const MAX_ENTRIES: usize = 8192;
 /// The clients and members in a report are forgotten after this time.
 const MAX_REPORT_AGE: Duration = Duration::from_secs(15);
-/// Clocks that differ by less are taken for equal.
+/// Clocks that differ by less than this are treated as equal.
 const MIN_CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
 /// The last report of each member, with the time of its arrival.
@@ -27,7 +27,7 @@ const MIN_CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 pub struct GuardReports(BTreeMap<String, (Timestamp, GuardReport)>);
 
 impl GuardReports {
-    /// Takes a report that was made when the member's clock showed `clock`.
+    /// Records a report that was made when the member's clock showed `clock`.
     pub fn add(&mut self, now: Timestamp, host: &str, clock: Timestamp, mut report: GuardReport) {
         (self.0).retain(|_, (time, _)| now.since(*time) <= REFUSAL_TIME);
         if self.0.len() >= MAX_MEMBERS && !self.0.contains_key(host) {
@@ -52,7 +52,7 @@ impl GuardReports {
             .map(|(host, (_, report))| (host, report))
     }
 
-    /// Returns the clients of all members but one, or of all for an empty name.
+    /// Returns the clients of all members other than `except`, which may be empty.
     pub fn clients(&self, now: Timestamp, except: &str) -> BTreeSet<GuardClient> {
         let others = self.recent(now).filter(|(host, _)| *host != except);
         others.flat_map(|(_, it)| &it.clients).cloned().collect()
@@ -95,7 +95,8 @@ pub fn inserted_switch(refusal: &Refusal) -> Option<&str> {
     refusal.what.strip_prefix("insert Transit_Switch ")
 }
 
-/// Returns whether a refusal is recent, and the client still is what it was: a rule that mends it ends the finding.
+/// Returns whether a refusal is recent and the client's rights are unchanged. A rule that fixes the problem ends the
+/// finding.
 fn is_current(refusal: &Refusal, now: Timestamp, rules: &Rules) -> bool {
     let mode = match refusal.enforced {
         true => Mode::Enforce,

@@ -1,4 +1,4 @@
-//! The commands that mend the findings of the guard.
+//! The commands that fix the guard's findings.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ pub fn for_withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> V
     Vec::from_iter((!flags.is_empty()).then(|| zone_command(name, &flags.join(" "))))
 }
 
-/// Returns the old and the new name if the host of one zone writes under a name that no zone and no rule has.
+/// Detects a renamed zone: returns the old and new names if a zone's host writes under a name that no zone or rule has.
 pub fn renaming<'a>(
     refusal: &'a Refusal,
     rules: &Rules,

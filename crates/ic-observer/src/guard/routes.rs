@@ -1,4 +1,4 @@
-//! Which routes of each zone pass, and which are withheld.
+//! Tracks which of each zone's routes are published and which are withheld.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -22,7 +22,7 @@ struct MarkedRoute {
     next_hop: Option<IpAddr>,
 }
 
-/// The marked routes, and a summary for each zone that is made again when its rows or the rules change.
+/// The marked routes, and a summary per zone that is rebuilt when its rows or the rules change.
 #[derive(Debug, Default)]
 pub struct GuardedRoutes {
     /// The marked routes, by zone and row.
@@ -44,7 +44,7 @@ impl GuardedRoutes {
         self.changed.clear();
     }
 
-    /// Takes changed rows, before `contents` has them.
+    /// Records changed rows. Must be called before they are applied to `contents`.
     pub fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
         for (id, row) in rows {
             let unmarked = self.unmark(*id);
@@ -83,7 +83,7 @@ impl GuardedRoutes {
             }
             let former = contents.zone_of(*id).map(|(zone, _)| zone);
             if former == Some(*id) || matches!(row, Some(Row::Zone { .. })) {
-                // Summaries go by name.
+                // Summaries are keyed by zone name, which may have changed.
                 self.invalidate();
             } else if self.is_valid {
                 (self.changed).extend([unmarked, former_port, former, zone].into_iter().flatten());
@@ -102,7 +102,8 @@ impl GuardedRoutes {
         Some(zone)
     }
 
-    /// Returns the prefixes of a zone's marked routes, but not of those to a withheld port, which has its own finding.
+    /// Returns the prefixes of a zone's marked routes, except routes through a withheld port, which has its own
+    /// finding.
     fn marked_of(&self, zone: RowId) -> impl Iterator<Item = &Network> {
         let ports: Vec<_> = self
             .ports
@@ -124,7 +125,7 @@ impl GuardedRoutes {
         routes.map(|route| &route.network)
     }
 
-    /// Makes the outdated summaries again. Returns whether there were any.
+    /// Rebuilds the outdated summaries. Returns whether there were any.
     pub fn update(&mut self, now: Timestamp, contents: &Contents, rules: &Rules) -> bool {
         let changed = std::mem::take(&mut self.changed).into_iter();
         let mut names: BTreeSet<String> = (changed.filter_map(|id| contents.zone_of(id)))
@@ -167,7 +168,8 @@ impl GuardedRoutes {
         zones
     }
 
-    /// Returns the longest prefix of a zone that contains a network and is withheld or would be, with its length.
+    /// Returns the zone's longest withheld (or, in `report` mode, forbidden) prefix that contains `network`, with its
+    /// length.
     pub fn withheld_around(
         &self,
         name: &str,

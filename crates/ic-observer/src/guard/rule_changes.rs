@@ -43,7 +43,7 @@ impl fmt::Display for RuleChange<'_> {
     }
 }
 
-/// Returns the events of a change of the rules, each with its subject.
+/// Returns the events for a rule change, each with its subject.
 pub(super) fn events(old: &Rules, new: &Rules) -> Vec<(String, Text)> {
     let zone_prefix = zone_key("");
     let changes = rule_changes(old, new).into_iter();

@@ -1,4 +1,4 @@
-//! Rules for the zones, hosts and routes of today.
+//! Suggests rules that match the current zones, hosts and routes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
@@ -10,9 +10,9 @@ use ipnet::IpNet;
 
 use crate::reports::guard::{GuardClient, address_of, known_writers};
 
-/// A suggested limit of prefixes is twice today's number, rounded up to a multiple of this.
+/// The suggested prefix limit is twice the current number of prefixes, rounded up to a multiple of this.
 const LIMIT_STEP: u32 = 100;
-/// The names of the transit switches that Incus creates from its zones.
+/// The name prefix of the transit switches that Incus creates from its zones.
 const INCUS_SWITCHES: &str = "ts-incus-";
 /// Maximum number of other zones that a note names.
 const MAX_NAMED: usize = 3;
@@ -23,7 +23,7 @@ pub type Advertised = BTreeMap<String, BTreeSet<IpNet>>;
 /// A suggested rule.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Suggestion {
-    /// `None` for the rule of an operator.
+    /// The zone, or `None` for an operator rule.
     pub zone: Option<String>,
     /// The rule. It has no hosts if a person has to choose them.
     pub rule: ZoneRule,
@@ -74,7 +74,7 @@ pub fn suggest(
 
 fn add_prefixes(suggestion: &mut Suggestion, prefixes: &BTreeSet<IpNet>, has_rule: bool) {
     let rule = &mut suggestion.rule;
-    // A rule without prefixes allows more than any list.
+    // An existing rule without prefixes is more permissive than any list, so leave it empty.
     if !has_rule || !rule.prefixes.is_empty() {
         rule.prefixes.extend(prefixes);
     }
@@ -93,7 +93,8 @@ fn add_switches(rule: &mut ZoneRule, zone: &Zone) {
     }
 }
 
-/// Marks the rules whose prefixes overlap. They stay, as withholding one of them would change today's routing.
+/// Flags the rules whose prefixes overlap. The prefixes are kept, because withholding one would change the current
+/// routing.
 fn note_overlaps(suggestions: &mut [Suggestion], present: &Rules) {
     let mut stored = present.stored().clone();
     for suggestion in suggestions.iter() {
@@ -126,7 +127,7 @@ fn note_overlaps(suggestions: &mut [Suggestion], present: &Rules) {
     }
 }
 
-/// What tells the zones' hosts from each other.
+/// The data that distinguishes the zones' hosts from each other.
 struct ZoneHosts<'a> {
     caller: &'a GuardClient,
     clients: HashMap<&'a str, Vec<&'a GuardClient>>,
@@ -201,7 +202,7 @@ impl<'a> ZoneHosts<'a> {
         if is_listed(None) || (clients.iter()).any(|it| is_listed(it.certificate.as_deref())) {
             return;
         }
-        // The host of a zone that is away may have a certificate that its rule names.
+        // The host of a disconnected zone may have a certificate that its rule names.
         if clients.is_empty() && !hosts.certificates.is_empty() {
             return;
         }
@@ -209,7 +210,7 @@ impl<'a> ZoneHosts<'a> {
             return hosts.certificates.push(self.lasting_name(name));
         }
         let is_alone = |zones: Option<&BTreeSet<&str>>| zones.is_some_and(|it| it.len() == 1);
-        // A single zone does not show whether each zone has a network of its own.
+        // With only one zone, there is no evidence that each zone has its own network.
         let network = site_network(address)
             .filter(|network| self.zones_at.len() > 1 && is_alone(self.zones_in.get(network)));
         hosts.from.push(network.unwrap_or(address.into()));
@@ -224,7 +225,8 @@ impl<'a> ZoneHosts<'a> {
         }
     }
 
-    /// Returns the name that also matches the renewals of a certificate, unless only the ID tells it from another client's.
+    /// Returns a name that also matches renewals of the certificate, unless only the ID distinguishes it from another
+    /// client's.
     fn lasting_name(&self, name: &str) -> String {
         let names = self
             .certificates
@@ -252,7 +254,7 @@ impl<'a> ZoneHosts<'a> {
         let mut names = clients.iter().filter_map(|it| it.certificate.as_deref());
         names.find(|name| {
             let is_only_host = self.certificates.get(name).is_some_and(|it| it.len() == 1);
-            // If all have the same certificate, the next zone will have it too.
+            // If all clients share one certificate, the next zone will use it too.
             let is_distinct = is_only_zone
                 && clients.len() == 1
                 && self.certificates.len() > 1
@@ -269,7 +271,7 @@ impl<'a> ZoneHosts<'a> {
         }
         let (mut hosts, mut notes) = (Hosts::default(), Vec::new());
         let certificate = self.caller.certificate.as_deref();
-        // Clients with certificates of their own show that this one is not shared by all.
+        // Treat the certificate as the caller's own only if the other clients present different ones.
         let is_own =
             |name: &&str| !self.certificates.is_empty() && !self.certificates.contains_key(name);
         match certificate.filter(is_own) {

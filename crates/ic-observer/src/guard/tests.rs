@@ -41,7 +41,7 @@ fn commit(observer: &mut Observer, rows: Vec<RowChange>) {
     observer.commit(Commit { time, origin, rows });
 }
 
-/// Returns an observer of the zones 1 and 2, whose other rows have the IDs from 3 on.
+/// Returns an observer with zones 1 and 2. The other rows get IDs from 3 on.
 fn observer(rules: &Arc<Rules>, rows: Vec<Row>) -> Observer {
     let mut observer = Observer::new("10.9.0.1".to_owned());
     observer.set_rules(0, [Arc::clone(rules), Arc::clone(rules)]);
@@ -255,7 +255,8 @@ fn client(text: &str) -> GuardClient {
     }
 }
 
-/// Returns the view and the clients of lines `ZONE CLIENT...`. The zone `-` stands for clients of no known zone.
+/// Builds the view and the clients from lines of the form `ZONE CLIENT...`. The zone `-` stands for clients without a
+/// known zone.
 fn connected(lines: &[&str]) -> (View, Vec<GuardClient>) {
     let (mut view, mut clients) = (View::default(), Vec::new());
     for line in lines {

@@ -1,4 +1,4 @@
-//! The zones that the guard does not confine, as their hosts have further rights.
+//! Detects zones that the guard does not confine, because their hosts have additional rights.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -18,11 +18,11 @@ use crate::reports::guard::{GuardClient, known_writers};
 /// Maximum number of zones that a text names.
 const MAX_NAMED: usize = 5;
 
-/// How a zone gets further rights.
+/// How a zone gets additional rights.
 #[derive(Debug)]
 struct Opening {
     client: GuardClient,
-    /// The zones whose rights it has, with its own. Empty if it has those of an operator.
+    /// The zones whose rights it has, including itself. Empty if it has operator rights.
     zones: BTreeSet<String>,
 }
 
@@ -31,7 +31,7 @@ struct Opening {
 pub struct Unconfined(BTreeMap<String, Opening>);
 
 impl Unconfined {
-    /// Finds them among the connected clients.
+    /// Finds the unconfined zones among the connected clients.
     pub fn find(rules: &Rules, zones: &[Arc<Zone>], clients: &BTreeSet<GuardClient>) -> Unconfined {
         let mut found = BTreeMap::new();
         let registered: BTreeSet<&String> = zones.iter().map(|it| &it.name).collect();
@@ -118,7 +118,7 @@ impl Unconfined {
     }
 }
 
-/// Returns the finding that a zone learns a withheld route into its own prefixes. `None` if none does.
+/// Returns the finding that an unconfined zone learns a withheld route that overlaps its own prefixes, if any does.
 pub fn overlap(zone: &GuardedZone) -> Option<Issue> {
     let mut routes = zone.withheld.iter();
     let (route, owner) = routes.find_map(|it| {
@@ -149,7 +149,7 @@ pub fn overlap(zone: &GuardedZone) -> Option<Issue> {
     Some(issue)
 }
 
-/// Returns a sentence for each network and certificate that the rules of several zones have.
+/// Returns a sentence for each network or certificate that appears in the rules of several zones.
 pub fn shared_hosts(rules: &Rules) -> Vec<String> {
     let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (zone, rule) in rules.zones() {

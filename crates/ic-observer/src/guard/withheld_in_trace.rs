@@ -1,4 +1,4 @@
-//! Adds to a trace the routes of its ends that the guard withholds.
+//! Adds to a trace the endpoints' routes that the guard withholds.
 
 use std::sync::Arc;
 
@@ -12,17 +12,17 @@ use ic_view::view::{Answer, GuardedZone, Trace};
 
 use super::{GuardObserver, issues};
 
-/// Withheld routes of one end of a trace.
+/// The withheld routes of one trace endpoint.
 struct Withholding<'a> {
     zone: &'a Arc<GuardedZone>,
     /// What is withheld, as the object of a sentence.
     routes: Text,
-    /// Whether no other route leads to the end.
+    /// Whether no other route leads to the endpoint.
     is_only_way: bool,
 }
 
 impl GuardObserver {
-    /// Names the guard as the cause of a missing path, or notes what it withholds beside the path.
+    /// Names the guard as the cause of a missing path, or else adds a note about what it withholds.
     pub fn explain_trace(&self, contents: &Contents, trace: &mut Trace) {
         let Some([_, rules]) = &self.rules else {
             return;
@@ -49,7 +49,7 @@ impl GuardObserver {
         }
     }
 
-    /// Returns what is withheld of a zone, or the longest withheld prefix that contains an address or subnet.
+    /// Returns a zone's withheld routes, or the longest withheld prefix that contains an address or subnet.
     fn withholding(&self, contents: &Contents, end: &str) -> Option<Withholding<'_>> {
         let ([_, rules], view) = (self.rules.as_ref()?, self.view.as_ref()?);
         let mut zones = view.zones.iter().filter(|zone| zone.withheld_count > 0);

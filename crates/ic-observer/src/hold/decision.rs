@@ -1,15 +1,15 @@
-//! Decides whether the zones that are held back have shown all the switches that they have.
+//! Decides whether the held zones have revealed all the switches that they have.
 //!
-//! Before OVN 26.03, an active `ovn-ic` keeps writing to the southbound database: its ports, and a datapath for every
-//! switch in its copy of the northbound one. So one zone can show what all zones with the same copy need. A standby and a
-//! later release write nothing.
+//! Before OVN 26.03, an active `ovn-ic` keeps writing to the southbound database while it is held: its ports, and a
+//! datapath for every switch in its cached copy of the northbound database. One zone can therefore reveal what all
+//! zones with the same copy need. A standby or a later release writes nothing.
 
 use std::time::Duration;
 
-/// Time in which each running `ovn-ic` has tried three addresses, as it pauses for up to 8 s before each.
+/// Time that a running `ovn-ic` needs to try three addresses, as it backs off for up to 8 s before each.
 pub const RECONNECT_TIME: Duration = Duration::from_secs(26);
 
-/// What is known of a host whose sessions are closed.
+/// What is known about a held host.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct HostEvidence {
     /// See [`crate::reports::clients::HeldHost::transaction`].
@@ -20,7 +20,8 @@ pub struct HostEvidence {
     pub zones: usize,
     /// Number of its southbound sessions, or 0 if the last transaction of one has failed.
     pub southbound: usize,
-    /// The most northbound sessions that it has had at once. Their zones know only this database's switches.
+    /// The highest number of concurrent northbound sessions that it has had. Their zones know only this database's
+    /// switches.
     pub served: usize,
 }
 
@@ -28,16 +29,17 @@ pub struct HostEvidence {
 #[derive(Debug, Clone, Default)]
 pub struct HoldEvidence {
     pub hosts: Vec<HostEvidence>,
-    /// Time for which this server has watched the zones being held.
+    /// How long this server has seen the zones being held.
     pub duration: Duration,
     /// Whether any switch has a datapath.
     pub has_datapaths: bool,
-    /// Whether zones are registered, and no host is known for any: their rows are older than this server's memory.
+    /// Whether zones are registered but none has a known host, because their rows predate this server's records.
     pub has_only_older_rows: bool,
 }
 
 impl HostEvidence {
-    /// Returns whether its copy has all that another host's has. Only the silent releases know transit routers.
+    /// Returns whether this host's copy contains everything in `other`'s. Only the silent releases know transit
+    /// routers.
     fn has_copy_of(&self, other: &HostEvidence) -> bool {
         self.transaction == other.transaction && (self.is_silent || !other.is_silent)
     }
@@ -51,7 +53,7 @@ impl HoldEvidence {
     /// Returns whether the southbound database shows every switch that these zones would miss.
     pub fn is_complete(&self) -> bool {
         let has_seen_all = self.duration >= RECONNECT_TIME;
-        // The rows of a silent release are from before the loss, or from a new zone that has yet to reconnect.
+        // The rows of a silent release either predate the loss, or belong to a new zone that has not reconnected yet.
         let has_rows = |host: &HostEvidence| {
             let is_registered = match has_seen_all {
                 true => host.zones > host.served || self.has_only_older_rows,
@@ -65,7 +67,7 @@ impl HoldEvidence {
                 && host.transaction.is_some()
                 && witnesses.iter().any(|it| it.has_copy_of(host))
         };
-        // An `ovn-ic` that could write and has not is a standby.
+        // An `ovn-ic` that could have written but has not is a standby.
         let has_shown_ports = |host: &HostEvidence| {
             has_seen_all && (has_rows(host) || host.is_connected() && !host.is_silent)
         };
