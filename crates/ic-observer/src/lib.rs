@@ -5,9 +5,9 @@
 //! | Term | Meaning |
 //! |---|---|
 //! | sighting | what one server has seen of a session that has written a zone's rows |
-//! | census | all zones and all sessions at one time, from which follows which zones are connected |
+//! | census | a snapshot of all zones and sessions, which determines which zones are connected |
 //! | shortage | several zones have fewer sessions than they need, and it is unknown which of them lack one |
-//! | contest | several clients write the rows of one zone, as two clusters with one name do |
+//! | contest | several clients write one zone's rows, as two clusters with the same name do |
 //! | hold | a northbound database that was created empty closes the sessions of an earlier database's zones |
 //! | visit | a session that has ended after its client has read the server's role in `_Server` |
 

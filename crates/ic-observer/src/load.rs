@@ -1,4 +1,4 @@
-//! The course of this server's load in the last hour.
+//! The history of this server's load over the last hour.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use ic_view::view::{LoadSeries, Timestamp};
 
 use crate::reports::member::MemberReport;
 
-/// One value is kept for each minute, in milliseconds.
+/// The time that each value covers, in milliseconds.
 const INTERVAL: u64 = 60_000;
 
 /// Number of values that are kept: an hour and the current one.
@@ -29,7 +29,7 @@ pub struct LoadHistory {
 }
 
 impl LoadHistory {
-    /// Adds what this server reports of itself.
+    /// Records the load in this server's own report.
     pub fn add(&mut self, now: Timestamp, report: &MemberReport) {
         let changes = report.databases.iter().map(|database| database.changes);
         let values = [

@@ -21,7 +21,7 @@ const MAX_SIGHTINGS: usize = 20_000;
 /// Maximum number of findings of a member.
 const MAX_FINDINGS: usize = 1_000;
 
-/// Clocks that differ by less are taken for equal: it is not known how long a report took to arrive.
+/// Clocks that differ by less than this are treated as equal, because a report's transit time is unknown.
 const MIN_CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
 /// The reports of the other members.
@@ -43,7 +43,7 @@ struct Peer {
 }
 
 impl Peers {
-    /// Takes the report of another member. Returns the changes by its clients that it has not reported before.
+    /// Stores another member's report. Returns the changes by its clients that it has not reported before.
     pub fn report(&mut self, now: Timestamp, report: &mut MemberReport) -> Vec<ClientChange> {
         if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&report.host) {
             return Vec::new();
@@ -64,7 +64,7 @@ impl Peers {
                 clients.held.truncate(crate::hold::MAX_HELD_HOSTS);
                 clients.changes.truncate(MAX_CHANGES);
             }
-            // An earlier version reports each client that monitors the zones. An ovn-ic stays only at the leader.
+            // An earlier version reports every client that monitors the zones. A real ovn-ic stays only on the leader.
             None if southbound_role(report).is_some_and(|it| it != Role::Leader) => {
                 peer.sightings.retain(|sighting| !sighting.zone.is_empty());
             }
@@ -100,7 +100,7 @@ impl Peers {
         new
     }
 
-    /// Ends the sessions of members that are not asked any more, as they were removed.
+    /// Ends the sessions of members that are no longer polled because they were removed.
     pub fn expire(&mut self, now: Timestamp) {
         let is_old = |time| now.since(time) > MAX_REPORT_AGE;
         let silent = self
@@ -129,12 +129,12 @@ impl Peers {
         }
     }
 
-    /// Returns what all of them have seen.
+    /// Returns the sightings of all other members.
     pub fn sightings(&self) -> impl Iterator<Item = &Sighting> {
         self.peers.values().flat_map(|peer| &peer.sightings)
     }
 
-    /// Returns what else their clients show.
+    /// Returns the other members' client reports.
     pub fn clients(&self) -> impl Iterator<Item = &ClientReport> + Clone {
         self.peers.values().flat_map(|peer| &peer.clients)
     }
@@ -145,7 +145,7 @@ impl Peers {
         peer.is_some_and(|peer| peer.clients.is_some())
     }
 
-    /// Returns since when they know of their findings.
+    /// Returns the start times of the other members' findings.
     pub fn finding_starts(&self) -> impl Iterator<Item = &FindingStart> {
         self.peers.values().flat_map(|peer| &peer.findings)
     }

@@ -1,4 +1,4 @@
-//! What is kept over a restart.
+//! The state that is persisted across a restart.
 
 use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -9,13 +9,13 @@ use crate::reports::clients::Withdrawal;
 use crate::reports::member::FindingStart;
 use crate::sessions::presence::RememberedZone;
 
-/// The version of the format. Readers of a version ignore members that they do not know.
+/// The format version. Readers ignore JSON members that they do not know.
 pub const VERSION: u32 = 1;
 
 /// Maximum number of zones that are kept. Those that wrote last are kept.
 pub const MAX_ZONES: usize = 10_000;
 
-/// What is kept in a file, so that zones that are quiet after a restart are known, and findings keep their age.
+/// The persisted state. It identifies zones that write nothing after a restart, and lets findings keep their age.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Remembered {
@@ -25,7 +25,7 @@ pub struct Remembered {
     pub zones: Vec<RememberedZone>,
     /// When the findings began.
     pub findings: Vec<FindingStart>,
-    /// The deleted transit switches on which zones miss their ports.
+    /// The deleted transit switches on which zones have lost their ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub deleted_switches: Vec<DeletedSwitch>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -38,7 +38,7 @@ pub struct Remembered {
     pub missing_switches: Vec<String>,
 }
 
-/// The transactions of a northbound database, by which it recognizes its own zones.
+/// A northbound database's transaction IDs, by which it recognizes its own zones.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KnownTransactions {

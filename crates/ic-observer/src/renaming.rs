@@ -1,5 +1,5 @@
-//! The commands that rename one of two clusters with one name. Whatever runs meanwhile would take the rows of the old name,
-//! which belong to the other cluster, for its own.
+//! The commands that rename one of two clusters with the same name. Any program that runs during the rename would treat
+//! the rows under the old name as its own, although they belong to the other cluster.
 
 use std::collections::BTreeSet;
 
@@ -7,11 +7,12 @@ use ic_view::finding::{column_argument, shell_argument};
 use ic_view::kube_ovn;
 use ic_view::view::{Command, Zone};
 
-/// Returns the commands that give the cluster at `at` another name than that of `zone`. `new` is `None` if it is unknown.
+/// Returns the commands that rename the cluster at `at`, which currently uses `zone`'s name. `new` is the new name, if
+/// known.
 pub fn rename_commands(zone: &Zone, at: &str, new: Option<&str>) -> Vec<Command> {
     let name = &zone.name;
     let mut changes = Vec::new();
-    // The ports are named after the zone, and a controller that starts with another name leaves them there.
+    // The ports are named after the zone, and a controller that starts with a new name leaves the old ones behind.
     let writers = zone.writers.iter().flat_map(|writer| &writer.ports);
     let ports = writers.chain(&zone.ports);
     for switch in BTreeSet::from_iter(ports.map(|port| &port.switch)) {

@@ -10,9 +10,9 @@ use ic_view::view::{Command, FindingKind, Subject};
 
 use crate::findings::disconnected_zones::listed;
 
-/// Time in which a hold ends by itself if nothing is missing.
+/// Time within which a hold ends by itself if nothing is missing.
 const GRACE: Duration = Duration::from_secs(10);
-/// Maximum number of switches that get a command. Further ones get theirs when these exist.
+/// Maximum number of switches that get a command. Further ones get theirs once these have been created.
 const MAX_COMMANDS: usize = 20;
 
 /// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
@@ -69,8 +69,8 @@ pub fn release() -> Command {
     )
 }
 
-/// Returns the issue about hosts that have not tried again since the hold ended. It stays pending, and only keeps their
-/// symptoms hidden.
+/// Returns the issue about hosts that have not reconnected since the hold ended. It stays pending forever, and exists
+/// only to suppress their symptoms.
 pub fn released(hosts: &[String]) -> Issue {
     let what = text!(
         "The ovn-ic at {} is no longer held back, and has yet to reconnect",

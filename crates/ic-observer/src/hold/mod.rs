@@ -1,8 +1,8 @@
-//! Follows the zones that the members hold back from a northbound database that was created empty or from a backup, and
-//! says when that ends.
+//! Tracks the zones that the members hold back from a northbound database that was created empty or from a backup, and
+//! decides when the hold ends.
 //!
-//! It never ends by itself while a switch is known to be missing, even one without ports: a zone that has yet to return
-//! may use it.
+//! The hold never ends by itself while a switch is known to be missing, even one without ports: a zone that has not
+//! returned yet may use it.
 
 pub mod decision;
 pub mod issue;
@@ -17,7 +17,7 @@ use crate::reports::clients::HeldHost;
 
 /// Maximum number of held hosts that are known. Further ones are held too, but not named.
 pub const MAX_HELD_HOSTS: usize = 4_096;
-/// Maximum number of missing switches that are remembered. Of further ones, only the present rows count.
+/// Maximum number of missing switches that are remembered. Further ones count only while rows still refer to them.
 const MAX_SWITCHES: usize = 1_024;
 
 /// What a server knows of a northbound database that was created empty.
@@ -25,7 +25,7 @@ const MAX_SWITCHES: usize = 1_024;
 pub struct UnfilledDatabase {
     /// The hosts whose sessions it has closed.
     pub held: Vec<HeldHost>,
-    /// When a client has last added a transit switch. `None` if there is no switch of a client.
+    /// When a client last added a transit switch. `None` if no switch was created by a client.
     pub last_addition: Option<Timestamp>,
 }
 
@@ -36,17 +36,17 @@ pub enum HoldEnd {
     NothingMissing,
 }
 
-/// The hold at all members.
+/// The state of the hold across all members.
 #[derive(Debug, Default)]
 pub(crate) struct HoldWatch {
     /// `None` if the database holds no zone back.
     pub(crate) own: Option<UnfilledDatabase>,
     /// The held hosts, each with [`HostEvidence::served`].
     pub(crate) hosts: BTreeMap<String, (HeldHost, usize)>,
-    /// The missing switches that the zones are known to have had. Their rows do not last: a new zone deletes the
-    /// datapaths, and so does a restore.
+    /// The missing switches that the zones are known to have had. The rows that reveal them do not last: a new zone
+    /// deletes the datapaths, and so does a restore.
     pub(crate) missing: BTreeSet<String>,
-    /// Since when hosts have been held, and all sessions visible.
+    /// Since when hosts have been held and all sessions have been visible.
     pub(crate) watched_since: Option<Timestamp>,
     /// Since when nothing has been missing.
     pub(crate) complete_since: Option<Timestamp>,

@@ -1,4 +1,4 @@
-//! What is in order, for `doctor`.
+//! The checks that have passed, for `doctor`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,13 +16,14 @@ use crate::reports::member::MemberReport;
 use crate::reports::syncs::SLOW_SYNC;
 use crate::time::Time;
 
-/// Returns what has been measured and is within its limit. What nobody has measured, or cannot be wrong, has no line.
+/// Returns a line for each measurement that is within its limit. Checks that were not measured, or cannot fail, are
+/// omitted.
 pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
-    // A removed node is not among the members that the lines speak of.
+    // A removed node is not among the members that these lines describe.
     if members.databases(now).iter().any(|it| it.removed) {
         return Vec::new();
     }
-    // A report without ports stands for a server that only answers, such as an `ovsdb-server`.
+    // A report without ports is a placeholder for a server that sends none, such as an `ovsdb-server`.
     let reports = members.fresh_reports(now);
     let reports: Vec<&MemberReport> = reports.filter(|it| !it.ports.is_empty()).collect();
     let hosts = members.members(now).len();
@@ -45,11 +46,11 @@ pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
 }
 
 fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
-    // An outdated `NODE_IPS` has nodes that are gone.
+    // Check only actual members, because an outdated `NODE_IPS` lists nodes that are gone.
     let hosts = members.raft_hosts();
     let mut unreachable = reports.iter().flat_map(|report| &report.unreachable);
     let all_answer = !unreachable.any(|it| hosts.iter().any(|host| is_address_of(it, host)));
-    // A node that has not joined knows no members, and may wait because of these ports.
+    // A node that has not joined knows no members, and may be waiting precisely because these ports are blocked.
     let have_joined = reports.iter().all(|it| wait_of(it).is_none());
     // A firewall can keep established connections, and drop the new one that each hand-over needs.
     let databases = reports.iter().flat_map(|report| &report.databases);
@@ -71,7 +72,7 @@ fn clocks(members: &Members, now: Timestamp) -> Option<String> {
 
 fn syncs(reports: &[&MemberReport]) -> Option<String> {
     let sync = reports.iter().filter_map(|it| it.sync).reduce(f64::max)?;
-    // Many fast syncs can outweigh the latest ones in the percentile.
+    // The percentile alone is not enough: many earlier fast syncs can hide the latest slow ones.
     let are_fast =
         sync / 1000.0 <= SLOW_SYNC.as_secs_f64() && !reports.iter().any(|it| has_slow_disk(it));
     // Only syncs that have succeeded were measured.

@@ -1,7 +1,7 @@
 //! Members whose client port is closed, as they lack the keys that the rows name.
 //!
-//! Reports travel over the southbound client port. So such a member may neither get the reports of the others, nor send
-//! its own.
+//! Reports travel over the southbound client port, so such a member may be unable to fetch the others' reports or to
+//! serve its own.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::reports::clients::Side;
 use crate::reports::member::MemberReport;
 use crate::reports::tls::{TlsMismatch, TlsReport};
 
-/// How an attempt to connect to such a port fails.
+/// The error that a connection attempt to such a port produces.
 const SYMPTOM: &str = "closed the connection during the TLS handshake";
 /// A member that joins or exits may fail in the same way for this long.
 const GRACE: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ fn closed_ports(report: &MemberReport) -> impl Iterator<Item = &TlsReport> {
 }
 
 impl Members {
-    /// Returns the TLS of this server's southbound port, if it has a Raft connection with `host` for that database.
+    /// Returns the TLS report for this server's southbound port, if it has a southbound Raft connection to `host`.
     fn own_port_if_connected(&self, host: &str) -> Option<&TlsReport> {
         let mut databases = self.own_report()?.databases.iter();
         let database = databases.find(|it| Side::Southbound.is_named(&it.name))?;

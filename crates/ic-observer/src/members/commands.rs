@@ -1,4 +1,4 @@
-//! The commands that are typed on a member, as they fit the way it is run.
+//! Builds the commands to run on a member, adapted to how it is deployed.
 
 use ic_view::finding::shell_argument;
 use ic_view::view::Command;
@@ -7,8 +7,8 @@ use super::Members;
 use crate::reports::member::Deployment;
 
 impl Members {
-    /// Returns a command of `ovn-ic-db-node`, or `None` if the host does not use that script. A server that does not
-    /// report is taken to be run like this one.
+    /// Returns an `ovn-ic-db-node` command, or `None` if the host does not use that script. A server that does not
+    /// report is assumed to be deployed like this one.
     pub(super) fn script_command(&self, host: &str, arguments: &str) -> Option<Command> {
         let report = self.servers.get(host).and_then(|it| it.report.as_ref());
         let uses_script = report.or(self.own_report())?.uses_node_script;
@@ -24,8 +24,8 @@ impl Members {
             .collect()
     }
 
-    /// Returns the commands that start or restart the server of a host: `verb` is `start` or `restart`. A server that
-    /// does not report is taken to be run like this one.
+    /// Returns the commands that start or restart a host's server: `verb` is `start` or `restart`. A server that does
+    /// not report is assumed to be deployed like this one.
     pub(super) fn service_commands(&self, host: &str, verb: &str) -> Vec<Command> {
         if let Some(command) = self.script_command(host, "start") {
             return vec![command];
@@ -48,7 +48,8 @@ impl Members {
     }
 }
 
-/// Returns a command that ends with a path of a member. Earlier versions report none, and have `usual`.
+/// Returns a command that ends with a path on a member. Falls back to `usual` for earlier versions, which report no
+/// path.
 pub fn with_path(host: &str, line: &str, path: &str, usual: &str) -> Command {
     let path = if path.is_empty() { usual } else { path };
     Command::new(host, format!("{line} {}", shell_argument(path)))

@@ -15,7 +15,7 @@ pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bo
         let damage = database.damage.as_deref()?;
         let what = text!("Member {:address} cannot read {}", host, damage);
         let remedy = match &database.repair {
-            // The command comes first, so that a terminal has it in one line.
+            // Keep the command early in the text, so that a terminal shows it on one line.
             Some(repair) => text!(
                 "If all nodes are running and there is still no quorum, run {:code} on this member.",
                 repair

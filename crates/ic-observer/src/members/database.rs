@@ -1,4 +1,4 @@
-//! A database on all its servers.
+//! Combines the members' reports into the state of one database.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::{MAX_SILENCE, Members, raft_member, raft_of};
 use crate::reports::member::{DatabaseReport, RaftReport};
 
 impl Members {
-    /// Returns a database of this server, with what its cluster knows of it.
+    /// Returns the state of one of this server's databases, including what the cluster knows about it.
     pub(super) fn database(&self, now: Timestamp, own: &DatabaseReport) -> Database {
         let mut database = Database {
             name: own.name.clone(),
@@ -47,7 +47,7 @@ impl Members {
                 Some(_) => {}
             }
         }
-        // A leader that keeps its quorum with such members shows that they follow it at the moment.
+        // If the leader keeps its quorum only with unsteady members, they must be following it at the moment.
         connected = connected.max((connected + unsteady).min(all / 2 + 1));
         database.voters = all;
         database.connected = connected;
@@ -61,8 +61,8 @@ impl Members {
         database
     }
 
-    /// Returns the leader of a database and its report. A leader that does not report, such as an `ovsdb-server`, is
-    /// known from `own`, the report of this member, which is returned then.
+    /// Returns a database's leader and its report. If the leader does not report, like an `ovsdb-server`, takes its
+    /// name from `own`, this member's report, and returns `own` instead.
     pub(super) fn leader_of<'a>(
         &'a self,
         now: Timestamp,

@@ -1,8 +1,8 @@
 //! Followers that receive entries too late.
 //!
-//! The measure is time, as a few large entries can take minutes and thousands of small ones a moment. A *round* is the
-//! time that a follower needs for the entries that were committed when the round began. Writes would wait that long if
-//! the quorum came to depend on it.
+//! Lag is measured in time, because a few large entries can take minutes and thousands of small ones a moment. A
+//! *round* is the time that a follower needs for the entries that were committed when the round began. Writes would
+//! wait that long if the quorum came to depend on the follower.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use ic_view::view::{Impairment, Timestamp};
 
 use crate::time::Time;
 
-/// Duration of a round from which a follower does not count for the quorum. The time for a slow disk is added.
+/// Round duration at which a follower stops counting toward the quorum. A slow disk's delay is added to it.
 pub(super) const MAX_DELAY: Duration = Duration::from_secs(5);
 /// Time over which a follower that is catching up must gain on the leader, once it receives entries.
 const TREND_TIME: Duration = Duration::from_secs(60);
 
-/// What the reports show of a follower's log.
+/// The state of a follower's log, according to the reports.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogSample {
     /// The time of the report that has `index`.
@@ -36,11 +36,13 @@ pub(super) struct Delay {
     /// The index that ends the round.
     target: u64,
     since: Timestamp,
-    /// The longest delay of the disk in this round. A recovery must not make the earlier part of the round too long.
+    /// The longest disk delay in this round. If the disk recovers, the earlier part of the round must not become
+    /// overdue.
     disk_delay: Duration,
     /// Whether this round or the previous one has reached [`MAX_DELAY`].
     is_late: bool,
-    /// How long the round may take for a follower that is catching up: each must be shorter than the previous one.
+    /// The time limit for this round while the follower is catching up: each round must be shorter than the previous
+    /// one.
     allowance: Option<Duration>,
     /// The sample from which the follower's gain is measured. After a long absence, one round can take hours.
     baseline: LogSample,
@@ -92,7 +94,7 @@ impl Delay {
 
     fn check_trend(&mut self, sample: LogSample) {
         let baseline = self.baseline;
-        // The index stands still while the follower is away or receives a snapshot.
+        // The index does not advance while the follower is away or is receiving a snapshot.
         let has_paused = sample.reported.since(self.progress.reported) >= 2 * MAX_DELAY;
         if sample.index > self.progress.index {
             self.progress = sample;
@@ -120,8 +122,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the states of a follower in a cluster that commits 1,000 entries a second. The follower is away for the
-    /// first seconds, and `index` is its position by second.
+    /// Returns the successive states of a follower in a cluster that commits 1,000 entries a second. The follower is
+    /// absent for the first `away` seconds, and `index` gives its log index at each second.
     fn states(away: u64, interval: usize, index: fn(u64) -> u64) -> Vec<Option<Impairment>> {
         let mut delay = None;
         let mut states = Vec::from_iter((0..600).step_by(interval).map(|second| {

@@ -1,4 +1,4 @@
-//! What should be equal at all members and is not: versions and clocks.
+//! Detects differences between the members' versions and clocks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use ic_view::view::{FindingKind, Subject, Timestamp};
 use super::{Members, RESTART_TIME};
 use crate::wording;
 
-/// Clocks that differ by less are no finding: a report takes some time to arrive.
+/// Smaller clock differences are ignored, because a report takes some time to arrive.
 pub const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_secs(2);
 
 /// How long members may have different versions during an upgrade.

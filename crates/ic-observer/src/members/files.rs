@@ -9,7 +9,7 @@ use super::commands::with_path;
 use super::phrases::issue;
 
 impl Members {
-    /// Returns the hosts that have written deleted files again since the last call.
+    /// Returns the hosts that have recreated deleted files since the last call.
     pub fn take_restorations(&mut self) -> Vec<String> {
         let servers = self.servers.iter_mut();
         let restored = servers.filter_map(|(host, server)| {
@@ -21,7 +21,7 @@ impl Members {
     }
 }
 
-/// Returns an issue if another file is in the place of a member's database file.
+/// Returns an issue if a member's database file has been replaced by another file.
 pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
     let host = &member.host;
     let report = members.fresh(now, host)?;

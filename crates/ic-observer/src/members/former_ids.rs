@@ -1,4 +1,4 @@
-//! Voters that no server answers for, because their nodes were rebuilt and have new server IDs.
+//! Detects stale voters: old server IDs of nodes that were rebuilt and now have new ones.
 //!
 //! An `ovsdb-server` leader keeps such IDs until an operator removes them, and any leader does while it has no quorum.
 
@@ -53,7 +53,7 @@ fn kick(database: &str, id: &str) -> String {
 /// Returns an issue if a database can never have a quorum again, as most of its voters no longer exist.
 pub(super) fn lost_quorum(members: &Members, now: Timestamp, database: &Database) -> Option<Issue> {
     let own: &RaftReport = raft_of(members.own_report()?, &database.name)?;
-    // The node runs without a file. One that is damaged may still be repaired.
+    // The node is running without a file. A damaged file does not count, because it may still be repaired.
     let has_lost_id = |member: &RaftMember| {
         let mut all = members.fresh_databases(now, &member.host).iter();
         all.any(|it: &DatabaseReport| {

@@ -1,4 +1,4 @@
-//! The findings about members that run and write their files, but do not count for the quorum.
+//! The findings about members that run and write their files, but do not count toward the quorum.
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
@@ -9,7 +9,7 @@ use super::phrases::{ELECTION_TIME, issue, what_is_left, with_margin};
 use super::{Members, RESTART_TIME, joining};
 use crate::wording;
 
-/// Returns the issue for a member's impairment, or `None` if that is no fault or has another finding.
+/// Returns the issue for a member's impairment, or `None` if the impairment is harmless or has another finding.
 pub(super) fn issue_of(
     members: &Members,
     now: Timestamp,
@@ -49,14 +49,14 @@ pub(super) fn issue_of(
             issue.grace = ELECTION_TIME;
             Some(issue)
         }
-        // A node without a vote is missing, and this node has a finding of its own.
+        // A node without a vote is reported as missing instead, and this node has its own finding.
         Impairment::Joining if members.has_both_votes(host) && *host != members.own => {
             let wait = members.wait_of_node(now, host)?;
             let what = text!("Member {:address} has not finished joining", host);
             let mut issue = new(FindingKind::MemberGone, "unjoined", what, "");
             members.advise_joining(now, host, wait, &mut issue);
             issue.evidence = joining::evidence(wait);
-            // Without a quorum no node can join, which is the finding then.
+            // Without a quorum no node can join, so only the lost quorum is reported.
             databases.iter().all(|it| it.served).then_some(issue)
         }
         _ => None,

@@ -14,10 +14,10 @@ use super::{MAX_SILENCE, Members, RESTART_TIME, is_disk_full, membership};
 use crate::reports::member::MemberReport;
 use crate::time::Time;
 
-/// A disk with less free space is almost full, in bytes. Compaction needs room for a second copy of the data.
+/// Free space in bytes below which a disk counts as almost full. Compaction needs room for a second copy of the data.
 pub const MIN_DISK_FREE: u64 = 100 << 20;
 
-/// How long before its end a certificate is a finding.
+/// How long before its expiry a certificate becomes a finding.
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 86_400);
 
 /// The effect of a lost quorum.
@@ -72,7 +72,8 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
 }
 
 impl Members {
-    /// Returns whether a member does not take part in its cluster: it does not report, and no leader hears of it.
+    /// Returns whether a member has stopped taking part in its cluster: it does not report, and no leader hears from
+    /// it.
     pub fn is_gone(&self, now: Timestamp, member: &Member) -> bool {
         let is_heard = member
             .last_message

@@ -1,4 +1,4 @@
-//! Nodes that run, and wait to join their cluster.
+//! Nodes that are running but still waiting to join their cluster.
 
 use ic_view::finding::{Issue, shell_argument};
 use ic_view::format::sentence_list;
@@ -27,7 +27,7 @@ impl Members {
         (now.since(*reported) <= MAX_REPORT_AGE).then_some(wait)
     }
 
-    /// Returns whether a node answers clients, and should be listening for members, too.
+    /// Returns whether a node answers clients, and should therefore also be listening on its Raft ports.
     fn should_listen(&self, now: Timestamp, host: &str) -> bool {
         let Some(report) = self.fresh(now, host) else {
             return (self.wait_of_node(now, host)).is_some_and(|wait| !wait.lacks_address);
@@ -37,7 +37,7 @@ impl Members {
             && wait_of(report).is_none_or(|wait| !wait.lacks_address)
     }
 
-    /// Returns the ports for members, such as `6647 and 6648`.
+    /// Returns the Raft ports as text, such as `6647 and 6648`.
     fn raft_ports(&self) -> String {
         // The two client ports come first.
         let ports = self

@@ -1,4 +1,4 @@
-//! Followers that run, but do not stay with a leader that the others follow.
+//! Detects running followers that lose contact with a leader that the others still follow.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,17 +7,18 @@ use ic_view::view::Timestamp;
 
 use crate::time::Time;
 
-/// Time without a leader after which a follower does not count. It outlasts the reports from before an election.
+/// Time without a leader after which a follower stops counting toward the quorum. It is longer than reports from before
+/// an election stay around.
 const MAX_LOSS_TIME: Duration = Duration::from_secs(10);
-/// Time for which a campaign shows that its member has no leader. It covers the pause between two reports.
+/// How long a campaign counts as evidence that its member has no leader. It covers the pause between two reports.
 const CAMPAIGN_TIME: Duration = Duration::from_secs(3);
-/// Number of losses of the same leader within [`LOSS_WINDOW`] from which a follower does not count.
+/// A follower stops counting toward the quorum after losing the same leader this many times within [`LOSS_WINDOW`].
 const MAX_LOSSES: usize = 3;
 const LOSS_WINDOW: Duration = Duration::from_secs(60);
 /// Time without a loss after which such a follower counts again.
 const RECOVERY_TIME: Duration = Duration::from_secs(20);
 
-/// What the reports show of a follower's contact with its leader.
+/// A follower's contact with its leader, according to the reports.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ContactSample {
     pub term: u64,
@@ -27,11 +28,11 @@ pub(super) struct ContactSample {
     pub since_campaign: Option<Duration>,
     /// Whether the follower reports that it has no quorum.
     pub is_candidate: bool,
-    /// Whether it reports, but takes no part for another reason.
+    /// Whether it reports, but is not taking part for another reason.
     pub is_outside: bool,
 }
 
-/// A follower's losses of the leader of one term. A loss that ends the term was the leader's fault.
+/// Tracks how a follower loses its leader within one term. A loss that ends the term was the leader's fault.
 #[derive(Debug, Default)]
 pub(super) struct LeaderContact {
     /// The term, and when it was first seen.
@@ -52,7 +53,7 @@ impl LeaderContact {
         }
         let (_, began) = *self.term.get_or_insert((sample.term, now));
         let is_recent = |age| age < CAMPAIGN_TIME;
-        // Reports of the election that began the term are still around at first.
+        // Ignore the start of a term, when reports of the election that began it are still around.
         let is_campaigning = now.since(began) > 2 * CAMPAIGN_TIME
             && (sample.is_candidate || sample.since_campaign.is_some_and(is_recent));
         if is_campaigning {

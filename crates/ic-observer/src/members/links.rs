@@ -1,4 +1,4 @@
-//! Connections between members that fail although both ends run.
+//! Detects connections between members that fail although both ends are running.
 //!
 //! Raft needs only one of the two connections between two members. The hand-over needs the one that the follower opens,
 //! and the view needs the client ports.
@@ -40,7 +40,7 @@ fn warning(about: &str, host: &str, what: Text, remedy: Text) -> Issue {
     )
 }
 
-/// Finds members that answer each other on some ports alone, as behind a firewall.
+/// Finds members that can reach each other on only some ports, as behind a firewall.
 fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Issue> {
     // The transfer to such a member can fill its link, so that other requests time out.
     let is_congested = |host: &str| {
@@ -56,7 +56,7 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
             is_address_of(address, &member.host)
                 && members.fresh(now, &member.host).is_some()
                 && member.loopback_address.is_none()
-                // Members dial the former ID of a rebuilt node in vain.
+                // Connections to a rebuilt node's former ID are expected to fail.
                 && !members.wait_of_node(now, &member.host).is_some_and(|it| it.has_no_file && address.ends_with(NOT_CONNECTED))
                 && !is_congested(&member.host)
         })
@@ -155,7 +155,7 @@ fn failing_hand_over(members: &Members, now: Timestamp, host: &str) -> Option<Is
     Some(issue)
 }
 
-/// Returns whether `192.168.65.4:6645 (connection refused)` or `[fd00::4]:6645` is a port of a host.
+/// Returns whether an entry such as `192.168.65.4:6645 (connection refused)` or `[fd00::4]:6645` refers to `host`.
 pub(super) fn is_address_of(address: &str, host: &str) -> bool {
     let address = address.trim_start_matches('[');
     let rest = address.strip_prefix(host.trim_matches(['[', ']']));

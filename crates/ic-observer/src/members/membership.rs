@@ -18,7 +18,7 @@ impl Members {
         BTreeSet::from_iter(hosts).into_iter().cloned().collect()
     }
 
-    /// Returns whether a node takes itself for a member, although this server's cluster does not have it.
+    /// Returns whether a node considers itself a voting member, although this server's cluster does not.
     pub(super) fn is_outside(&self, report: &MemberReport) -> bool {
         let lacks_node =
             |own: &RaftReport| has_vote(own, &self.own) && !has_vote(own, &report.host);
@@ -64,16 +64,16 @@ pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
     Some(issue)
 }
 
-/// Number of members from which a cluster survives a failure.
+/// Minimum number of members for a cluster to survive a failure.
 const MIN_TOLERANT: usize = 3;
 
-/// Returns the issues about members that are not the nodes of `NODE_IPS`.
+/// Returns the issues about differences between the members and `NODE_IPS`.
 pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
     let reports = members.fresh_reports(now);
     let reports: Vec<&MemberReport> = reports.filter(|it| !it.nodes.is_empty()).collect();
     let lists: BTreeSet<_> = (reports.iter().map(|it| BTreeSet::from_iter(&it.nodes))).collect();
     let hosts = common_hosts(members);
-    // Different lists show that hosts have changed. A node that only a list still has was then removed on purpose.
+    // Different lists mean that the hosts have changed. A listed node that is not a member was then removed on purpose.
     let have_changed = lists.len() > 1 && hosts.len() >= MIN_TOLERANT;
     let missing = missing(members, now, databases);
     // A node that is still receiving its data is not missing, and must stay in the lists.
@@ -99,7 +99,7 @@ fn common_hosts(members: &Members) -> BTreeSet<&String> {
     }
 }
 
-/// Returns an issue with the new `NODE_IPS`, if that of a member differs from `hosts`.
+/// Returns an issue with the new `NODE_IPS`, if any member's setting differs from `hosts`.
 fn outdated(
     members: &Members,
     reports: &[&MemberReport],

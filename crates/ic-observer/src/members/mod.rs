@@ -1,4 +1,4 @@
-//! The members of the cluster, from their reports and from what they know of each other.
+//! The state of the cluster's members, built from their reports and from what they know about each other.
 
 pub mod checks;
 mod closed_ports;
@@ -41,11 +41,11 @@ use crate::wording;
 /// How long a member may be away for a restart.
 const RESTART_TIME: Duration = Duration::from_secs(30);
 
-/// A report that is older says nothing any more. Members report every 2 s.
+/// Age after which a report is ignored. Members report every 2 s.
 pub const MAX_REPORT_AGE: Duration = Duration::from_secs(15);
 
-/// A member that the leader has not heard of for longer is not connected. Elections start after 1 to 5 s
-/// of silence.
+/// A member counts as disconnected if the leader has not heard from it for this long. Elections start after 1 to 5 s of
+/// silence.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
 
 /// Maximum number of servers that are kept.
@@ -55,7 +55,7 @@ const MAX_MEMBERS: usize = 100;
 #[derive(Debug, Default)]
 pub struct Members {
     own: String,
-    /// Gives the time of day, by which certificates expire.
+    /// Converts to wall-clock time, for checking certificate expiry.
     pub step: ClockStep,
     servers: BTreeMap<String, Server>,
     /// Since when each database has had no leader or no quorum, by name.
@@ -66,7 +66,7 @@ pub struct Members {
     joining: BTreeMap<String, (Timestamp, JoinWait)>,
     /// The nodes at which a standalone server answers, and when it last did.
     standalone: BTreeMap<String, Timestamp>,
-    /// The nodes that are not members and have the files of one, and when they last reported that.
+    /// The nodes that have a member's files but are not members, and when they last reported that.
     outside: BTreeMap<String, Timestamp>,
 }
 
@@ -76,11 +76,11 @@ struct Server {
     report: Option<MemberReport>,
     /// When it reported.
     reported: Timestamp,
-    /// Its clock less this server's, in milliseconds.
+    /// Its clock minus this server's, in milliseconds.
     clock_difference: i64,
-    /// Why it could not be asked last. `None` if it could.
+    /// Why the last request for its report failed. `None` if it succeeded.
     failure: Option<String>,
-    /// Its number of restorations that the events know of. `None` before its first report.
+    /// The number of its file restorations that events already cover. `None` before its first report.
     restorations: Option<u64>,
 }
 
@@ -93,9 +93,8 @@ impl Members {
         }
     }
 
-    /// Takes a report.
+    /// Stores a server's report.
     pub fn report(&mut self, now: Timestamp, mut report: MemberReport) {
-        // A server that is named differently by its members is still itself.
         if report.host.is_empty() {
             return;
         }
@@ -119,7 +118,7 @@ impl Members {
         server.clock_difference = signed(report.time).saturating_sub(signed(now));
         server.reported = now;
         server.failure = None;
-        // Kept by the observer.
+        // The observer stores these separately.
         report.sightings = Vec::new();
         report.findings = Vec::new();
         server.report = Some(report);
@@ -170,8 +169,8 @@ impl Members {
         hosts.iter().map(|host| self.member(now, host)).collect()
     }
 
-    /// Returns whether the sessions of the server that the zones connect to are known: the southbound database is served,
-    /// and its leader reports.
+    /// Returns whether the zones' sessions are visible: the southbound database is served, and its leader sends
+    /// reports.
     pub fn sees_sessions(&self, now: Timestamp) -> bool {
         self.databases(now)
             .iter()
@@ -202,7 +201,8 @@ impl Members {
         self.fresh(now, host).map_or(&[], |it| &it.databases[..])
     }
 
-    /// Returns the fresh report of a server, unless it is an `ovsdb-server` or an older version: these only answer.
+    /// Returns a server's fresh report, or `None` for an `ovsdb-server` or an older version, which only have
+    /// placeholders.
     fn full_report(&self, now: Timestamp, host: &str) -> Option<&MemberReport> {
         self.fresh(now, host)
             .filter(|report| !report.databases.is_empty())
@@ -251,7 +251,8 @@ impl Members {
             if leader == host {
                 return Some(0);
             }
-            // A new leader and a new member begin with 0. A log can begin at any index, so the difference counts nothing.
+            // A new leader and a new member start with index 0. A log can begin at any index, so a difference from 0 is
+            // meaningless.
             let is_known = |index: &u64| *index > 0;
             let matched = raft_member(raft, host).and_then(|member| member.matched);
             let own = || Some(raft_of(self.fresh(now, host)?, name)?.last_index);
@@ -324,13 +325,13 @@ impl Members {
         raft_member(raft, host)
     }
 
-    /// Returns the role of a member for a database. A member that does not report, such as an `ovsdb-server`, follows if
-    /// the leader hears of it.
+    /// Returns a member's role in a database. A member that does not report, such as an `ovsdb-server`, counts as a
+    /// follower if the leader hears from it.
     fn role(&self, now: Timestamp, name: &str, host: &str) -> Option<Role> {
         if let Some(report) = self.full_report(now, host) {
             let database = report.databases.iter().find(|d| d.name == name)?;
             let raft = database.raft.as_ref();
-            // The winner's last report can be from before the end of its election.
+            // The winner's last report can predate the end of its election.
             let own = self.own_report().and_then(|own| raft_of(own, name));
             if own.is_some_and(|own| self.leader_of(now, name, own).0 == Some(host)) {
                 return Some(Role::Leader);
@@ -350,7 +351,7 @@ impl Members {
         (member.is_heard() && self.leader_report(now, name).is_some()).then_some(role)
     }
 
-    /// Returns the databases of this server, with what its cluster knows of them.
+    /// Returns the state of this server's databases, including what the cluster knows about them.
     pub fn databases(&self, now: Timestamp) -> Vec<Database> {
         self.own_databases()
             .map(|database| self.database(now, database))
@@ -407,7 +408,7 @@ struct FollowerHistory {
     contact: LeaderContact,
 }
 
-/// Returns why the server of a report has not joined a cluster, or `None` if it has joined both.
+/// Returns why the reporting server has not joined a cluster, or `None` if it has joined both.
 fn wait_of(report: &MemberReport) -> Option<&JoinWait> {
     report.databases.iter().find_map(|it| it.waiting.as_ref())
 }

@@ -1,4 +1,4 @@
-//! Parts that the findings about members share.
+//! Helpers and phrases shared by the findings about members.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub(super) fn issue(
     what: Text,
     remedy: Text,
 ) -> Issue {
-    // Addresses of IPv6 have colons.
+    // IPv6 addresses have colons, which a key must not contain.
     let host_key = key_name(&host.replace(':', "."), 0);
     let key = key(about, &[host_key]);
     let mut issue = Issue::new(kind, severity, key, what, remedy);
@@ -32,7 +32,7 @@ pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
     wording::list(text, hosts, conjunction)
 }
 
-/// Returns how many members still write, and what follows from it. Empty for a standalone server.
+/// Describes how many members are still connected, and what that means for the quorum. Empty for a standalone server.
 pub(super) fn what_is_left(databases: &[Database]) -> Text {
     let clustered = databases.iter().filter(|database| database.clustered);
     let Some(database) = clustered.min_by_key(|database| database.connected) else {
@@ -57,7 +57,7 @@ pub(super) fn what_is_left(databases: &[Database]) -> Text {
     )
 }
 
-/// Appends to a remedy that no further member may fail, if that is so. Short screens show no effect.
+/// Appends a warning to a remedy if no further member may fail, because short screens do not show the effect.
 pub(super) fn with_margin(remedy: &str, databases: &[Database]) -> Text {
     let clustered = databases.iter().filter(|database| database.clustered);
     match clustered.min_by_key(|database| database.connected) {

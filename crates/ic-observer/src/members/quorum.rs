@@ -1,4 +1,4 @@
-//! Decides whether a member counts for the quorum: whether writes would continue if they came to depend on it now.
+//! Decides whether a member counts toward the quorum: whether writes would continue if they came to depend on it now.
 //!
 //! `health`, `status`, `doctor` and `cluster members` all show the result of [`Members::impairment`].
 
@@ -12,8 +12,8 @@ use super::{FollowerHistories, MAX_MEMBERS, Members, raft_member, raft_of};
 use crate::reports::member::{DatabaseReport, RaftMember, RaftReport};
 
 impl Members {
-    /// Returns why a member does not count for the quorum of one of this server's databases. `None` if it does, or if
-    /// the database is standalone.
+    /// Returns why a member does not count toward the quorum for one of this server's databases. `None` if it does, or
+    /// if the database is standalone.
     pub(super) fn impairment(
         &self,
         now: Timestamp,
@@ -52,7 +52,7 @@ impl Members {
         }
     }
 
-    /// Adds what the reports show now to the history of each follower.
+    /// Adds the current reports to each follower's history.
     pub(super) fn update_followers(&mut self, now: Timestamp) {
         let mut before = std::mem::take(&mut self.followers);
         let mut followers = FollowerHistories::new();
@@ -108,8 +108,8 @@ impl Members {
         self.followers = followers;
     }
 
-    /// Returns the time of a report with the index of a follower's last entry, and that index. The leader's report is
-    /// preferred, as it counts only entries that are on the follower's disk.
+    /// Returns the time of the report that gives a follower's last log index, and that index. The leader's report is
+    /// preferred, because it counts only entries that are on the follower's disk.
     fn last_index(
         &self,
         now: Timestamp,
@@ -128,7 +128,7 @@ impl Members {
         Some((self.servers.get(source)?.reported, index))
     }
 
-    /// Returns whether a server answers, but is of no use for a quorum with this one: its file is damaged, or it has
+    /// Returns whether a server answers but cannot form a quorum with this one, because its file is damaged or it has
     /// begun to remove this member.
     fn is_apart(&self, now: Timestamp, name: &str, host: &str) -> bool {
         let mut databases = self.fresh_databases(now, host).iter();
@@ -143,8 +143,9 @@ impl Members {
             })
     }
 
-    /// Returns whether a voter is connected: the leader hears of it. Without a leader, or if only a follower reports,
-    /// those are connected that report or are not known to have failed.
+    /// Returns whether a voter is connected, meaning that the leader hears from it. Without the leader's report, a
+    /// voter counts as connected if it reports or is heard from, or if there is a leader and the voter is not known to
+    /// have failed.
     fn is_connected(
         &self,
         now: Timestamp,
@@ -155,7 +156,7 @@ impl Members {
         if leader == Some(host) || (leader.is_none() && host == self.own) {
             return true;
         }
-        // A process that has ended needs no timeout: both its Raft port and its client port are closed.
+        // No need to wait for a timeout if the process has exited: both its Raft port and its client port are closed.
         let has_failed = self.servers.get(host).is_some_and(|s| s.failure.is_some());
         if has_failed && raft_member(seen, host).is_some_and(|member| member.disconnected) {
             return false;

@@ -1,4 +1,4 @@
-//! Conversions of the schemas that fail or are held back.
+//! Schema conversions that have failed or are blocked.
 
 use std::collections::BTreeSet;
 
@@ -107,7 +107,7 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
 /// version of Incus runs.
 pub fn notes(members: &Members) -> Vec<Text> {
     match members.own_report().and_then(|it| it.schemas.as_ref()) {
-        // With the setting, the conversion is due, or its failure is a finding.
+        // With the `incus` setting, the conversion is either pending or its failure is already a finding.
         Some(own) if own.incus_opens == Some(false) && !own.settings.contains("incus") => {
             vec![text!(
                 "The databases contain rows from Incus, which cannot open this southbound schema. If Incus \

@@ -1,4 +1,4 @@
-//! Settings that members must share, and do not.
+//! Detects settings that must be the same on all members but differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::wording;
 const MAX_SETTINGS: usize = 32;
 /// Maximum length of a name or value, in characters. The rest is not shown.
 const MAX_TEXT: usize = 100;
-/// Stands for the transport in a member's file, which a restart does not change.
+/// A pseudo-setting for the transport recorded in a member's file, which a restart does not change.
 const RAFT_TRANSPORT: &str = "the Raft transport";
 
 /// The hosts that have each value of a setting.

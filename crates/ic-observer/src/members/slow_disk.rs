@@ -1,4 +1,4 @@
-//! Members whose disks are slow. They count for the quorum, but everything that they write takes longer.
+//! Members with slow disks. They count toward the quorum, but all their writes take longer.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::reports::member::MemberReport;
 
 /// The first part of the finding's key.
 pub const SLOW_DISK_KEY: &str = "slow-disk";
-/// The longest sync that is allowed for. A cluster need not work with a slower disk.
+/// Upper limit for the sync time that is compensated for. A cluster need not work with a slower disk.
 const MAX_SLOW_SYNC: Duration = Duration::from_secs(5);
 /// Number of syncs that a write waits for on one disk: the one in progress, and its own.
 const SYNCS_PER_WRITE: u32 = 2;
@@ -60,7 +60,7 @@ pub(super) fn issue_of(
     let kind = FindingKind::DiskFull;
     let mut issue = issue(kind, Severity::Warning, SLOW_DISK_KEY, host, what, remedy);
     issue.effect = Text::from(effect);
-    // This issue hides the one about the lag, so it has to show the lag, and to outgrow an earlier acceptance.
+    // This issue suppresses the one about the lag, so it must mention the lag, and invalidate an earlier acceptance.
     if member.impairment == Some(Impairment::Behind) {
         issue.effect = text!(
             "{} The member falls behind. {}",

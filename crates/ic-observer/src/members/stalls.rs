@@ -1,4 +1,4 @@
-//! Members that answer, but take no entries. They are of no use for a quorum, however few entries they lack.
+//! Detects members that answer but accept no log entries. They are useless for a quorum, however few entries they lack.
 //!
 //! The reason does not matter, and the member need not know it: it may be an `ovsdb-server`, or the fault may be the
 //! leader's. So a member has stalled if it lacks an entry, and neither its log nor a transfer to it makes progress.
@@ -17,7 +17,7 @@ use crate::time::Time;
 /// Time without progress after which a member has stalled.
 const STALL_TIME: Duration = Duration::from_secs(10);
 
-/// The same if neither the member nor its leader reports transfers: a large entry may be on a slow link.
+/// The stall time if neither the member nor its leader reports transfers: a large entry may be crossing a slow link.
 const UNOBSERVED_STALL_TIME: Duration = Duration::from_secs(60);
 
 impl Members {
@@ -39,7 +39,7 @@ impl Members {
                 let backlog = match leader {
                     Some(leader) if leader == member.host || !member.votes => None,
                     Some(leader) => self.backlog(now, &own.name, (leader, seen), member, before),
-                    // No member can take entries now. One that did not before is not known to have recovered.
+                    // Without a leader no member can make progress, so a stalled one is not known to have recovered.
                     None => before.filter(|backlog| backlog.has_stalled),
                 };
                 backlogs.extend(backlog.map(|backlog| (key, backlog)));
@@ -73,16 +73,17 @@ impl Members {
                 (member.host.as_str(), own?.last_index, last)
             }
         };
-        // A member counts an entry as its own before that is on disk. If it waits for the disk, it loses its leader.
+        // A member's last index includes entries that are not on disk yet. If it is stuck on the disk, it loses its
+        // leader.
         let is_leaderless = own.is_some_and(|own| own.role == Role::Candidate);
         if index >= last && !is_leaderless {
             return None;
         }
         let itself = own.and_then(|own| raft_member(own, &member.host));
         let is_busy = member.is_busy.max(itself.and_then(|it| it.is_busy));
-        // The time is that of the report, as an old one shows no progress either.
+        // Use the report's time rather than `now`, because an old report cannot show progress.
         let time = self.servers.get(source)?.reported;
-        // The index falls when a new leader has not asked the member yet.
+        // The index can drop when a new leader has not asked the member yet.
         let unchanged = before.filter(|before| index <= before.index && is_busy != Some(true));
         let since = unchanged.map_or(time, |before| before.since);
         let limit = match is_busy.is_some() || is_leaderless {
@@ -97,7 +98,7 @@ impl Members {
     }
 }
 
-/// Returns an issue if a member takes no entries, and does not report why.
+/// Returns an issue if a member accepts no entries and does not report why.
 pub(super) fn stalled(
     members: &Members,
     now: Timestamp,

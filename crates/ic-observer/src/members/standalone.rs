@@ -1,4 +1,4 @@
-//! Standalone servers at the addresses of nodes, as after a start without the cluster's settings.
+//! Detects standalone servers at cluster nodes' addresses, as after a start without the cluster's settings.
 
 use ic_view::finding::{Issue, shell_argument};
 use ic_view::text::text;
@@ -56,7 +56,7 @@ pub(super) fn issues(members: &Members, databases: &[Database]) -> Vec<Issue> {
                 .extend(members.script_command(&members.own, &copy));
             issue.commands.extend(members.script_command(host, "start"));
         } else {
-            // The host may have been given another purpose.
+            // The host may have been repurposed.
             issue.severity = Severity::Warning;
             issue.remedy = text!(
                 "If the node is not meant to join, remove it from `NODE_IPS`. Otherwise restart it with the cluster's settings."

@@ -1,4 +1,4 @@
-//! Client ports that serve other TLS than the rows `SSL` and `Connection` ask for.
+//! Client ports whose TLS configuration differs from what the `SSL` and `Connection` rows ask for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +20,7 @@ const GRACE: Duration = Duration::from_secs(4);
 /// The reports about one database, each with its member's host.
 type Reports<'a> = [(&'a String, &'a TlsReport)];
 
-/// Returns one issue for each closed member, and one for each database and difference, with all members that have it.
+/// Returns one issue per member with a closed port, and one per database and mismatch, listing all affected members.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let hosts = members.servers.keys();
     let mut issues = Vec::from_iter(hosts.filter_map(|it| closed_ports::closed(members, now, it)));
@@ -44,7 +44,8 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     issues
 }
 
-/// Returns the name of a difference in keys, what it says of the port, and the remedy. `None` if it is not reported here.
+/// Returns a mismatch's name for finding keys, its description of the port, and the remedy. `None` if it is not
+/// reported here.
 fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> {
     const OPEN: &str = "accepts clients without TLS, although the Connection rows require TLS";
     const OFF: &str = "does not serve TLS, although a Connection row asks for it";
@@ -128,7 +129,7 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
     let addresses = |hosts: &[String]| listed(hosts, |it| text!("{:address}", it), "and");
     let hosts = Vec::from_iter(group.iter().map(|(host, _)| (*host).clone()));
     let what = match mismatch {
-        // The rows may be those of another port.
+        // Name the database, because the rows may be for a different port.
         KeysUnusable => text!(
             "The {} database on {} {}",
             side.word(),

@@ -9,8 +9,8 @@ use super::Observer;
 use crate::events::finding_events::summarize;
 use crate::sessions::presence::{PresenceChange, PresenceChangeKind};
 
-/// More zones to which the same happens at the same time are one event: a member or a network has changed, or a tool has
-/// written them.
+/// If the same thing happens to more zones than this at once, they share one event. The cause is then a member, the
+/// network or a tool.
 const MAX_SINGLE_EVENTS: usize = 10;
 
 impl Observer {
@@ -68,7 +68,7 @@ impl Observer {
             let presence = self.presence.get(&event.zone);
             let is_connected =
                 presence.is_some_and(|p| matches!(p.connection, Connection::Connected { .. }));
-            // That a new zone has connected says that it is registered.
+            // For a new zone, the "connected" event already implies its registration.
             if !(event.is_registration && is_connected) {
                 self.events
                     .add_limited(now, event.time, &event.zone, event.what);
@@ -76,11 +76,11 @@ impl Observer {
         }
     }
 
-    /// Adds the events of findings and acceptances. `is_start` says whether the observer has started a moment ago.
+    /// Adds the events for findings and acceptances. `is_start` is whether the observer has only just started.
     pub(super) fn add_finding_events(&mut self, now: Timestamp, is_start: bool) {
         let (own, findings) = (self.host.as_str(), &mut self.finding_events);
         let mut events = findings.began(now, own, &self.tracker);
-        // Without data or a quorum, findings disappear because nothing is known of them.
+        // Without data or a quorum, findings disappear only because nothing is known about them, so do not end them.
         let databases = self.members.databases(now);
         if !is_starting(&databases) && databases.iter().all(|database| database.served) {
             events.extend(findings.ended(now, own, &self.tracker, is_start));

@@ -1,4 +1,4 @@
-//! Gathers the findings that sessions and writes show.
+//! Gathers the findings that are derived from sessions and writes.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -15,12 +15,12 @@ use crate::reports::member::Sighting;
 const MAX_REJECTED_SESSIONS: usize = 100;
 
 impl Observer {
-    /// Takes the sessions that have ended since the last call.
+    /// Records the sessions that have ended since the last call.
     pub fn visits(&mut self, visits: Vec<Visit>) {
         self.visits.add(visits);
     }
 
-    /// Takes the last failure of each host at this server's ports.
+    /// Sets the last failure of each host at this server's ports.
     pub fn failures(&mut self, failures: Vec<HostFailure>) {
         self.own_failures = failures;
     }
@@ -31,7 +31,7 @@ impl Observer {
         Failures::new(now, self.own_failures.iter().chain(others))
     }
 
-    /// Takes the present counters of `--wait=sb`.
+    /// Records the current `--wait=sb` counters.
     pub fn counters(&mut self, now: Timestamp, counters: Counters) {
         self.counters.update(now, counters);
     }
@@ -94,7 +94,7 @@ impl Observer {
         issues
     }
 
-    /// Returns the hosts with a session of an `ovn-ic` at the northbound database, and none at the southbound one.
+    /// Returns the hosts that have a northbound `ovn-ic` session but no southbound one.
     fn northbound_only(&self, sightings: &[Sighting]) -> HashSet<&str> {
         let mut hosts: HashSet<&str> = self.northbound_sessions().into_keys().collect();
         for sighting in sightings.iter().filter(|it| it.connected_since.is_some()) {
@@ -135,10 +135,10 @@ impl Observer {
     fn rejection_issues(&mut self, now: Timestamp) -> Vec<Issue> {
         let mut sessions = self.rejected_sessions();
         sessions.retain(|session| rejected_zones::is_current(now, &session.rejection));
-        // The owner of the lock has the most to write, so its issue stands for both sessions of its zone.
+        // The lock owner has the most to write, so its issue represents both of its zone's sessions.
         sessions.sort_by_key(|session| !session.owns_lock);
         sessions.truncate(MAX_REJECTED_SESSIONS);
-        // Its transactions do not name its zone.
+        // The lock owner's transactions do not name its zone.
         for session in sessions.iter_mut().filter(|it| it.owns_lock) {
             let zone = self.zones.only_one_at(&session.host);
             session.zone = zone.map(|zone| zone.name.clone()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Draws the conclusions from the sessions of all members: which zones are connected, and how many are missing.
+//! Determines from all members' sessions which zones are connected, and how many are missing.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::sessions::northbound::{Unreached, unreached};
 use crate::sessions::presence::{Observation, Presence, PresenceChange, ZonePresence};
 use crate::sessions::shortages::{identified_as_missing, shortages, worsened};
 
-/// What the sightings of a zone tell of its past.
+/// A zone's history, according to its sightings.
 #[derive(Default)]
 struct Past<'a> {
     last_writer: Option<&'a Sighting>,
@@ -25,7 +25,7 @@ struct Past<'a> {
 }
 
 impl Observer {
-    /// Returns what this server reports of its clients, beside its sightings.
+    /// Returns this server's report about its clients, apart from the sightings.
     pub fn client_report(&self) -> ClientReport {
         ClientReport {
             northbound: self.writers.northbound_hosts().map(str::to_owned).collect(),
@@ -53,7 +53,7 @@ impl Observer {
         sessions
     }
 
-    /// Returns the line of `doctor` about zones that are only counted, or `None` if there are none.
+    /// Returns the `doctor` note about zones that are only presumed connected from the session count, if there are any.
     pub(super) fn count_note(&self) -> Option<Text> {
         let zones = self.zones.iter();
         let counted = zones.filter(|zone| zone.evidence == Some(Evidence::Count));
@@ -83,8 +83,9 @@ impl Observer {
         })
     }
 
-    /// Takes over which zones the other members have reported as not connected. This one has not seen them leave, and
-    /// would count a standby for them. Later it goes by the sessions alone, so that no finding outlives its cause.
+    /// Adopts the other members' findings about disconnected zones. This server has not seen those zones leave, and
+    /// would count a standby's session for them. After catching up it uses only the sessions, so that no finding
+    /// outlives its cause.
     fn adopt_reported_zones(&mut self, zones: &[Arc<Zone>]) {
         let starts = self.peers.finding_starts();
         let starts: HashMap<&str, Timestamp> = starts.map(|it| (&*it.key, it.since)).collect();

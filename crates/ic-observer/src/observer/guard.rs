@@ -10,7 +10,7 @@ use super::Observer;
 use crate::reports::guard::GuardClient;
 
 impl Observer {
-    /// Takes the northbound and the southbound rules of the guard.
+    /// Sets the guard's northbound and southbound rules.
     pub fn set_rules(&mut self, now: Timestamp, rules: [Arc<Rules>; 2]) {
         for (subject, what) in self.guard.set_rules(rules) {
             self.events.add_limited(now, now, &subject, what);

@@ -14,17 +14,19 @@ use crate::reports::clients::{HeldHost, Side};
 use crate::reports::member::Sighting;
 use crate::time::Time;
 
-/// Time after the last switch that a client has added, from which the database counts as filled.
+/// The database counts as filled this long after a client last added a switch.
 const FILL_TIME: Duration = Duration::from_secs(60);
 
-/// Time for which nothing must be missing. A zone that has just connected needs it to write its rows.
+/// How long nothing must be missing before the hold ends. A zone that has just connected needs this time to write its
+/// rows.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// Time without an attempt after which a host without a southbound session is no longer shown.
 const MAX_PAUSE: Duration = Duration::from_secs(45);
 
 impl Observer {
-    /// Takes the state of the northbound database: `None` unless it was created empty and has not been filled.
+    /// Sets the state of the northbound database: `None` unless it was created empty or from a backup and has not been
+    /// filled.
     pub fn set_unfilled(&mut self, unfilled: Option<UnfilledDatabase>) {
         self.hold.own = unfilled;
     }
@@ -70,11 +72,11 @@ impl Observer {
         let is_served: bool = (self.members.databases(now).iter())
             .any(|it| Side::Southbound.is_named(&it.name) && it.served);
         self.hold.southbound_since = is_served.then(|| self.hold.southbound_since.unwrap_or(now));
-        // A member that was away has not seen the rows that showed them.
+        // A member that was down has not seen the rows that revealed these switches.
         let reported = self.peers.clients().flat_map(|it| &it.missing_switches);
         self.hold.add_missing(reported.cloned());
         self.hold.missing.retain(|it| !self.contents.has_switch(it));
-        // Later, and without held zones, such rows are those of a switch that a client has just deleted.
+        // After the first tick, and without held zones, such rows belong to a switch that a client has just deleted.
         if std::mem::replace(&mut self.hold.last_tick, now) == 0 || !self.hold.hosts.is_empty() {
             let present = self.contents.missing_switches().map(|it| it.0.to_owned());
             self.hold.add_missing(present);
@@ -97,8 +99,8 @@ impl Observer {
         (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue()))
     }
 
-    /// Adds a warning to the issue about stale data. The zones of a lost cluster can leave a new one before they name a
-    /// transaction, so they cannot be told from clients with swapped ports.
+    /// Adds a warning to the issue about stale data. The zones of a lost cluster can disconnect from a new one before
+    /// they name a transaction, so they cannot be distinguished from clients with swapped ports.
     pub(super) fn warn_against_restart(&self, issues: &mut [Issue]) {
         if self.hold.own.is_some()
             && let Some(issue) = issues
@@ -146,7 +148,7 @@ impl Observer {
         hosts.retain(|host, (held, served)| {
             let present = sessions.get(host.as_str()).copied().unwrap_or(0);
             *served = present.max(self.hold.hosts.get(host).map_or(0, |it| it.1));
-            // Otherwise its `ovn-ic` was restarted.
+            // A host that has a session and was not held recently has restarted its `ovn-ic`.
             present == 0 || now.since(held.last) <= RECONNECT_TIME
         });
         hosts
@@ -180,7 +182,7 @@ impl Observer {
         self.presence.get(zone)?.host()
     }
 
-    /// Makes the zones that may run at some hosts the first subjects of an issue. The hosts are sorted.
+    /// Prepends the zones that may run on `hosts` to an issue's subjects. `hosts` must be sorted.
     fn with_zones_at(&self, hosts: &[String], mut issue: Issue) -> Issue {
         let is_listed = |host: &str| hosts.binary_search_by(|it| it.as_str().cmp(host)).is_ok();
         let zones = self.zones.iter();

@@ -1,10 +1,10 @@
-//! Follows the interconnection over time: which zones are connected, what is wrong since when, and what has happened.
+//! Tracks the interconnection over time: which zones are connected, what is wrong since when, and what has happened.
 //!
-//! An [`Observer`] is told of commits, sessions and reports of members, each with its time. [`Observer::tick`], called
-//! about once a second, draws the conclusions; views and lists are as of the last tick.
+//! An [`Observer`] receives commits, sessions and member reports, each with its time. [`Observer::tick`], called about
+//! once a second, evaluates them; views and lists are as of the last tick.
 //!
-//! These times are those of a monotonic clock. Views, events, stored values and the reports that members exchange have
-//! times of day ([`ClockStep`]).
+//! These times come from a monotonic clock. Views, events, stored values and the reports that members exchange use
+//! wall-clock times ([`ClockStep`]).
 
 mod announcements;
 mod client_changes;
@@ -51,10 +51,10 @@ use crate::verdict::acceptances::Acceptances;
 use crate::verdict::tracker::Tracker;
 use crate::verdict::{causes, reservations, sentence};
 
-/// How long after the start the findings of before are taken for the same.
+/// How long after startup a finding still counts as a continuation of the same finding from the previous run.
 const START_TIME: Duration = Duration::from_secs(60);
 
-/// Follows the interconnection over time.
+/// Tracks the interconnection over time.
 #[derive(Debug, Default)]
 pub struct Observer {
     host: String,
@@ -66,7 +66,7 @@ pub struct Observer {
     shortages: Vec<shortages::Shortage>,
     visits: visits::Visits,
     hold: hold::HoldWatch,
-    /// The failures at this server's ports, and the recent changes by its clients that are no `ovn-ic`.
+    /// The failures at this server's ports, and the recent changes by its clients other than `ovn-ic`.
     own_failures: Vec<HostFailure>,
     own_changes: Vec<ClientChange>,
     deleted_switches: deleted_switches::DeletedSwitches,
@@ -87,14 +87,14 @@ pub struct Observer {
     tracker: Tracker,
     acceptances: Acceptances,
     finding_events: FindingEvents,
-    /// The findings of before the start.
+    /// Findings from the previous run.
     former_findings: Vec<FindingStart>,
     events: EventLog,
     member_events: MemberEvents,
     elections: elections::Elections,
     load: LoadHistory,
     step: ClockStep,
-    /// The time of the first tick. What was there before is no event.
+    /// The time of the first tick. Rows that existed before it raise no events.
     started: Option<Timestamp>,
 }
 
@@ -108,7 +108,7 @@ impl Observer {
         }
     }
 
-    /// Sets by how much the time of day differs from the times that the observer is told.
+    /// Sets the offset between wall-clock time and the times that the observer receives.
     pub fn set_clock_step(&mut self, step: ClockStep) {
         self.step = step;
         self.members.step = step;
@@ -120,8 +120,8 @@ impl Observer {
         self.contents.set_northbound_unknown();
     }
 
-    /// Applies the changes of a transaction. If a database is replaced, these are its former and its new rows: only what
-    /// differs is an event.
+    /// Applies a transaction's changes. If a database is replaced, the commit has both its old and its new rows, and
+    /// only the differences become events.
     pub fn commit(&mut self, commit: Commit) {
         let Commit { time, origin, rows } = commit;
         self.acceptances.apply(&rows);
@@ -161,7 +161,7 @@ impl Observer {
                 }
             }
         }
-        // An ovn-ic writes the rows of its own zone alone. Who writes several is a person or a tool.
+        // An ovn-ic writes only its own zone's rows. A commit that touches several zones comes from a person or a tool.
         if let Some(row) = repeatable.filter(|_| names.len() <= 1) {
             self.write_loops.add(time, names.first().copied(), row);
         }
@@ -190,15 +190,15 @@ impl Observer {
         zones
     }
 
-    /// Takes the open sessions of `ovn-ic` at this server.
+    /// Sets this server's open `ovn-ic` sessions.
     pub fn sessions(&mut self, now: Timestamp, sessions: Vec<Session>) {
         let is_registered = |zone: &str| self.contents.zone_id(zone).is_some();
         self.writers.set_sessions(now, sessions, is_registered);
     }
 
-    /// Takes the report of a member, or that of this server, which has the observer's times.
+    /// Records a report. Another member's report has wall-clock times; this server's own has the observer's times.
     pub fn report(&mut self, now: Timestamp, mut report: MemberReport) {
-        // Its zones, events and findings belong to other databases.
+        // A stray standalone server's zones, events and findings belong to different databases.
         if self.members.is_stray(&report) {
             self.peers.set_lost(now, &report.host);
             return self.members.set_standalone(now, &report.host);
@@ -218,7 +218,7 @@ impl Observer {
                 self.withdrawals.replace(all);
             }
             for change in self.peers.report(now, &mut report) {
-                // The events of before a restart may have an earlier one.
+                // Skip earlier changes, which the events from the previous run may already include.
                 if self.started.is_some_and(|started| change.time >= started) {
                     self.add_change_event(now, &change);
                 }
@@ -243,7 +243,7 @@ impl Observer {
             .presence
             .iter()
             .filter(|(zone, presence)| !known.contains(zone.as_str()) && presence.host().is_some());
-        // What only this server knows, from before a restart or from a member that is gone.
+        // Add the zones that only this server knows about, from its previous run or from a member that is gone.
         let others: Vec<Sighting> = others
             .map(|(zone, presence)| Sighting {
                 zone: zone.clone(),
@@ -281,7 +281,7 @@ impl Observer {
         })
     }
 
-    /// Draws the conclusions from what has happened since the last call, and returns the new events.
+    /// Evaluates what has happened since the last call, and returns the new events.
     pub fn tick(&mut self, now: Timestamp) -> Vec<Event> {
         let started = *self.started.get_or_insert(now);
         self.members.tick(now);
@@ -330,7 +330,7 @@ impl Observer {
         self.events.take_new()
     }
 
-    /// Returns all that is wrong now.
+    /// Returns all current issues.
     fn issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let mut issues = members::issues::issues(&self.members, now);
         issues.extend(self.elections.issue(now));
@@ -349,7 +349,7 @@ impl Observer {
         issues.extend(failures.issues(now, &self.zones, &self.members.members(now), sightings));
         let mut issues = causes::without_symptoms(issues);
         failures.add_to(now, &self.zones, &mut issues);
-        // An issue that clears by itself does so by a write or an election, and both wait for the disks.
+        // An issue that clears by itself needs a write or an election, and both wait for the disks.
         let delay = self.members.longest_disk_delay(now);
         for issue in issues.iter_mut().filter(|it| !it.grace.is_zero()) {
             issue.grace = issue.grace.saturating_add(delay);
@@ -362,12 +362,12 @@ impl Observer {
         self.events.add(now, now, subject, what);
     }
 
-    /// Returns the events with larger numbers, in the order of their numbers.
+    /// Returns the events after `number`, in order.
     pub fn events_after(&self, number: u64) -> Vec<Event> {
         self.events.after(number)
     }
 
-    /// Returns the whole interconnection. Zones have their first subnets.
+    /// Returns the view of the whole interconnection. Each zone lists only its first subnets.
     pub fn view(&self, now: Timestamp) -> View {
         let mut view = self.step.applied(View {
             server: self.host.clone(),

@@ -11,7 +11,7 @@ use crate::remembered::{MAX_ZONES, Remembered, VERSION};
 use crate::sessions::presence::RememberedZone;
 
 impl Observer {
-    /// Returns what is to be kept over a restart.
+    /// Returns the state to persist across a restart.
     pub fn remembered(&self) -> Remembered {
         let zones = self.presence.iter().filter(|(_, presence)| {
             presence.since.is_some() || presence.host().is_some() || presence.is_reported()
@@ -42,13 +42,14 @@ impl Observer {
         })
     }
 
-    /// Takes what was kept over a restart, before the first tick. Other versions of the format are ignored.
+    /// Restores the persisted state. Must be called before the first tick. Ignores other versions of the format.
     pub fn remember(&mut self, now: Timestamp, remembered: Remembered) {
         if remembered.version != VERSION {
             return;
         }
         let mut remembered = self.step.reversed().applied(remembered);
-        // The clock may have been set back since. A finding would wait until it has reached that time again.
+        // Clamp the times, because the clock may have been set back. A finding would otherwise wait for the clock to
+        // catch up.
         remembered.for_each_time(&mut |time| *time = now.min(*time));
         for zone in remembered.zones.into_iter().take(MAX_ZONES) {
             if zone.last_write > 0 {
@@ -62,7 +63,7 @@ impl Observer {
         self.withdrawals.replace(remembered.withdrawals);
     }
 
-    /// Takes the history of before a restart, before the first event.
+    /// Restores the history from the previous run. Must be called before the first event.
     pub fn restore_history(&mut self, history: &History) {
         self.events = EventLog::with_history(history);
         self.finding_events = FindingEvents::with_open(&history.findings);

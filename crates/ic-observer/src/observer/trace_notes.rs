@@ -1,4 +1,5 @@
-//! Adds to a trace what only time shows: since when a link is missing, and which zones are gone.
+//! Adds to a trace what only the observer's history shows: since when a link has been missing, and which zones are
+//! gone.
 
 use ic_view::text::{Text, text};
 use ic_view::view::{Connection, Finding, FindingKind, Timestamp, Trace};

@@ -1,5 +1,5 @@
-//! What the clients of a server show beside their commits: sessions, rejections, short visits, and the counters that
-//! `ovn-ic` answers.
+//! What a server observes about its clients apart from their commits: sessions, rejections, short visits, and the
+//! counters that `ovn-ic` acknowledges.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ impl Side {
         }
     }
 
-    /// Returns whether this is the database with a name.
+    /// Returns whether `database` is this side's database name.
     pub fn is_named(self, database: &str) -> bool {
         database.to_ascii_lowercase().ends_with(self.word())
     }
@@ -49,7 +49,7 @@ pub struct Session {
     /// The host of the follower that has handed it over. `None` if the client has connected to this server.
     pub via: Option<String>,
     pub since: Timestamp,
-    /// The zones whose rules of the guard name its address or certificate. Empty if no rule does.
+    /// The zones whose guard rules match its address or certificate. Empty if no rule does.
     pub zones: Vec<String>,
     /// The zone in the comment of its last transaction, committed or not. `None` if it has sent none.
     pub claimed_zone: Option<String>,
@@ -62,7 +62,7 @@ pub struct Session {
     pub knows_roll_call: bool,
 }
 
-/// The last one of a series of connections of a host that have failed, at any port of a member.
+/// A host's latest series of failed connections, at any port of a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostFailure {
@@ -80,15 +80,15 @@ pub struct HostFailure {
 }
 
 impl HostFailure {
-    /// The reason for an `ovn-ic` that has given up waiting for a reply which the server had sent.
+    /// The reason for an `ovn-ic` that gave up waiting for a reply that the server had sent.
     pub const UNREAD_REPLY: &str = "it connects, but does not receive the server's replies";
 }
 
-/// A commit of a client that is no `ovn-ic`.
+/// A commit by a client other than `ovn-ic`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClientChange {
-    /// Its place among the changes that its member reports.
+    /// Its sequence number among the changes that its member reports.
     pub number: u64,
     pub time: Timestamp,
     pub host: String,
@@ -101,7 +101,7 @@ pub struct ClientChange {
     pub deleted_switches: Vec<String>,
 }
 
-/// The last of a session's transactions that have failed in a row.
+/// A session's consecutive failed transactions, with the last one's error.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rejection {
@@ -116,7 +116,7 @@ pub struct Rejection {
     pub last: Timestamp,
 }
 
-/// A session that has ended, of a client that checks the server's role and log index before it reads any rows.
+/// An ended session whose client checked the server's role and log index before reading any rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Visit {
     pub side: Side,
@@ -128,7 +128,7 @@ pub struct Visit {
     pub is_handed_over: bool,
     /// Whether the client accepted the server, and went on to monitor the database.
     pub has_stayed: bool,
-    /// Whether the client does not use Open vSwitch's C library, and so is none of OVN's programs.
+    /// Whether the client does not use Open vSwitch's C library, and so is not one of OVN's programs.
     pub is_other_client: bool,
 }
 
@@ -141,11 +141,12 @@ pub struct Counters {
     pub reached: i64,
     /// Whether `requested` was set by a roll call.
     pub is_roll_call: bool,
-    /// Each zone's name and `nb_ic_cfg`. Empty if the other two counters are equal, as no zone counts then.
+    /// Each zone's name and `nb_ic_cfg`. Empty if the other two counters are equal, because no zone increments its own
+    /// then.
     pub zones: Vec<(String, i64)>,
 }
 
-/// What a member reports of its clients, beside its sightings.
+/// A member's report about its clients, apart from its sightings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClientReport {
@@ -154,7 +155,7 @@ pub struct ClientReport {
     pub rejections: Vec<RejectedSession>,
     pub visits: Vec<HostVisits>,
     pub failures: Vec<HostFailure>,
-    /// The recent changes by other clients than an `ovn-ic`.
+    /// The recent changes by clients other than `ovn-ic`.
     pub changes: Vec<ClientChange>,
     /// The host of the `ovn-ic` that owns the lock `ovn_ic_sb` here, if any.
     pub lock_owner: Option<String>,
@@ -174,14 +175,15 @@ pub struct HeldHost {
     pub host: String,
     /// When its last session was closed.
     pub last: Timestamp,
-    /// Part of the ID of its last transaction, which identifies its copy of the rows. `None` if it has sent several.
+    /// Part of the ID of its last transaction, which identifies its copy of the rows. `None` if it has sent different
+    /// IDs.
     pub transaction: Option<u64>,
-    /// Whether it writes nothing without a northbound session, as releases from OVN 26.03 on.
+    /// Whether it writes nothing without a northbound session, like releases from OVN 26.03 on.
     pub is_silent: bool,
 }
 
 impl HeldHost {
-    /// Adds what another session of the same host has shown.
+    /// Merges in another session from the same host.
     pub fn merge(&mut self, other: &HeldHost) {
         self.last = self.last.max(other.last);
         self.transaction
@@ -194,7 +196,7 @@ impl HeldHost {
     }
 }
 
-/// A subnet that its zone has withdrawn right after an overlap began. This form is stored data.
+/// A subnet that its zone withdrew right after an overlap began. This is a storage format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Withdrawal {
@@ -241,13 +243,13 @@ pub struct HostVisits {
     pub is_at_leader: bool,
     /// Number of sessions in the latest series that left without reading rows.
     pub departures: u64,
-    /// The same for [other clients](Visit::is_other_client), which have an entry of their own. The leader counts those
-    /// that have stayed, too.
+    /// The number of role checks by [other clients](Visit::is_other_client), which have a separate entry. The leader
+    /// also counts those that stayed.
     pub role_checks: u64,
     /// When the first of them ended.
     pub first: Timestamp,
     /// When the last of them ended.
     pub last: Timestamp,
-    /// When the last session ended that had stayed. `None` if there was none lately.
+    /// The end time of the last session that stayed. `None` if there was none recently.
     pub stayed: Option<Timestamp>,
 }

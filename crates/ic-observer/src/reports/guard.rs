@@ -6,7 +6,7 @@ use ic_guard::rules::{Grant, Rules};
 use ic_view::view::{Evidence, Refusal, Writer, Zone};
 use serde::{Deserialize, Serialize};
 
-/// A client as the rules tell it from others.
+/// A client, as the rules identify it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GuardClient {
@@ -66,7 +66,8 @@ pub struct GuardClients {
     pub clients: Vec<GuardClient>,
 }
 
-/// Returns the hosts that are known to write a zone. One that was only found by counting may be another zone's.
+/// Returns the hosts that are known to write a zone. Excludes hosts inferred only from the session count, which may
+/// belong to another zone.
 pub fn known_writers(zone: &Zone) -> &[Writer] {
     match zone.evidence {
         Some(Evidence::Count) => &[],

@@ -1,4 +1,4 @@
-//! What the view is made from. The program's I/O turns commits, sessions and the reports of members into these types.
+//! The observer's inputs. The program's I/O code turns commits, sessions and member reports into these types.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::syncs::SlowSyncs;
 use super::tls::TlsReport;
 use crate::remembered::KnownTransactions;
 
-/// How a Raft port ends in [`MemberReport::unreachable`].
+/// The suffix of a Raft port's entry in [`MemberReport::unreachable`].
 pub const NOT_CONNECTED: &str = "(not connected)";
 
 /// The client that has made a commit, if it is a client of this server.
@@ -28,7 +28,7 @@ pub struct Origin {
 pub struct Commit {
     /// When it was committed.
     pub time: Timestamp,
-    /// The client. `None` for clients of other members, and for rows that were there at the start.
+    /// The client. `None` for clients of other members, and for rows that existed at startup.
     pub origin: Option<Origin>,
     pub rows: Vec<RowChange>,
 }
@@ -40,7 +40,7 @@ pub struct Commit {
 pub struct MemberReport {
     /// The server's address, or host name if it is standalone.
     pub host: String,
-    /// `ovn-ic-db 0.1.0`.
+    /// The program's name and version, such as `ovn-ic-db 0.1.0`.
     pub program: String,
     /// Its clock.
     pub time: Timestamp,
@@ -54,17 +54,17 @@ pub struct MemberReport {
     pub is_disk_stalled: bool,
     /// Which database file was replaced by another one, and where the data in use is. `None` if none was.
     pub displacement: Option<String>,
-    /// Number of times that it has written a deleted file again, since its start.
+    /// Number of times that it has recreated a deleted file since startup.
     pub restorations: u64,
-    /// 99 of 100 disk syncs of the last minutes took no longer, in milliseconds.
+    /// The 99th percentile of its disk sync times over the last few minutes, in milliseconds.
     pub sync: Option<f64>,
     /// Its latest syncs. `None` if they are fast, and from earlier versions.
     pub slow_syncs: Option<SlowSyncs>,
-    /// 99 of 100 transactions of the last minutes took no longer, in milliseconds.
+    /// The 99th percentile of its transaction latency over the last few minutes, in milliseconds.
     pub latency: Option<f64>,
     /// Transactions of its clients per second, in the last minute.
     pub transactions: f64,
-    /// Number of southbound transactions of its clients that have violated a constraint, since its start.
+    /// Number of its clients' southbound transactions that have violated a constraint since startup.
     pub violations: u64,
     /// Its schema settings and conversions. `None` from earlier versions.
     pub schemas: Option<SchemaReport>,
@@ -88,24 +88,24 @@ pub struct MemberReport {
     pub certificate_file: String,
     /// Open files and their limit.
     pub open_files: Option<(u64, u64)>,
-    /// When the certificate in use ends.
+    /// When the certificate in use expires.
     pub certificate_end: Option<Timestamp>,
     /// Ports of other members that it cannot reach, as `192.168.65.4:6645 (connection refused)`.
     pub unreachable: Vec<String>,
     /// The zones' writers that it has seen.
     pub sightings: Vec<Sighting>,
-    /// What else its clients show. `None` from earlier versions.
+    /// Further observations about its clients. `None` from earlier versions.
     pub clients: Option<ClientReport>,
-    /// Since when it knows of its findings.
+    /// The start times of its findings.
     pub findings: Vec<FindingStart>,
     /// What its guard has refused, and its clients.
     pub guard: GuardReport,
     /// The recent elections that it knows of.
     pub elections: Vec<Election>,
-    /// The transactions of its northbound database, while that holds back the zones of an earlier one.
+    /// Its northbound database's transaction IDs, while that database holds back the zones of an earlier one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions_of_hold: Option<KnownTransactions>,
-    /// The member whose cluster expects a member at its address, if it is standalone and therefore serves no zones.
+    /// Set if this standalone server turns zones away: the member that reported that its cluster expects a member here.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_by: Option<String>,
 }
@@ -120,7 +120,7 @@ impl MemberReport {
     }
 }
 
-/// An election that has replaced a leader that was lost. Transfers of the leadership are not among them.
+/// An election that replaced a lost leader, as opposed to a leadership transfer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Election {
@@ -131,7 +131,7 @@ pub struct Election {
     pub time: Timestamp,
 }
 
-/// What runs a server.
+/// How a server is deployed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Deployment {
@@ -173,7 +173,7 @@ pub struct DatabaseReport {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct JoinWait {
-    /// For whom it waits and why, as a part of a sentence.
+    /// What it is waiting for and why, as a sentence fragment.
     pub reason: String,
     /// Whether its own name does not resolve to it, so that it neither listens nor connects.
     pub lacks_address: bool,
@@ -195,7 +195,7 @@ pub struct JoinWait {
 pub struct SchemaReport {
     /// Its settings as flags, such as `--schema=25.03`. Empty if it has none.
     pub settings: String,
-    /// Whether Incus can open the southbound schema. `None` if no transit switch is one of Incus.
+    /// Whether Incus can open the southbound schema. `None` if no transit switch belongs to Incus.
     pub incus_opens: Option<bool>,
     pub failures: Vec<ConversionFailure>,
 }
@@ -254,15 +254,15 @@ pub struct RaftMember {
     pub last_campaign: Option<u64>,
     /// Whether there is no Raft connection with it.
     pub disconnected: bool,
-    /// Whether a long message to it makes progress, or it waits for a slow disk. Only the leader and the member itself
-    /// know that; `None` from others, and from earlier versions.
+    /// Whether a long message to it is making progress, or it is waiting for a slow disk. Only the leader and the
+    /// member itself know this; `None` from others, and from earlier versions.
     pub is_busy: Option<bool>,
     /// The IDs of further voters at its host, which are left over from before the node was rebuilt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub former_ids: Vec<String>,
 }
 
-/// Since when a server knows of a finding.
+/// When a server first saw a finding.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FindingStart {
@@ -282,7 +282,7 @@ pub struct Sighting {
     /// The host of the follower that has handed its open session over, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub via: Option<String>,
-    /// For a session without a zone: the zones whose rules of the guard name it.
+    /// For a session without a zone: the zones whose guard rules match it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rule_zones: Vec<String>,
     /// When its open session began. `None` if it has none at this server.

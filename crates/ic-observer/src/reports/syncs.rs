@@ -1,4 +1,4 @@
-//! Decides from the totals of a server's syncs whether its disk is slow now.
+//! Decides from a server's cumulative sync statistics whether its disk is currently slow.
 //!
 //! A percentile of the last minutes would report a single stall, and would take minutes to show a recovery.
 
@@ -11,9 +11,9 @@ use crate::time::Time;
 
 /// Duration above which a sync is slow. The alert about slow disks has the same limit.
 pub const SLOW_SYNC: Duration = Duration::from_millis(500);
-/// Time for which slow syncs must keep ending, with no fast one between them, to be more than a stall.
+/// How long slow syncs must continue, with no fast one in between, to count as more than a stall.
 const LASTING_TIME: Duration = Duration::from_secs(10);
-/// Number of times that slow syncs must be seen in that time. Two can be two stalls on an idle server.
+/// Number of samples with slow syncs needed in that time. Two could be two separate stalls on an idle server.
 const LASTING_SAMPLES: u32 = 3;
 /// Time without any sync after which a slow disk is forgotten. Only a sync could show that it has recovered.
 const MEMORY: Duration = Duration::from_secs(60);
@@ -25,7 +25,7 @@ pub struct SyncTotals {
     pub count: u64,
     /// Their total duration.
     pub time: Duration,
-    /// Age of the oldest call of the disk that is in progress, or zero if there is none.
+    /// Age of the oldest disk operation in progress, or zero if there is none.
     pub wait: Duration,
 }
 
@@ -57,11 +57,11 @@ struct Streak {
 }
 
 impl SyncWatch {
-    /// Takes the current totals. Returns `None` if the disk is not slow.
+    /// Records the current totals. Returns `None` if the disk is not slow.
     pub fn update(&mut self, now: Timestamp, totals: SyncTotals) -> Option<SlowSyncs> {
         let before = std::mem::replace(&mut self.totals, totals);
         self.streak.take_if(|it| now.since(it.last) > MEMORY);
-        // The totals fall when a member starts again with a new file.
+        // The totals drop when a member restarts with a new file.
         let count = u32::try_from(totals.count.saturating_sub(before.count)).unwrap_or(u32::MAX);
         if let Some(duration) = totals.time.saturating_sub(before.time).checked_div(count) {
             self.streak = (duration > SLOW_SYNC).then(|| Streak {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The TLS of one client port. Earlier versions report none, which reads as the default.
+/// The TLS state of one client port. Earlier versions report none, which deserializes as the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TlsReport {
@@ -19,29 +19,29 @@ pub struct TlsReport {
     pub tls_hosts: Vec<String>,
 }
 
-/// How a client port differs from what the rows `SSL` and `Connection` ask for.
+/// How a client port differs from what the `SSL` and `Connection` rows ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TlsMismatch {
-    /// It takes only TLS, and has no keys.
+    /// It accepts only TLS, but has no keys.
     Closed,
-    /// It should take only TLS, but `ENABLE_SSL` overrides the rows.
+    /// It should accept only TLS, but `ENABLE_SSL` overrides the rows.
     OpenBySetting,
-    /// It should take only TLS, but there is no row `SSL`.
+    /// It should accept only TLS, but there is no `SSL` row.
     OpenWithoutKeys,
-    /// It should take only TLS, by rows that are newer than the process.
+    /// It should accept only TLS, according to rows that were written after startup.
     OpenUntilRestart,
     /// The rows name only other ports, all with TLS, so that the next start requires TLS here too.
     ClosesAtRestart,
-    /// It has TLS by rows that are gone.
+    /// It serves TLS because of rows that have since been removed.
     EndsAtRestart,
     /// A row asks for TLS, and the files cannot be loaded.
     KeysUnusable,
-    /// It should take TLS too, but `ENABLE_SSL` is false.
+    /// It should also accept TLS, but `ENABLE_SSL` is false.
     OffBySetting,
-    /// It should take TLS too, by rows that are newer than the process.
+    /// It should also accept TLS, according to rows that were written after startup.
     OffUntilRestart,
-    /// The settings name other certificates than the row `SSL`.
+    /// The settings and the `SSL` row name different certificates.
     OtherKeys,
     /// `ssl_protocols` is ignored.
     UnknownProtocols,

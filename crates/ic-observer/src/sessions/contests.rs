@@ -13,7 +13,7 @@ use super::written::{WrittenRow, WrittenRows};
 use crate::reports::member::{Origin, Sighting};
 use crate::time::Time;
 
-/// A zone with one writer for so long is not contested any more.
+/// A contest ends when the zone has had only one writer for this long.
 const END_TIME: Duration = Duration::from_secs(10);
 
 /// Zones with several writers, by name.
@@ -85,7 +85,7 @@ impl Contests {
         }
     }
 
-    /// Looks for zones with several writers. Returns what has begun or ended, each with the zone.
+    /// Detects zones with several writers. Returns an event, with its zone, for each contest that has begun or ended.
     pub fn update(
         &mut self,
         now: Timestamp,

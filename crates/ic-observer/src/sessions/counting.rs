@@ -1,7 +1,8 @@
-//! Counts the sessions that cannot be named against the zones that have none.
+//! Compares the number of unidentified sessions with the number of zones that have no known session.
 //!
-//! Enough such sessions make the zones connected "by count". They do not bring back a zone that has been reported as
-//! not connected, as any of them may be the standby of another zone. `waiting` and `returned` have the two exceptions.
+//! If there are enough such sessions, the zones are connected "by count". The sessions do not bring back a zone that
+//! has been reported as disconnected, because any of them may be another zone's standby. `waiting` and `returned`
+//! implement the two exceptions.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -19,18 +20,18 @@ pub struct KnownZone<'a> {
     pub hosts: &'a [String],
     /// The hosts of the sessions that it was last counted with.
     pub counted_hosts: &'a [String],
-    /// When a session was last known to be its. 0 if none was since startup.
+    /// When a session was last identified as this zone's. 0 if none has been since startup.
     pub identified: Timestamp,
     /// Whether it has been reported as not connected.
     pub is_reported: bool,
-    /// Since when, if it has.
+    /// Since when it has been disconnected, if it has been reported.
     pub gone_since: Option<Timestamp>,
 }
 
 /// Where a zone's `ovn-ic` is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location<'a> {
-    /// A session is known to be its.
+    /// A session is known to belong to the zone.
     Open {
         host: &'a str,
         /// See [`Sighting::via`].
@@ -42,11 +43,11 @@ pub enum Location<'a> {
     Counted(usize),
     /// It is among [`Census::shortages`].
     Ambiguous,
-    /// It has no session. Sessions from these hosts cannot be named, and may be its.
+    /// It has no known session. Unidentified sessions from these hosts may belong to it.
     Ended { possible_hosts: Vec<&'a str> },
 }
 
-/// The zones and their sessions at one time. Zones are indexes into the list that it was made from.
+/// A snapshot of the zones and their sessions. Zones are indexes into the list that it was built from.
 #[derive(Debug, Default)]
 pub struct Census<'a> {
     pub locations: Vec<Location<'a>>,
@@ -63,19 +64,19 @@ const END_TOLERANCE: Duration = Duration::from_secs(5);
 /// Maximum number of hosts that are named for a zone or a group.
 const MAX_HOSTS: usize = 4;
 
-/// Zones, by their indexes, and sessions of which each may be that of any of them.
+/// A set of zones, by index, and sessions that may each belong to any of them.
 #[derive(Debug, Clone, Default)]
 pub struct Group<'a> {
     pub zones: BTreeSet<usize>,
     pub sessions: Vec<&'a Sighting>,
 }
 
-/// The sessions that are not known to be one zone's.
+/// The sessions that cannot be attributed to a single zone.
 #[derive(Debug, Default)]
 pub struct Unnamed<'a> {
     /// Sessions from hosts that several zones use.
     pub shared: Vec<Group<'a>>,
-    /// Sessions from hosts that no zone is known for.
+    /// Sessions from hosts that are not associated with any zone.
     pub strangers: Vec<&'a Sighting>,
     /// Sessions beyond those that the zones of their hosts need.
     pub extras: Vec<&'a Sighting>,
@@ -103,7 +104,7 @@ impl<'a> Group<'a> {
         self.sessions.extend(other.sessions);
     }
 
-    /// Removes and returns the zones whose own session has ended while all of these sessions were open already, and were
+    /// Removes and returns the zones whose own session ended when all of the group's sessions were already open and
     /// needed for other zones.
     fn take_ended(&mut self, zones: &[KnownZone]) -> Vec<usize> {
         let mut by_end: Vec<usize> = self.zones.iter().copied().collect();
@@ -165,7 +166,7 @@ pub fn count<'a>(
         census.settle(group, &mut located);
     }
 
-    // A second session from a zone's host is its standby, unless it has appeared when another zone's was gone.
+    // A second session from a zone's host is its standby, unless it appeared after another zone's session ended.
     let needy = short.iter().flat_map(|it| &it.zones).chain(&rest.zones);
     let first_end = needy.map(|&zone| zones[zone].identified).min();
     let is_new = |it: &&Sighting| Some(start(it).plus(END_TOLERANCE)) >= first_end;
@@ -212,13 +213,14 @@ impl<'a> Census<'a> {
     }
 }
 
-/// Returns those of the candidates that unnamed sessions are counted for.
+/// Returns the candidates to which unidentified sessions may be attributed.
 fn waiting(
     zones: &[KnownZone],
     located: &[Option<Location>],
     candidates: impl Iterator<Item = usize> + Clone,
 ) -> BTreeSet<usize> {
-    // A standby needs an active `ovn-ic`. So if all candidates are reported, a session shows that one of them is back.
+    // A standby needs an active `ovn-ic`. So if all candidates are reported as disconnected, a session shows that one
+    // of them is back.
     let mut all = candidates.clone();
     let are_all_reported = all.all(|zone| zones[zone].is_reported && located[zone].is_none());
     let candidates = candidates.filter(|&zone| located[zone].is_none());
@@ -226,7 +228,8 @@ fn waiting(
     waiting.collect()
 }
 
-/// Returns the reported zones for which enough new sessions have come from the hosts that they were counted at.
+/// Returns the zones reported as disconnected that have enough new sessions from the hosts at which they were last
+/// counted.
 fn returned(
     zones: &[KnownZone],
     located: &[Option<Location>],
@@ -248,7 +251,7 @@ fn returned(
             let new = strangers
                 .iter()
                 .filter(|it| hosts.contains(&it.host) && start(it) >= end);
-            // One of these hosts may be that of a standby.
+            // Require at least one new session per host, because one of the hosts may run a standby.
             new.count() >= group.len().max(hosts.len())
         })
     });

@@ -1,7 +1,7 @@
-//! Which zones have a session of an `ovn-ic`, from the sightings of all members.
+//! Determines from all members' sightings which zones have an `ovn-ic` session.
 //!
-//! A session is a zone's if a rule of the guard or its writes say so, or if it comes from a host of that zone alone. All
-//! other sessions are only counted: see [`super::counting`].
+//! A session belongs to a zone if a guard rule or its writes say so, or if it comes from a host that only that zone
+//! uses. All other sessions are only counted: see [`super::counting`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -17,7 +17,7 @@ use crate::time::Time;
 /// commands such as `ovn-ic-sbctl show`.
 const MIN_QUIET_SESSION: Duration = Duration::from_secs(2);
 
-/// Writes that are no further apart are made at the same time.
+/// Writes that are at most this far apart count as simultaneous.
 const SAME_TIME: Duration = Duration::from_secs(10);
 
 /// Returns where the `ovn-ic` of each zone is.
@@ -88,8 +88,8 @@ fn is_at(location: &Option<Location>, other: &str) -> bool {
     matches!(location, Some(Location::Open { host, .. }) if *host == other)
 }
 
-/// Returns for each zone the open session that has written for it last. Of several that write at the same time, it is
-/// the one that has been connected for the longest time.
+/// Returns, for each zone, the open session that wrote its rows last. Among simultaneous writers, picks the one that
+/// has been connected longest.
 fn writers<'a>(
     count: usize,
     indexes: &HashMap<&str, usize>,
@@ -114,7 +114,7 @@ fn writers<'a>(
     sessions.into_iter().map(writer).collect()
 }
 
-/// Returns the zones that each host is known for: they have written from it, or have a gateway there.
+/// Returns the zones associated with each host: those that have written from it or have a gateway there.
 fn owners<'a>(
     zones: &'a [KnownZone],
     indexes: &HashMap<&str, usize>,
@@ -132,8 +132,8 @@ fn owners<'a>(
             owners.entry(host).or_default().insert(index);
         }
     }
-    // That a zone was counted at a host does not make the host its own. But it shows that the host may not be another
-    // zone's alone, as behind NAT if only one of the zones has written so far.
+    // Being counted at a host does not make the host the zone's own. But it shows that the host may be shared, as
+    // behind NAT when only one of the zones has written so far.
     for (index, zone) in zones.iter().enumerate() {
         for host in zone.counted_hosts {
             if let Some(owners) = owners.get_mut(host.as_str()) {

@@ -1,6 +1,6 @@
-//! Which zones reach the southbound database, but not the northbound one.
+//! Determines which zones reach the southbound database but not the northbound one.
 //!
-//! An `ovn-ic` writes nothing there that names its zone, so its sessions are compared by their hosts.
+//! An `ovn-ic` writes nothing to the northbound database that names its zone, so its sessions are matched by host.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -19,7 +19,7 @@ pub struct Unreached<'a> {
     pub hosts: Vec<&'a str>,
 }
 
-/// What the connected zones of a host need.
+/// The northbound sessions that a host's connected zones need.
 #[derive(Default)]
 struct Demand {
     sessions: usize,
@@ -83,7 +83,7 @@ fn demands<'a>(census: &Census<'a>) -> BTreeMap<&'a str, Demand> {
         for session in &group.sessions {
             *hosts.entry(&session.host).or_default() += 1;
         }
-        // So many of the sessions are of standbys, and it is not known which.
+        // This many sessions belong to standbys, but it is unknown which.
         let standbys = group.sessions.len() - group.zones.len();
         for (host, sessions) in hosts {
             let demand = demands.entry(host).or_default();
@@ -94,8 +94,8 @@ fn demands<'a>(census: &Census<'a>) -> BTreeMap<&'a str, Demand> {
     demands
 }
 
-/// Returns the number of northbound sessions that may belong to a southbound session from another address, as NAT with
-/// several addresses, or a host with several routes, causes it.
+/// Returns the number of northbound sessions that may pair with a southbound session from a different address. This
+/// happens with NAT that uses several addresses, or on a host with several routes.
 fn spare(
     zones: &[KnownZone],
     census: &Census,
@@ -104,7 +104,7 @@ fn spare(
 ) -> usize {
     let open = southbound.iter().filter(|it| it.connected_since.is_some());
     let zones = zones.iter().zip(&census.locations);
-    // These zones may reach the northbound database alone.
+    // These zones may reach only the northbound database.
     let ended = zones.filter(|(_, location)| matches!(location, Location::Ended { .. }));
     let explained = open
         .map(|sighting| &sighting.host)

@@ -1,4 +1,4 @@
-//! Since when each zone is connected or not, and what is told about it.
+//! Tracks since when each zone has been connected or disconnected, and which changes to report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::time::Time;
 
-/// An interruption that is shorter does not end a connection. `ovn-ic` needs up to 15 s to find a new
-/// leader.
+/// A shorter interruption does not count as a disconnection. `ovn-ic` needs up to 15 s to find a new leader.
 pub const MAX_INTERRUPTION: Duration = Duration::from_secs(30);
 
 /// Time in which the first reports of the other members arrive.
@@ -18,10 +17,10 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(5);
 /// Time over which interruptions are counted.
 const COUNT_TIME: Duration = Duration::from_secs(600);
 
-/// So many interruptions in that time are an event.
+/// Number of interruptions in that time that triggers an event.
 const MIN_COUNT: u32 = 3;
 
-/// Maximum number of hosts that are kept for a zone. The one that it has used longest ago is dropped.
+/// Maximum number of hosts that are kept per zone. The least recently used one is dropped.
 const MAX_HOSTS: usize = 8;
 
 /// The connections of all zones.
@@ -45,15 +44,16 @@ pub struct ZonePresence {
     pub via: Option<String>,
     /// The members that it has connected to since startup, as far as known.
     pub members: Vec<String>,
-    /// The hosts of the sessions that it was counted with, since a session was last known to be its.
+    /// The hosts of the unidentified sessions that it was last counted with. Cleared when one of its sessions is
+    /// identified.
     pub counted_hosts: Vec<String>,
-    /// While it is not connected: the hosts of sessions that may be its.
+    /// While it is not connected: the hosts of sessions that may belong to it.
     pub possible_hosts: Vec<String>,
     /// When its present or last connection began, without regard to short interruptions.
     pub since: Option<Timestamp>,
     /// When that connection ended.
     pub lost: Option<Timestamp>,
-    /// When a session was last known to be its. 0 if none was since startup.
+    /// When a session was last identified as this zone's. 0 if none has been since startup.
     pub identified: Timestamp,
     pub northbound: Northbound,
     /// When it was last seen to be connected, or possibly so.
@@ -66,7 +66,7 @@ pub struct ZonePresence {
 /// The northbound session of a zone that has a southbound one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Northbound {
-    /// It is there, or the southbound one is not.
+    /// The northbound session exists, or the southbound one does not.
     #[default]
     NotMissed,
     /// It has been missing since then, for less than [`MAX_INTERRUPTION`].
@@ -74,7 +74,7 @@ pub enum Northbound {
     Lost(Timestamp),
 }
 
-/// What a zone was when that was last certain.
+/// The zone's last certain state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Announced {
     #[default]
@@ -83,7 +83,7 @@ enum Announced {
     Gone,
 }
 
-/// What the sessions show of a zone now.
+/// A zone's current state, according to the sessions.
 #[derive(Debug)]
 pub enum Observation<'a> {
     Connected {
@@ -98,20 +98,20 @@ pub enum Observation<'a> {
         since: Timestamp,
         lacks_northbound: bool,
     },
-    /// It is one of several, of which fewer are connected.
+    /// It belongs to a group of zones that has too few sessions.
     Ambiguous,
     Ended {
         /// The host that it has last written from. `None` if that is unknown.
         host: Option<&'a str>,
         /// When that session ended. `None` if no server has seen it.
         at: Option<Timestamp>,
-        /// Since when one of several zones was missing, if it has just turned out to be this one.
+        /// The start of a shortage, if this zone has just been identified as the missing one.
         missed_since: Option<Timestamp>,
         possible_hosts: Vec<&'a str>,
     },
 }
 
-/// Something that has changed.
+/// A change in a zone's connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PresenceChange {
     pub zone: String,
@@ -119,16 +119,15 @@ pub struct PresenceChange {
     pub kind: PresenceChangeKind,
 }
 
-/// What has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PresenceChangeKind {
     /// Its `ovn-ic` has connected from a host.
     Connected(String),
-    /// Its `ovn-ic` runs on a second host now, and not on the first one any more.
+    /// Its `ovn-ic` has moved from the first host to the second.
     Moved(String, String),
     /// Its `ovn-ic` has not been connected for [`MAX_INTERRUPTION`].
     Disconnected,
-    /// It was interrupted so often in the last ten minutes.
+    /// It was interrupted this many times in the last ten minutes.
     Interrupted(u32),
 }
 
@@ -143,7 +142,7 @@ impl Presence {
         self.zones.iter()
     }
 
-    /// Adds what was known of a zone before the start.
+    /// Restores what was known about a zone in the previous run.
     pub fn restore(&mut self, zone: RememberedZone) {
         let hosts = std::iter::once(zone.host).chain(zone.former_hosts);
         let presence = ZonePresence {
@@ -165,7 +164,8 @@ impl Presence {
             .is_none_or(|since| now.since(since) <= CATCH_UP_TIME)
     }
 
-    /// Records that another member has reported a zone as not connected, unless a session is known to be its.
+    /// Records that another member has reported a zone as disconnected, unless a session is known to belong to the
+    /// zone.
     pub fn set_reported(&mut self, zone: &str, since: Timestamp) {
         let presence = self.zones.entry(zone.to_owned()).or_default();
         if !presence.is_reported() && presence.evidence.is_none_or(|it| it == Evidence::Count) {
@@ -178,12 +178,13 @@ impl Presence {
         self.zones.remove(zone);
     }
 
-    /// Records that the server that the zones connect to cannot be asked for its sessions. Without a quorum they cannot
-    /// connect to any.
+    /// Records that the zones' sessions are not visible, because their server cannot be queried. Without a quorum,
+    /// zones cannot connect to any server.
     pub fn set_invisible(&mut self) {
         self.visible_since = None;
         for presence in self.zones.values_mut() {
-            // It was connected until now as far as is known, so the interruption begins at its end.
+            // As far as is known, the zone stays connected, so any interruption starts only when sessions are visible
+            // again.
             if presence.connection != Connection::Unknown
                 && presence.announced == Announced::Connected
             {
@@ -194,7 +195,7 @@ impl Presence {
         }
     }
 
-    /// Takes what the sessions show of each zone.
+    /// Records the current observation of each zone, and returns the changes.
     pub fn update<'a>(
         &mut self,
         now: Timestamp,
@@ -313,7 +314,7 @@ impl ZonePresence {
                     self.hosts.extend(host.map(str::to_owned));
                 }
                 self.possible_hosts = owned(&possible_hosts);
-                // A zone that has never had a session is missed from now on.
+                // A zone that has never had a session counts as missing from now on.
                 let never = if self.announced == Announced::Nothing {
                     now
                 } else {
@@ -326,7 +327,7 @@ impl ZonePresence {
         }
     }
 
-    /// Records a connection. `host` is `None` if it is only counted, which makes no event.
+    /// Records a connection. `host` is `None` if the zone is only connected by count, which raises no event.
     fn connect(
         &mut self,
         now: Timestamp,
@@ -335,7 +336,7 @@ impl ZonePresence {
         visible_since: Timestamp,
         report: &mut impl FnMut(Timestamp, PresenceChangeKind),
     ) {
-        // A session that began long before was a standby, or could not be named.
+        // A session that began long ago was a standby or unidentified, so date the event now.
         let is_recent = now.since(session) <= MAX_INTERRUPTION;
         let time = if is_recent { session } else { now };
         let mut is_same = true;
@@ -348,7 +349,7 @@ impl ZonePresence {
             }
         }
         if let Some(host) = host {
-            // What began long before this server saw it is no news.
+            // Do not report a session that began long before this server could see it.
             if !is_same && session.plus(MAX_INTERRUPTION) >= visible_since {
                 report(time, PresenceChangeKind::Connected(host.to_owned()));
             }
@@ -381,7 +382,7 @@ impl ZonePresence {
         let lost = *self.lost.get_or_insert(ended);
         let may_return = now < lost.max(visible_since).plus(MAX_INTERRUPTION);
         if !self.is_reported() && may_return && self.connection == Connection::Unknown {
-            // After a start, zones need a moment to connect again.
+            // After startup, zones need a moment to reconnect.
             return;
         }
         if !may_return
@@ -393,7 +394,7 @@ impl ZonePresence {
     }
 }
 
-/// What is kept of a zone.
+/// The persisted state of a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RememberedZone {
@@ -403,7 +404,7 @@ pub struct RememberedZone {
     /// The hosts that its `ovn-ic` has run on before, the latest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub former_hosts: Vec<String>,
-    /// The hosts of the unnamed sessions that it was last counted with.
+    /// The hosts of the unidentified sessions that it was last counted with.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub counted_hosts: Vec<String>,
     /// The last change of its rows.

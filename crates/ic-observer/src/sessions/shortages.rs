@@ -18,12 +18,12 @@ pub struct Shortage {
     pub missing: usize,
     /// The first hosts of the sessions that they have at the southbound database.
     pub hosts: Vec<String>,
-    /// Whether there is one such host, and all of the zones are known or were counted there.
+    /// Whether there is exactly one such host, and all of the zones are known or were counted there.
     pub has_common_host: bool,
     pub since: Timestamp,
 }
 
-/// Returns the shortages at both databases. One that has a zone in common with a former one continues it.
+/// Returns the shortages in both databases. A shortage that shares a zone with an earlier one keeps its start time.
 pub fn shortages(
     now: Timestamp,
     zones: &[KnownZone],
@@ -68,7 +68,8 @@ pub fn shortages(
     shortages
 }
 
-/// Returns the former shortages of which more zones lack a session now. Each lasts until these are reported themselves.
+/// Returns the earlier shortages in which more zones now lack a session. Each is kept until those zones are reported
+/// individually.
 pub fn worsened(
     zones: &[KnownZone],
     census: &Census,
@@ -93,8 +94,8 @@ pub fn worsened(
     worsened.cloned().collect()
 }
 
-/// Returns the zones that have turned out to be the missing ones of a shortage, each with its start. If more zones lack
-/// a session now than did then, it is still not known which of them have lacked it so long.
+/// Returns the zones that have been identified as the missing ones in a shortage, each with the shortage's start. If
+/// more zones lack a session now than before, it is still unknown which of them have lacked it for that long.
 pub fn identified_as_missing<'a>(
     zones: &[Arc<Zone>],
     census: &Census,

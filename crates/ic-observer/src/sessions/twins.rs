@@ -1,5 +1,5 @@
-//! Two clusters that are registered under one name. Each `ovn-ic` replaces the other's rows with its own, 140 to 300
-//! times a second.
+//! Detects two clusters that are registered under the same name. Each `ovn-ic` replaces the other's rows with its own,
+//! 140 to 300 times a second.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use ic_view::view::Timestamp;
 use crate::reports::member::Sighting;
 use crate::time::Time;
 
-/// Number of seconds that are looked at.
+/// Length of the detection window, in seconds.
 const WINDOW: u32 = 10;
 
-/// In so many of these seconds both have written.
+/// Number of seconds in the window in which each of the two must have written.
 const MIN_BUSY_SECONDS: u32 = 7;
 
-/// A last write that is older ends it. It is shorter than [`MIN_BUSY_SECONDS`], so that an `ovn-ic`
-/// that takes over from another one is not taken for a second cluster.
+/// A session that has not written for this long is no longer a rival. This is shorter than [`MIN_BUSY_SECONDS`], so
+/// that an `ovn-ic` that takes over from another is not mistaken for a second cluster.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// Returns the sessions that overwrite each other's rows of a zone, the longest connected first. Empty if there is one

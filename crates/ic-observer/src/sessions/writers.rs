@@ -9,35 +9,39 @@ use crate::reports::clients::{RejectedSession, Session, Side};
 use crate::reports::member::{Origin, Sighting};
 use crate::time::Time;
 
-/// Maximum number of sessions that are looked at, at both databases together. Zones of further ones are not connected.
+/// Maximum number of sessions that are tracked, for both databases together. The zones of further ones appear
+/// disconnected.
 const MAX_SESSIONS: usize = 20_000;
 
-/// Maximum number of records for a zone. Those of other clients are dropped first, then the one with the oldest write.
+/// Maximum number of records per zone. Records of clients other than `ovn-ic` are dropped first, then those of closed
+/// sessions, oldest write first.
 const MAX_RECORDS: usize = 8;
 
-/// A session that the rules of more zones name is reported as if none did, which bounds the size of a report.
+/// A session that matches the rules of more zones than this is reported as matching none, to bound the size of a
+/// report.
 const MAX_RULE_ZONES: usize = 16;
 
-/// How long a session that has written may be missing in the list of sessions: the list is older than
-/// the write. After that, it is known to be of another program.
+/// How long a session that has written may be absent from the `ovn-ic` session list, which can be older than the write.
+/// After that, it must belong to another program.
 const MAX_UNLISTED: Duration = Duration::from_secs(2);
 
 /// The sessions of `ovn-ic` at this server.
 #[derive(Debug, Default)]
 pub struct Writers {
     sessions: BTreeMap<u64, Session>,
-    /// The session that owns the lock `ovn_ic_sb`. Those that ask for it are not among `sessions`: they would count twice.
+    /// The session that owns the `ovn_ic_sb` lock. Sessions that request it are left out of `sessions`, because their
+    /// zones would count twice.
     lock_owner: Option<Session>,
     records: BTreeMap<String, Vec<Record>>,
     /// Whether there has been a list of sessions. There is none for a view that is made from rows alone.
     pub knows_sessions: bool,
 }
 
-/// What a session has written of a zone.
+/// A session's writes to one zone.
 #[derive(Debug)]
 struct Record {
     session: u64,
-    /// Whether the session has been in the list of those of `ovn-ic`.
+    /// Whether the session has appeared in the list of `ovn-ic` sessions.
     is_listed: bool,
     sighting: Sighting,
 }
@@ -52,7 +56,7 @@ impl Writers {
         sighting.last_write = sighting.last_write.max(time);
     }
 
-    /// Returns what a session has written of a zone, which is nothing at first.
+    /// Returns the sighting for a session and a zone, creating an empty one if necessary.
     fn sighting_mut(&mut self, session: u64, host: &str, zone: &str) -> &mut Sighting {
         let records = self.records.entry(zone.to_owned()).or_default();
         if let Some(found) = records.iter().position(|it| it.session == session) {
@@ -82,7 +86,7 @@ impl Writers {
         &mut records[place].sighting
     }
 
-    /// Takes the list of open sessions of `ovn-ic`.
+    /// Sets the list of open `ovn-ic` sessions.
     pub fn set_sessions(
         &mut self,
         now: Timestamp,
@@ -93,10 +97,10 @@ impl Writers {
         self.lock_owner = sessions.iter().find(|it| it.owns_lock).cloned();
         sessions.retain(|session| !session.is_for_lock);
         let former = std::mem::take(&mut self.sessions);
-        // The zone that a session claims is surer than the owner of the rows that it writes.
+        // The zone that a session claims is better evidence than the owner of the rows that it writes.
         let mut claims = HashMap::new();
         for mut session in sessions.into_iter().take(MAX_SESSIONS) {
-            // A start that is derived from an age differs by some milliseconds each time.
+            // Keep the first start time: it is derived from an age, so it varies by a few milliseconds each time.
             if let Some(former) = former.get(&session.id) {
                 session.since = former.since;
             }
@@ -165,7 +169,7 @@ impl Writers {
     pub fn sightings(&self) -> Vec<Sighting> {
         let named = self.zones();
         let quiet = self.sessions.values().filter(|session| {
-            // A session that cannot register its zone is not that of any other.
+            // A session that cannot register its zone must not be counted for another zone.
             let is_unregistered = session.claimed_zone.is_some()
                 && session.rejection.is_some()
                 && session.zones.is_empty();

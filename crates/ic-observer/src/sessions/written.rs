@@ -1,4 +1,4 @@
-//! What each of several clusters under one name has written.
+//! Tracks what each of several clusters with the same name has written.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -11,14 +11,14 @@ use ic_view::view::{Gateway, Port, Timestamp, Writer};
 use crate::reports::member::Origin;
 use crate::time::Time;
 
-/// Maximum number of rows of each kind that are kept of a cluster.
+/// Maximum number of rows of each kind that are kept per cluster.
 const MAX_ROWS: usize = 50;
 
-/// What has not been written again for so long does not belong to the cluster any more: the other one
-/// removes it several times a second.
+/// A row that has not been rewritten for this long no longer belongs to the cluster, because the other cluster removes
+/// it several times a second.
 const MAX_AGE: Duration = Duration::from_secs(20);
 
-/// The rows of a zone by the session of this server that wrote them last.
+/// A zone's rows, grouped by the local session that wrote them.
 #[derive(Debug, Default)]
 pub struct WrittenRows {
     clients: HashMap<u64, ClientRows>,

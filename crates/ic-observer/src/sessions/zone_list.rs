@@ -9,7 +9,7 @@ use ic_view::view::{Evidence, Timestamp, Writer, Zone};
 use super::contests::Contests;
 use super::presence::{Presence, ZonePresence};
 
-/// Maximum number of zones that show all subnets of their summaries. Subnets are most of a large view's size.
+/// Maximum number of zones that show all the subnets in their summaries. Subnets make up most of a large view.
 const MAX_FULL_ZONES: usize = 100;
 /// Number of subnets that a zone shows among more zones. A row of the page has as many.
 const BRIEF_SUBNETS: usize = 4;
