@@ -1,4 +1,4 @@
-//! Arithmetic on timestamps. Reports of members may have any value, so nothing overflows.
+//! Timestamp arithmetic. It saturates, because members' reports may contain any value.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use ic_view::view::Timestamp;
 
 /// The operations that relate a [`Timestamp`] to a [`Duration`].
 pub trait Time {
-    /// Returns the time from `earlier` to this one, or zero if that is later.
+    /// Returns the time from `earlier` to this one, or zero if `earlier` is later.
     fn since(self, earlier: Timestamp) -> Duration;
     fn apart(self, other: Timestamp) -> Duration;
     fn plus(self, duration: Duration) -> Timestamp;

@@ -1,4 +1,4 @@
-//! Times and lists in texts.
+//! Helpers for formatting times and lists.
 
 use ic_view::format::{count, utc};
 use ic_view::text::{Text, text};
@@ -6,7 +6,7 @@ use ic_view::view::Timestamp;
 
 use crate::reports::clients::ClientChange;
 
-/// Returns the time of day, with the day if it is another one than that of `now`: `13:58`, `18 Dec, 09:03`.
+/// Formats a time of day, with the date if it differs from that of `now`: `13:58`, `18 Dec, 09:03`.
 pub fn clock_time(now: Timestamp, time: Timestamp) -> String {
     let day = 86_400_000;
     let format = if now / day == time / day {
@@ -48,7 +48,7 @@ pub fn shorten(text: &mut String, max: usize) {
     }
 }
 
-/// Returns what follows a change in a sentence: the client's certificate and command line, as far as it has them.
+/// Returns the suffix for a sentence about a change: the client's certificate and command line, if any.
 pub fn means(change: &ClientChange) -> Text {
     let (certificate, command) = (&change.certificate, &change.command);
     match (certificate.is_empty(), command.is_empty()) {

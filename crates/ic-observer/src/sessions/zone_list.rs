@@ -11,7 +11,7 @@ use super::presence::{Presence, ZonePresence};
 
 /// Maximum number of zones that show all the subnets in their summaries. Subnets make up most of a large view.
 const MAX_FULL_ZONES: usize = 100;
-/// Number of subnets that a zone shows among more zones. A row of the page has as many.
+/// Number of subnets shown per zone when there are more zones than that. A row of the status page shows as many.
 const BRIEF_SUBNETS: usize = 4;
 
 /// The zones by name. A zone that has not changed is not copied again.
@@ -22,13 +22,13 @@ pub struct ZoneList {
 
 #[derive(Debug)]
 struct ShownZone {
-    /// What the rows say.
+    /// The zone as derived from its rows alone.
     rows: Arc<Zone>,
     shown: Arc<Zone>,
 }
 
 impl ZoneList {
-    /// Takes what the rows say of all zones, in order.
+    /// Rebuilds the list from the zones' rows, in the given order.
     pub fn update(
         &mut self,
         zones: &[Arc<Zone>],
@@ -102,7 +102,7 @@ impl ZoneList {
         zones.next().filter(|_| zones.next().is_none())
     }
 
-    /// Returns the zones in order, to be kept.
+    /// Returns shared handles to the zones, in order.
     pub fn to_vec(&self) -> Vec<Arc<Zone>> {
         self.zones
             .iter()

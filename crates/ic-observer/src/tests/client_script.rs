@@ -1,4 +1,4 @@
-//! The commands of the scripts about sessions, rejections, visits and counters.
+//! The script commands for sessions, rejections, visits and counters.
 
 use std::fmt::Write as _;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Acceptances that users have stored must keep covering their findings, however those are reworded.
+//! Checks that stored acceptances keep covering their findings, however those are reworded.
 //!
 //! A line of `testdata/fingerprints.txt` is such an acceptance: a set-up, and the kind, key and fingerprint of one of its
 //! findings. Nothing rewrites that file. For a new kind, add the line that the failure prints.
@@ -37,7 +37,7 @@ fn read(file: &Path) -> String {
     fs::read_to_string(file).expect("test data")
 }
 
-/// Returns the findings at each `findings` of a script of rows, and at its end.
+/// Runs a script of rows, and returns the findings at each `findings` line and at its end.
 fn of_rows(script: &str) -> Vec<Finding> {
     let (mut contents, mut findings) = (Analysis::default(), Vec::new());
     for line in script.lines().chain(["findings"]) {
@@ -78,7 +78,7 @@ fn of_reports(mut observer: Observer, reports: &[MemberReport]) -> Vec<Finding> 
     observer.view(60_000).findings
 }
 
-/// Returns the findings of the leader `a` and its follower `b`, after a change of each report.
+/// Returns the findings for the leader `a` and its follower `b`, after applying `change` to each report.
 fn of_members(change: fn(&mut MemberReport, &mut RaftReport)) -> Vec<Finding> {
     let member = |host: &str| RaftMember {
         host: host.to_owned(),

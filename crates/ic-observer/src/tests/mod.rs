@@ -1,5 +1,5 @@
-//! Runs the scripts of `testdata/scripts/`. Their lines without indentation are what happens; the others are what
-//! servers report then. With `UPDATE_EXPECT=1`, the files are written instead of compared.
+//! Runs the scripts in `testdata/scripts/`. Unindented lines are the input; indented lines are the servers' expected
+//! output. With `UPDATE_EXPECT=1`, the files are written instead of compared.
 
 mod client_script;
 mod fingerprints;
@@ -209,7 +209,7 @@ fn step_of_the_clock_moves_the_stored_times_of_this_run_only() {
     let times = Vec::from_iter(history.events.iter().map(|event| event.time));
     assert_eq!(times, [1_000, 52_000, 53_000]);
     assert_eq!(observer.view(4_000).events, Vec::from(history.events));
-    // It was later than the start.
+    // The stored time was in the future at startup, so it was clamped to the start time.
     assert_eq!(observer.remembered().zones[0].last_write, 52_000);
 }
 

@@ -11,7 +11,7 @@ use crate::reports::member::{DatabaseReport, MemberReport, RaftMember, RaftRepor
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 const DAY: u64 = 86_400_000;
 
-/// Lets seconds pass. Returns the first server's events about findings.
+/// Advances the time. Returns the first server's events about findings.
 fn pass(scene: &mut Scene, seconds: u64) -> Vec<String> {
     let mut texts = Vec::new();
     for _ in 0..seconds {
@@ -71,7 +71,7 @@ fn acceptance_holds_at_all_members_for_the_same_finding() {
     let text = "No findings, apart from 1 that is accepted.";
     assert_eq!(verdict.text.to_string(), text);
 
-    // It holds when the finding ends and comes back, and over a restart.
+    // The acceptance still applies when the finding ends and comes back, and across a restart.
     scene.servers[1].certificate_end = None;
     assert_eq!(pass(&mut scene, 20).len(), 1);
     assert_eq!(counts(&scene, 0), (0, 0, 1));
@@ -80,7 +80,7 @@ fn acceptance_holds_at_all_members_for_the_same_finding() {
     assert_eq!(pass(&mut scene, 4).len(), 1);
     assert_eq!(counts(&scene, 0), (0, 1, 1));
 
-    // Another certificate has the same key.
+    // A different certificate has the same finding key, but is not covered.
     scene.servers[1].certificate_end = Some(111 * DAY);
     pass(&mut scene, 4);
     assert_eq!(counts(&scene, 0), (1, 0, 1));
@@ -102,13 +102,13 @@ fn finding_begins_once_and_ends_once_over_restarts() {
     };
     assert_eq!(texts(&view(&scene, 0).events), texts(&before));
 
-    // A short gap is no end.
+    // A short gap does not end the finding.
     scene.servers[1].certificate_end = None;
     assert_eq!(pass(&mut scene, 6), [""; 0]);
     scene.servers[1].certificate_end = Some(110 * DAY);
     assert_eq!(pass(&mut scene, 20), [""; 0]);
 
-    // It ends while the server does not run.
+    // The finding ends while the server is down.
     scene.servers[1].certificate_end = None;
     scene.restart(0);
     assert_eq!(pass(&mut scene, 59), [""; 0]);
@@ -137,7 +137,7 @@ fn view_of_cluster(own: &str, members: &[&str], nodes: &[&str]) -> View {
     view_with_lists(own, members, |_| nodes)
 }
 
-/// The same, where `nodes` returns the `NODE_IPS` of a host.
+/// Like `view_of_cluster`, but `nodes` returns each host's `NODE_IPS`.
 fn view_with_lists<'a>(own: &str, members: &[&str], nodes: impl Fn(&str) -> &'a [&'a str]) -> View {
     let report = |host: &str| {
         let member = |host: &&str| RaftMember {
@@ -193,7 +193,7 @@ fn node_that_is_not_a_member_is_a_finding() {
 
 #[test]
 fn outdated_list_of_nodes_is_one_finding_with_the_new_list() {
-    // The list of `d` is from before or after the removal of `c`.
+    // `d`'s list dates from either before or after the removal of `c`.
     for (of_d, outdated) in [
         (&["a", "b", "d"][..], "a and b"),
         (&["a", "b", "c", "d"][..], "a, b and d"),

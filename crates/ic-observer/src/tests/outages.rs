@@ -1,4 +1,4 @@
-//! An outage of many zones beside an older finding about one zone.
+//! Tests how an outage of many zones ranks against an older finding about one zone.
 
 use super::script;
 

@@ -19,7 +19,7 @@ use crate::reports::tls::{TlsMismatch, TlsReport};
 /// Time between the reports of members, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;
 
-/// Everything that a script is about.
+/// The simulated world in which a script runs.
 pub struct Scene {
     pub now: Timestamp,
     pub servers: Vec<Server>,
@@ -33,7 +33,7 @@ pub struct Scene {
 pub struct Server {
     pub host: String,
     pub observer: Observer,
-    /// What its file of events has.
+    /// The contents of its events file.
     history: History,
     pub is_up: bool,
     pub disk_failure: Option<String>,
@@ -50,7 +50,7 @@ pub struct Server {
     pub clock_ahead: u64,
     /// The steps of its clock.
     pub step: ClockStep,
-    /// The election that has made it the leader, if it was no transfer.
+    /// The election that made it the leader, unless that was a transfer.
     pub election: Option<Election>,
     pub program: String,
     /// The TLS of its southbound port.
@@ -185,7 +185,7 @@ impl Scene {
         self.clients.retain(|_, client| client.server != server);
     }
 
-    /// Writes rows, or removes those that exist with `None`. A client without a session is a command that ends at once.
+    /// Writes rows; `None` deletes a row. A client without a session stands for a command that exits at once.
     pub fn write(&mut self, client: &str, rows: Vec<(String, Option<Row>)>) {
         let mut changes: Vec<RowChange> = Vec::new();
         for (key, row) in rows {
@@ -238,7 +238,6 @@ impl Scene {
         rows.find(|(_, (found, _))| found == key).map(|(id, _)| *id)
     }
 
-    /// Gives a gateway a tunnel.
     pub fn add_tunnel(&mut self, zone: &str, gateway: &str, address: &str) {
         let (kind, key) = ("geneve".to_owned(), format!("{zone} tunnel {address}"));
         let address = address.to_owned();

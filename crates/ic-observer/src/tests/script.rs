@@ -1,4 +1,4 @@
-//! The language of the scripts.
+//! Parses and runs the scripts.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use crate::reports::member::Election;
 /// 2026-12-18, the day of all scripts.
 pub const DAY: Timestamp = 1_797_552_000_000;
 
-/// Runs a script, and returns it with what the first server reports, and the findings at each `show`. Lines that begin
-/// with a space are replaced.
+/// Runs a script. Returns the script with its indented lines replaced by the first server's output, and the findings at
+/// each `show`.
 pub fn run(script: &str) -> (String, Vec<Finding>) {
     let mut findings = Vec::new();
     let mut out = String::new();
@@ -61,7 +61,7 @@ pub fn read_time(text: &str) -> Timestamp {
 pub fn pass_time(scene: &mut Scene, time: Timestamp, out: &mut String) {
     while scene.now < time {
         scene.now += 1000;
-        // Scripts show findings and gateways themselves. Other tests have these events.
+        // Hide these events: scripts show findings and gateways explicitly, and other tests cover them.
         let is_shown = |what: &str| !what.starts_with("finding ") && !what.ends_with(" added");
         let events = scene.tick().into_iter();
         for event in events.filter(|event| is_shown(&event.what.to_string())) {

@@ -15,12 +15,13 @@ pub struct Acceptances {
     /// The row that has them. `None` if there is none.
     row: Option<RowId>,
     stored: BTreeMap<String, StoredAcceptance>,
-    /// The acceptances as the events have told them. `None` until the databases are served: what is there is no event.
+    /// The acceptances as last reported in events. `None` until the databases are served, so that existing ones raise
+    /// no event.
     announced: Option<BTreeMap<String, StoredAcceptance>>,
 }
 
 impl Acceptances {
-    /// Takes the acceptances from changed rows.
+    /// Updates the acceptances from changed rows.
     pub fn apply(&mut self, rows: &[RowChange]) {
         for (id, row) in rows {
             match row {
@@ -75,7 +76,7 @@ impl Acceptances {
         events
     }
 
-    /// Returns all acceptances: first those with one of the `accepted` findings.
+    /// Returns all acceptances, starting with those that match one of the `accepted` findings.
     pub fn list(&self, accepted: &[Finding]) -> Vec<Acceptance> {
         let list = self.stored.iter().map(|(key, stored)| Acceptance {
             key: key.clone(),

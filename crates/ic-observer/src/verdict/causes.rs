@@ -1,4 +1,4 @@
-//! Which cause hides which symptom. Detectors only add issues, and this is the one place that takes any away.
+//! The rules for which cause hides which symptom. Detectors only add issues; this is the only place that removes any.
 
 use std::collections::HashSet;
 
@@ -11,36 +11,37 @@ use ic_view::view::{Severity, Subject};
 
 use crate::members::slow_disk::SLOW_DISK_KEY;
 
-/// The kinds of a cause, which of their issues count as one, and the kinds of its symptoms.
+/// The kinds of issue that are causes, a filter for those issues, and the kinds of their symptoms.
 type Rule = (
     &'static [FindingKind],
     fn(&Issue) -> bool,
     &'static [FindingKind],
 );
 
-/// A symptom is hidden if each of its subjects is that of a cause. The order of the rules does not matter: a cause that
-/// is hidden itself, or has not lasted its delay, still hides.
+/// A symptom is hidden if each of its subjects is also the subject of a cause. The order of the rules does not matter:
+/// a cause hides its symptoms even if it is itself hidden or still within its grace period.
 #[rustfmt::skip]
 const HIDES: &[Rule] = &[
     // Clusters under one name remove each other's rows, and insert the same ones at the same time.
     (&[ZoneTwice], |_| true,
         &[NoGateway, NoPath, NoPort, NoSubnet, UnknownNextHop, WriteLoop, WritesRejected, OvnIcTooOld]),
-    // The rows that are missing are in the rejected transaction. The warning about an old ovn-ic rejects nothing.
+    // The missing rows are in the rejected transaction. A mere warning about an old ovn-ic means that nothing is
+    // rejected.
     (&[WritesRejected, OvnIcTooOld], |it| it.severity == Severity::Critical,
         &[NoGateway, NoPort, NoSubnet, SwitchMismatch, LockOwnerStalls, ZoneSilent]),
     (&[LockOwnerStalls], |_| true, &[SwitchMismatch]),
-    // Their remedies would give the router a second port.
+    // The symptoms' remedies would give the router a second port.
     (&[SwitchDeleted], |_| true, &[NoPort, NoPath, UnknownNextHop, SwitchMismatch]),
     // The zone is meant to get its port from the northbound database.
     (&[NoGateway, SwitchMismatch], |it| it.key.starts_with(requested_ports::KEY), &[NoPort]),
     (&[NoSwitch], |_| true, &[NoGateway, NoPort]),
     (&[RegistrationLoop], |_| true, &[NoGateway, NoPort, NoSubnet, ZoneGone]),
-    // Its remedy would turn on what is on.
+    // The symptom's remedy would enable advertising, which is already on.
     (&[SubnetWithdrawn], |_| true, &[NoSubnet]),
-    // The server closes their sessions itself, and these remedies can restart an ovn-ic.
+    // The server itself closes the zones' sessions, and the symptoms' remedies can restart an ovn-ic.
     (&[EmptyDatabase], |_| true,
         &[NorthboundUnreached, SessionsMissing, ZoneSilent, NoGateway, NoPort, NoPath, NoSubnet, UnknownNextHop]),
-    // These name the failure themselves.
+    // These causes already describe the connection failure.
     (&[ZoneGone, NorthboundUnreached], |_| true, &[HostFailing]),
     // The member runs, and removing it would not help.
     (&[PortClosed], |_| true, &[MemberGone]),
@@ -52,19 +53,19 @@ const HIDES: &[Rule] = &[
     (&[StaleData, FollowerOnly], |_| true, &[NorthboundUnreached]),
 ];
 
-/// These symptoms are hidden whatever they are about. Zones that are held back work with another list of switches, and
-/// must not be restarted.
+/// Symptoms that are hidden regardless of their subjects. Held zones work with a different list of switches, and must
+/// not be restarted.
 #[rustfmt::skip]
 const HIDDEN_BY_EMPTY_DATABASE: &[FindingKind] =
     &[SwitchMismatch, NoSwitch, LockOwnerStalls, WriteLoop, WaitHeldUp, StaleData];
 
-/// These symptoms stay, as their cause does not explain lost packets, but their remedy has to wait. The router of a zone
-/// that is gone may well have a port, which nothing registers, and a second one would make its `ovn-ic` rewrite the routes
-/// without end.
+/// These symptoms stay visible, because their cause does not explain lost packets, but their remedy is deferred. A
+/// disconnected zone's router may well have a port that nothing registers, and adding a second one would make its
+/// `ovn-ic` rewrite the routes endlessly.
 #[rustfmt::skip]
 const DEFERS: &[Rule] = &[(&[ZoneGone, NorthboundUnreached], |it| it.subjects.len() == 1, &[NoPort])];
 
-/// Returns the issues without those that only follow from others.
+/// Removes the issues that are only symptoms of others.
 pub fn without_symptoms(mut issues: Vec<Issue>) -> Vec<Issue> {
     let (hidden, deferred) = (explained(HIDES, &issues), explained(DEFERS, &issues));
     if issues.iter().any(|it| it.kind == EmptyDatabase) {
@@ -87,7 +88,7 @@ pub fn without_symptoms(mut issues: Vec<Issue>) -> Vec<Issue> {
     issues
 }
 
-/// Returns the kinds of symptoms that the issues explain, each with what it is about.
+/// Returns the kinds of symptoms that the issues explain, each with its subject.
 fn explained(rules: &[Rule], issues: &[Issue]) -> HashSet<(FindingKind, Subject)> {
     let mut explained = HashSet::new();
     for (kinds, counts, symptoms) in rules {
@@ -100,7 +101,7 @@ fn explained(rules: &[Rule], issues: &[Issue]) -> HashSet<(FindingKind, Subject)
     explained
 }
 
-/// Returns the zone of a port or subnet, and any other subject itself.
+/// Maps a port or subnet to its zone, and returns any other subject unchanged.
 fn owner(subject: &Subject) -> Subject {
     let zone = subject.zone().map(|zone| Subject::Zone(zone.to_owned()));
     zone.unwrap_or_else(|| subject.clone())

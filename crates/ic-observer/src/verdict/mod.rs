@@ -1,4 +1,4 @@
-//! Turns issues into numbered findings, and sums them up.
+//! Turns issues into numbered findings, and summarizes them.
 
 pub mod acceptances;
 pub mod causes;

@@ -1,4 +1,4 @@
-//! What a verdict must say beyond the findings that count.
+//! Qualifies a verdict with what the active findings do not show.
 
 use ic_view::text::{Text, text};
 use ic_view::view::{Severity, Verdict, View};

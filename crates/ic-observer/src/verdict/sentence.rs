@@ -1,4 +1,4 @@
-//! The one sentence that matters most.
+//! Builds the verdict: one sentence that summarizes the state of the interconnection.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::wording;
 /// Maximum number of zones or members that are named.
 const MAX_NAMES: usize = 5;
 
-/// Returns the first sentence that holds, from the worst to the best.
+/// Returns the verdict. Checks the conditions from worst to best, and describes the first one that applies.
 pub fn verdict<'a>(
     now: Timestamp,
     own: &str,
@@ -130,7 +130,7 @@ fn paths(reach: Reach) -> &'static str {
     }
 }
 
-/// Appends what is wrong beside the zones: `the disk of member 192.168.65.5 is full`.
+/// Appends the problems that are not about zones, such as `the disk of member 192.168.65.5 is full`.
 fn other_problems(text: Text, findings: &[Finding]) -> Text {
     if let [finding] = findings {
         let mut text = text;
@@ -173,7 +173,8 @@ fn sentence(severity: Option<Severity>, text: Text) -> Verdict {
     Verdict { severity, text }
 }
 
-/// Returns `5 of 6 zones have problems: az1, az2, az3, az4 and az6.` Of more zones, it names the most urgent outage.
+/// Returns `5 of 6 zones have problems: az1, az2, az3, az4 and az6.` For more zones, describes the most urgent outage
+/// instead.
 fn problem_zones(problems: &[&str], all: usize, tracker: &Tracker) -> Text {
     let count = problems.len();
     let verb = if count == 1 { "has" } else { "have" };

@@ -1,4 +1,4 @@
-//! Since when each finding lasts, and its number.
+//! Tracks when each finding began, and numbers the findings.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::ranking::rank;
 use crate::reports::member::FindingStart;
 use crate::time::Time;
 
-/// A finding that comes back within this time is the same.
+/// A finding that comes back within this time keeps its identity and start time.
 const MAX_ABSENCE: Duration = Duration::from_secs(10);
 
 /// Maximum number of findings. The least urgent ones are left out.
@@ -21,19 +21,19 @@ const MAX_FINDINGS: usize = 1_000;
 #[derive(Debug, Default)]
 pub struct Tracker {
     tracked: BTreeMap<String, Tracked>,
-    /// Starts that other members or this one before its restart knew.
+    /// Start times known from other members or from the previous run.
     known_starts: HashMap<String, Timestamp>,
     findings: Vec<Finding>,
     /// The result of [`rank`] for `findings`.
     outage_size: usize,
     /// The findings that are accepted. They have no number.
     accepted: Vec<Finding>,
-    /// The issues that have not lasted for their grace, and that no acceptance covers. They have no number.
+    /// The issues that are still within their grace period, and that no acceptance covers. They have no number.
     pending: Vec<Finding>,
     last_update: Timestamp,
 }
 
-/// An issue that is there, or was there a moment ago.
+/// An issue that is present, or was a moment ago.
 #[derive(Debug)]
 struct Tracked {
     /// When it began, without regard to short gaps.
@@ -41,14 +41,14 @@ struct Tracked {
     /// Since when it has been there without a gap.
     present_since: Timestamp,
     seen: Timestamp,
-    /// Whether it has lasted for its grace once.
+    /// Whether it has outlasted its grace period at some point.
     counts: bool,
     /// See [`Issue::unaffected`].
     unaffected: usize,
 }
 
 impl Tracker {
-    /// Takes the starts that other members know, or that were known before a restart.
+    /// Sets the start times known from other members or from the previous run.
     pub fn set_known_starts<'a>(&mut self, starts: impl Iterator<Item = &'a FindingStart>) {
         self.known_starts.clear();
         for start in starts.take(MAX_FINDINGS * 8) {
@@ -58,7 +58,7 @@ impl Tracker {
         }
     }
 
-    /// Takes all issues that there are now.
+    /// Updates the findings from the complete list of current issues.
     pub fn update(&mut self, now: Timestamp, issues: Vec<Issue>, acceptances: &Acceptances) {
         let last_update = std::mem::replace(&mut self.last_update, now);
         let (mut findings, mut pending) = (Vec::new(), Vec::new());
@@ -127,12 +127,12 @@ impl Tracker {
         self.findings.iter().chain(&self.accepted)
     }
 
-    /// Returns when an issue was last there, or `None` if it would be a new one by now.
+    /// Returns when an issue was last present, or `None` if that is so long ago that it would count as new.
     pub fn last_seen(&self, key: &str) -> Option<Timestamp> {
         self.tracked.get(key).map(|tracked| tracked.seen)
     }
 
-    /// Returns since when the findings are known.
+    /// Returns the findings' start times.
     pub fn starts(&self) -> Vec<FindingStart> {
         self.all()
             .map(|finding| FindingStart {
@@ -171,7 +171,7 @@ mod tests {
         let mut tracker = Tracker::default();
         let a = || issue("a", Severity::Warning, 5000);
         assert_eq!(update(&mut tracker, 1000, vec![a()]), "");
-        // A gap before it counts begins the time again.
+        // A gap within the grace period restarts it.
         assert_eq!(update(&mut tracker, 2000, vec![]), "");
         assert_eq!(update(&mut tracker, 3000, vec![a()]), "");
         assert_eq!(update(&mut tracker, 7000, vec![a()]), "");
