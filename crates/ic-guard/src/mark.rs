@@ -1,4 +1,4 @@
-//! The mark on a withheld route. It is stored data, so its key and value stay as they are.
+//! The mark on a withheld route. It is stored in the database, so its key and value must not change.
 
 /// The key in the `external_ids` of a withheld route or port. Its value is the name of its zone, which still sees it.
 pub const MARK_KEY: &str = "guard.withheld";
@@ -6,10 +6,11 @@ pub const MARK_KEY: &str = "guard.withheld";
 /// Maximum number of routes that a zone may store, withheld ones included. A transaction that adds more is refused.
 pub const MAX_STORED_ROUTES: usize = 100_000;
 
-/// Maximum number of published routes with one prefix, switch and route table, for a zone that has a limit of prefixes.
+/// Maximum number of published routes with the same prefix, switch and route table, for a zone that has a prefix limit.
 /// Further ones are withheld.
 pub const MAX_ROUTES_PER_PREFIX: usize = 16;
 
-/// The key in `external_ids` of a global row from which all rules were removed. It tells such a database from one that
-/// was lost, which gets the rules of the other database back. Earlier versions would take a `guard.` key for a broken rule.
+/// The `external_ids` key that marks a global row whose rules were all removed. It distinguishes such a database from a
+/// recreated one, which gets the other database's rules. It has no `guard.` prefix, because earlier versions would
+/// report that as a broken rule.
 pub const EMPTIED_KEY: &str = "ovn-ic-db-rules-removed";

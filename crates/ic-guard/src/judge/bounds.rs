@@ -1,4 +1,4 @@
-//! The values that a zone may write into rows that it may change: their sizes, required columns, and the counters.
+//! Limits the values that a zone may write to the rows that it may change: sizes, required columns and counters.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ pub(super) fn check(proposed: Proposed<'_>, zones: &BTreeSet<String>) -> Result<
             return Err(Violation::of_value(what, name, "shorten its values"));
         }
         let cells = |row| Cells::new(proposed.before, table, row);
-        // A row that already lacks the column is not this client's doing, and must not stop its zone.
+        // If the row already lacked the column, that is not this client's fault, and must not block its zone.
         if let Some(column) = missing_column(name, cells(new))
             && old.is_none_or(|old| missing_column(name, cells(old)).is_none())
         {
@@ -55,7 +55,7 @@ pub(super) fn check(proposed: Proposed<'_>, zones: &BTreeSet<String>) -> Result<
     Ok(())
 }
 
-/// Returns an empty column that the schema makes optional, but that `ovn-ic` reads without a check for null. The
+/// Returns a column that is empty and optional in the schema, but that `ovn-ic` reads without a null check. The
 /// `ovn-ic` that creates such a row always sets the column.
 fn missing_column(table: &str, row: Cells<'_>) -> Option<&'static str> {
     let column: &str = match table {
@@ -66,8 +66,9 @@ fn missing_column(table: &str, row: Cells<'_>) -> Option<&'static str> {
     row.value(column).is_empty().then_some(column)
 }
 
-/// Returns a counter that gets a value that neither `ovn-ic` nor `--wait=sb` would write. Each `ovn-ic` counts towards
-/// the northbound's counter with one transaction for each step, and without end if that lies behind its own.
+/// Returns the counter column, if any, that is set to a value that neither `ovn-ic` nor `--wait=sb` would write. Each
+/// `ovn-ic` counts up to the northbound counter with one transaction per step, and never stops if that counter is below
+/// its own.
 fn wrong_counter(
     proposed: Proposed<'_>,
     zones: &BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! The values of a row by the names of its columns, which differ between the releases of OVN.
+//! Access to a row's values by column name, because the columns differ between OVN releases.
 
 use ovsdb::{Atom, Datum, TableId, TableSchema, Uuid};
 use ovsdb_engine::{Row, Version};
@@ -46,7 +46,7 @@ impl<'a> Cells<'a> {
         }
     }
 
-    /// Returns the row with another value of a key in `external_ids`, or `None` if it has that value already.
+    /// Returns a copy of the row with an `external_ids` key set or removed, or `None` if that would change nothing.
     pub(super) fn with_key(self, key: &str, value: Option<&str>) -> Option<Row> {
         let column = self.schema.find("external_ids")?;
         let keys = self.row.get(column);
@@ -72,7 +72,7 @@ impl<'a> Cells<'a> {
         (self.references("availability_zone").next()).unwrap_or_default()
     }
 
-    /// Returns whether another state of the row differs in no other columns than these.
+    /// Returns whether another version of the row differs only in these columns.
     pub(super) fn differs_only_in(self, other: Cells<'_>, columns: &[&str]) -> bool {
         let mut own = self.schema.own_columns();
         own.all(|(id, column)| {

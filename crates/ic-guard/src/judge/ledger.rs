@@ -1,7 +1,7 @@
 //! The index of all zones' routes in one version.
 //!
-//! It is brought to a version by the difference of the tables, which costs as much as the rows that differ. So it need
-//! not know which transactions were committed, rolled back, or executed by another server.
+//! The index is updated from the difference between two versions of the tables, at a cost proportional to the rows that
+//! differ. It therefore need not know which transactions were committed, rolled back, or executed by another server.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::rules::Rules;
 pub(super) struct Ledger {
     schema: Arc<Schema>,
     rules: Arc<Rules>,
-    /// The tables that the index is of.
+    /// The versions of the tables that the index reflects.
     zone_rows: Table,
     route_rows: Table,
     port_rows: Table,
@@ -29,7 +29,7 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    /// Brings a ledger to a version that has these rules, and returns it.
+    /// Updates the cached ledger to `version`, whose rules are `rules`, and returns it.
     pub(super) fn at<'a>(
         kept: &'a mut Option<Ledger>,
         version: &Version,
@@ -40,7 +40,8 @@ impl Ledger {
         let port_rows = version.table(tables.ports);
         let is_marked = |row: &Row| ports::is_marked(Cells::new(version, tables.ports, row));
         let has_mark = |it: &RowChange| it.old.iter().chain(&it.new).any(|row| is_marked(row));
-        // Which routes wait depends on the rules, on the name by which a zone has its rule, and on the withheld ports.
+        // Rebuild if the rules, a zone's name or a withheld port has changed: all of them affect which routes are
+        // waiting.
         kept.take_if(|ledger| {
             !ledger.fits(version.schema(), rules)
                 || ledger.port_rows.changes_to(port_rows).iter().any(has_mark)

@@ -50,7 +50,7 @@ pub fn all_marks(before: &Version, after: &Version, rules: &Rules) -> Amendments
     marks
 }
 
-/// Returns a row with another mark, or `None` if it has that mark already.
+/// Returns a copy of the row with its mark set or removed, or `None` if that would change nothing.
 fn marked(
     version: &Version,
     table: TableId,
@@ -63,17 +63,17 @@ fn marked(
     ))
 }
 
-/// Where a schema has zones, ports and routes.
+/// The IDs of the zone, port and route tables in a schema.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RouteTables {
     pub(super) zones: TableId,
     pub(super) routes: TableId,
     pub(super) ports: TableId,
-    /// The column `name` of zones.
+    /// The zones' `name` column.
     name: ColumnId,
-    /// The column `external_ids` of routes.
+    /// The routes' `external_ids` column.
     keys: ColumnId,
-    /// The column `external_ids` of ports.
+    /// The ports' `external_ids` column.
     port_keys: ColumnId,
 }
 
@@ -111,7 +111,7 @@ impl RouteTables {
         zone_name(version, zone).unwrap_or_default()
     }
 
-    /// Returns a stored route and its zone. `version` only has to have the schema.
+    /// Returns a stored route and its zone. `version` is used only for its schema.
     pub(super) fn read(self, version: &Version, hops: &WithheldHops, row: &Row) -> (Uuid, Route) {
         let cells = Cells::new(version, self.routes, row);
         let route = Route {
@@ -125,7 +125,7 @@ impl RouteTables {
         (cells.zone(), route)
     }
 
-    /// Returns a route as a transaction leaves it. Its own mark says nothing, as the client may have written it.
+    /// Returns a route as a transaction leaves it. Ignores the row's own mark, because the client may have written it.
     fn read_proposed(self, before: &Version, hops: &WithheldHops, row: &Row) -> (Uuid, Route) {
         let (zone, mut route) = self.read(before, hops, row);
         let old = before.row(self.routes, &route.id);
@@ -177,14 +177,14 @@ impl RouteTables {
             .any(|it| ports::is_relevant(proposed.before, self.ports, it))
     }
 
-    /// Returns the hops of the ports that are marked in a version.
+    /// Returns the next hops of the ports that are marked in a version.
     pub(super) fn withheld_hops(self, version: &Version) -> WithheldHops {
         let rows = version.table(self.ports).rows();
         let ports = rows.map(|row| Cells::new(version, self.ports, row));
         WithheldHops::of(ports.filter(|it| ports::is_marked(*it)))
     }
 
-    /// Decides anew about all ports. Returns the changed marks, and the hops of the withheld ports.
+    /// Re-evaluates all ports. Returns the changed marks, and the next hops of the withheld ports.
     pub(super) fn mark_ports(
         self,
         before: &Version,
@@ -199,7 +199,8 @@ impl RouteTables {
         (marks.collect(), WithheldHops::of(withheld))
     }
 
-    /// Decides about the changed routes, and about those that get their places. `ledger` is of the old version.
+    /// Returns the marks for the changed routes, and for waiting routes that now fit the quota. `ledger` reflects the
+    /// old version.
     pub(super) fn mark_changed(
         self,
         proposed: Proposed<'_>,

@@ -1,8 +1,8 @@
-//! The verdict on a transaction: its author and its changes go in, a violation and marks come out.
+//! Judges a transaction: takes its author and its changes, and returns any violation and the marks to set.
 //!
-//! The changes are judged, not the operations: `ovn-ic` rewrites columns without changing them, and an operation can
-//! change rows that it does not name. The verdict depends only on the arguments. A [`Judge`] keeps nothing but an index,
-//! so a follower that executes a transaction again arrives at the leader's marks.
+//! The guard judges the changes, not the operations: `ovn-ic` rewrites columns without changing them, and an operation
+//! can change rows that it does not name. The verdict depends only on the arguments. A [`Judge`] keeps nothing but an
+//! index, so a follower that re-executes a transaction computes the same marks as the leader.
 
 mod bounds;
 mod cells;
@@ -29,7 +29,8 @@ use crate::rules::{Mode, Rules};
 /// The lock that `ovn-ic` takes to work on rows that belong to no single zone.
 pub const SHARED_WORK_LOCK: &str = "ovn_ic_sb";
 
-/// The comment of a local transaction that has all marks checked. A server without the guard may have written routes.
+/// The comment that makes a local transaction recheck all marks, because a server without the guard may have written
+/// routes.
 pub const CHECK_MARKS: &str = "guard: check the marks of all routes";
 
 /// A client on the network.
@@ -42,7 +43,7 @@ pub struct Author<'a> {
     pub owns_lock: bool,
 }
 
-/// What becomes of a transaction.
+/// The guard's decision about a transaction.
 #[derive(Debug)]
 pub enum Verdict {
     /// It is refused.
@@ -67,7 +68,7 @@ impl Judge {
     /// Returns the verdict. `author` is `None` for a local client. `rules_of` returns the rules in a version, as
     /// [`RulesCache::rules_of`] does.
     ///
-    /// The time is proportional to the changes, unless [`Judge::rows_to_read`] says otherwise.
+    /// Takes time proportional to the changes, unless [`Judge::rows_to_read`] says otherwise.
     pub fn judge(
         &mut self,
         proposed: Proposed<'_>,
@@ -152,7 +153,8 @@ impl Judge {
         })
     }
 
-    /// Returns the number of routes that judging a transaction may have to read besides the changed ones.
+    /// Returns the number of routes or ports that judging a transaction may have to read in addition to the changed
+    /// ones.
     pub fn rows_to_read(&self, proposed: Proposed<'_>, rules: &Rules) -> usize {
         let schema = proposed.before.schema();
         let Some(tables) = RouteTables::of(schema) else {

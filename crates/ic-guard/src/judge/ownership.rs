@@ -26,7 +26,8 @@ struct Rights<'a> {
     zones: &'a BTreeSet<String>,
     owns_lock: bool,
     /// The encapsulations of other zones' gateways, or the ports of switches that the client may not write. They are
-    /// collected only for a transaction that modifies such a row or refers to an old one, which `ovn-ic` never sends.
+    /// collected only for a transaction that modifies such a row or adds a reference to an existing one, which `ovn-ic`
+    /// never does.
     foreign_parts: OnceCell<HashMap<Uuid, Owner<'a>>>,
 }
 
@@ -85,7 +86,7 @@ impl<'a> Rights<'a> {
         let update = old.zip(new);
         let changes_only =
             |columns: &[&str]| update.is_some_and(|(old, new)| old.differs_only_in(new, columns));
-        // Both states count, or a zone could take a row over, or give one away.
+        // Check both the old and the new row, or a zone could take a row over or give one away.
         let states = || old.into_iter().chain(new);
         let check_names =
             |column| states().try_for_each(|row| self.check_zone(Some(row.text(column))));
@@ -106,9 +107,9 @@ impl<'a> Rights<'a> {
             "Service_Monitor" => {
                 let is_target =
                     |row: Cells<'_>| self.zones.contains(row.text("target_availability_zone"));
-                // `ovn-ic` looks a check up without its source. So all zones that check a backend, and a source that
-                // was renamed, write their options into one row. Discarding that change would not help: after a
-                // commit, `ovn-ic` sends nothing until it has seen an update.
+                // `ovn-ic` looks up a health check without its source zone. So all zones that check a backend, and a
+                // source zone that was renamed, write their options to the same row. Discarding that change would not
+                // help: after a commit, `ovn-ic` sends nothing until it has seen an update.
                 let shared: &[&str] = if old.is_some_and(is_target) {
                     &["options", "status"]
                 } else {
@@ -121,17 +122,17 @@ impl<'a> Rights<'a> {
                 }
             }
             _ if self.zones.is_empty() => Err(None),
-            // These come and go with the references to them, and the row that has those is judged.
+            // These rows exist only while they are referenced, so the referring row is judged instead.
             "Encap" | "Transit_Switch_Port" if update.is_none() => Ok(()),
             "Encap" | "Transit_Switch_Port" => self.check_part(change.uuid),
-            // Each `ovn-ic` keeps them equal to the northbound database.
+            // Every `ovn-ic` keeps these rows in sync with the northbound database.
             "Datapath_Binding" => Ok(()),
-            // The row exists, as it has the rules. So no client has a reason to insert it.
+            // The global row holds the rules, so it already exists and no client needs to insert it.
             "IC_SB_Global" | "IC_NB_Global" if changes_only(COUNTERS) => Ok(()),
             "Transit_Switch" if states().all(|it| self.may_write_switch(it)) => {
                 self.check_added_parts(old, new, "ports")
             }
-            // A table of a later release, whose rows name their zone by reference or by name.
+            // A table from a later OVN release, whose rows identify their zone by reference or by name.
             _ if before.schema().table(table).find(ZONE).is_some() => {
                 match states().any(|it| !it.text(ZONE).is_empty()) {
                     true => check_names(ZONE),
@@ -156,15 +157,16 @@ impl<'a> Rights<'a> {
 
     /// Returns whether any zone may make this change to a port binding.
     fn is_shared_work(&self, old: Cells<'_>, new: Cells<'_>) -> bool {
-        // The server removes the weak reference. Otherwise a zone could keep another from replacing its encapsulation.
+        // Allow the server to remove the weak reference. Otherwise one zone could keep another from replacing its
+        // encapsulation.
         let after = self.proposed.after;
         let encaps = after.schema().find("Encap");
         let is_gone = |encap| encaps.is_some_and(|table| after.row(table, &encap).is_none());
         let has_lost_encap = new.value("encap").is_empty()
             && old.references("encap").any(is_gone)
             && old.differs_only_in(new, &["encap"]);
-        // The owner of the lock keeps the binding of a `Transit_Switch_Port` without a chassis equal to the northbound
-        // row, whichever zone has created it. The port of a zone's router has the same type, but names that router.
+        // The lock owner keeps the binding of a `Transit_Switch_Port` without a chassis in sync with the northbound
+        // row, whichever zone created it. The port of a zone's router has the same type, but names that router.
         let is_port_without_chassis = self.owns_lock
             && old.text("type") == "transit-switch-port"
             && old.value("external_ids").map_value("router-id").is_none()
@@ -173,7 +175,8 @@ impl<'a> Rights<'a> {
         !self.zones.is_empty() && (has_lost_encap || is_port_without_chassis)
     }
 
-    /// Checks that a row gets no reference to a part of another's row, which would keep that part from being collected.
+    /// Checks that a row gains no reference to a child row of another owner, which would keep that row from being
+    /// garbage-collected.
     fn check_added_parts(
         &self,
         old: Option<Cells<'a>>,

@@ -1,4 +1,4 @@
-//! Which routes of one zone are published, and which wait for a place within its limit.
+//! Enforces a zone's route quota: decides which routes are published, and which wait for a free slot.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::Hash;
@@ -9,7 +9,7 @@ use ovsdb::Uuid;
 use crate::mark::MAX_ROUTES_PER_PREFIX;
 use crate::rules::Rules;
 
-/// What decides about a route.
+/// The properties of a route that decide whether it is published.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Route {
     pub(super) id: Uuid,
@@ -22,7 +22,7 @@ pub(super) struct Route {
     pub(super) is_published: bool,
 }
 
-/// The order in which prefixes get a place: old ones stay, then connected ones go first. It does not depend on UUIDs.
+/// A prefix's priority for a slot: already published prefixes first, then connected ones. It does not depend on UUIDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
     is_new: bool,

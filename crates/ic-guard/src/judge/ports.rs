@@ -1,4 +1,5 @@
-//! Which ports are withheld: those that have the address of another zone's earlier port on their transit switch.
+//! Decides which ports are withheld: those that duplicate the address of another zone's earlier port on the same
+//! transit switch.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -15,7 +16,7 @@ use crate::mark::MARK_KEY;
 pub(super) struct WithheldHops(HashMap<Uuid, BTreeSet<(String, IpAddr)>>);
 
 impl WithheldHops {
-    /// Returns the hops of some ports.
+    /// Returns the next hops that lead to these ports.
     pub(super) fn of<'a>(ports: impl Iterator<Item = Cells<'a>>) -> WithheldHops {
         let mut hops = WithheldHops::default();
         for port in ports {
@@ -39,7 +40,7 @@ impl WithheldHops {
     }
 }
 
-/// What only one zone may have on a switch.
+/// An address that only one zone may use on a switch.
 #[derive(PartialEq, Eq, Hash)]
 enum Claim {
     Ip(IpAddr),
@@ -70,7 +71,7 @@ pub(super) fn is_marked(port: Cells<'_>) -> bool {
     port.value("external_ids").map_value(MARK_KEY).is_some()
 }
 
-/// Returns whether a change can alter which ports are withheld. The failover of a gateway cannot.
+/// Returns whether a change can alter which ports are withheld. A gateway failover cannot.
 pub(super) fn is_relevant(version: &Version, table: TableId, change: &RowChange) -> bool {
     let cells = |row| Cells::new(version, table, row);
     let rows = change.old.as_deref().zip(change.new.as_deref());
@@ -85,7 +86,7 @@ pub(super) fn decide<'a>(
 ) -> Vec<(Cells<'a>, bool)> {
     let cells = |row: &'a Row| Cells::new(after, table, row);
     let mut ports: Vec<Cells<'a>> = after.table(table).rows().map(|row| cells(row)).collect();
-    // A published port keeps its addresses. Among equals, the lower key was most likely allocated first.
+    // A published port keeps its addresses. In a tie, the port with the lower tunnel key was most likely created first.
     ports.sort_by_cached_key(|port| {
         let old = before.row(table, &port.row.uuid()).map(|row| cells(row));
         let is_same = |old: Cells<'_>| {
@@ -102,7 +103,7 @@ pub(super) fn decide<'a>(
     let decide = |port: Cells<'a>| {
         let (switch, zone) = (port.text("transit_switch"), port.zone());
         let claims: Vec<_> = claims(port).into_iter().map(|it| (switch, it)).collect();
-        // Such a binding stands for a northbound row. If it were hidden, the owner of the lock would insert it again.
+        // Such a binding represents a northbound row. If it were hidden, the lock owner would insert it again.
         let is_shared = port.text("type") == "transit-switch-port" && !has_router(port);
         let is_withheld = !is_shared
             && claims

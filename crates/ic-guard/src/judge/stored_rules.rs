@@ -1,4 +1,4 @@
-//! The rules in a version of a database.
+//! Reads the rules from a database version.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use super::cells::Cells;
 use crate::mark::EMPTIED_KEY;
 use crate::rules::{KEY_PREFIX, Rules};
 
-/// Number of values whose rules are kept. The writer's version and the readers' can differ. The oldest is dropped.
+/// Number of `external_ids` values whose parsed rules are cached, because the writer and the readers can be at
+/// different versions. The oldest is dropped.
 const MAX_CACHED: usize = 3;
 
 /// The pairs of a map, which versions share as long as it is unchanged.
@@ -35,7 +36,7 @@ pub fn has_never_had_rules(version: &Version) -> bool {
     })
 }
 
-/// Returns the global row with [`EMPTIED_KEY`] set or removed, after a change of the rules. `None` if it is right.
+/// Returns the global row with [`EMPTIED_KEY`] set or removed to match changed rules, or `None` if it already matches.
 pub(super) fn mark_if_emptied(version: &Version, rules: &Rules) -> Option<(TableId, Row)> {
     let (table, row) = global_row(version)?;
     let value = rules.stored().is_empty().then_some("true");
@@ -68,7 +69,7 @@ impl RulesCache {
         }
         let texts = pairs.iter().filter_map(|(k, v)| k.as_str().zip(v.as_str()));
         let parsed = Rules::parse(texts);
-        // Other keys of the map change too. Equal rules are one object, which compares at once.
+        // The map also changes for other keys. Reuse the `Arc` of equal rules, so that they compare by pointer.
         let known = self
             .recent
             .iter()

@@ -1,4 +1,4 @@
-//! What a client may not do, in words.
+//! Describes a forbidden action for error messages.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -36,10 +36,11 @@ fn shortened(name: &str) -> String {
 }
 
 impl Violation {
-    /// The verb for a change by which the client's own row would belong to another zone, or refer to a part of one.
+    /// The verb for a change that would assign the client's own row to another zone, or link it to another zone's child
+    /// row.
     pub(super) const TIE: &str = "tie";
 
-    /// Creates the violation of a request that is not a transaction.
+    /// Creates the violation for a request that is not a transaction.
     pub fn of_request(what: &str) -> Violation {
         Violation {
             what: what.to_owned(),

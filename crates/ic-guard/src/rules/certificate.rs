@@ -1,6 +1,6 @@
-//! Common names of `ovs-pki`, which are `NAME id:UUID` with a new UUID at each renewal.
+//! Handles the common names that `ovs-pki` issues: `NAME id:UUID`, with a new UUID at each renewal.
 
-/// The end of a name in a rule that stands for any ID.
+/// The suffix of a name in a rule that matches any ID.
 pub(super) const ANY_ID: &str = " id:*";
 
 /// Returns the name for a rule that also matches the renewals of a certificate. `None` if the name has no ID.

@@ -30,7 +30,7 @@ pub fn export(rules: &Rules) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Reads a text, and returns the keys and values to store. They have no mode if the text has none.
+/// Parses a rules file, and returns the keys and values to store. They include the mode only if the file does.
 ///
 /// # Errors
 /// The number of the first wrong line, and what is wrong with it.

@@ -1,4 +1,4 @@
-//! The rules: which hosts are which zone or an operator, and what a zone may advertise.
+//! The rules: which hosts belong to which zone or to an operator, and what a zone may advertise.
 
 mod certificate;
 mod file;
@@ -76,7 +76,7 @@ impl Hosts {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZoneRule {
     pub hosts: Hosts,
-    /// The networks within which it may advertise. If empty, all that are not within another zone's.
+    /// The networks within which it may advertise. If empty, it may advertise anything outside other zones' prefixes.
     pub prefixes: Vec<IpNet>,
     /// The limit of distinct prefixes that it may advertise. `None` for no limit.
     pub max_prefixes: Option<u32>,
@@ -154,8 +154,8 @@ impl Eq for Rules {}
 impl Rules {
     /// Reads the rules among the pairs of `external_ids`.
     ///
-    /// What does not parse opens nothing. So an unknown mode counts as `enforce`. What can be read of a broken rule
-    /// still takes its place: its hosts do not fall to a wider rule, and its prefixes do not become free for others.
+    /// Parsing fails closed, so an unknown mode counts as `enforce`. The readable part of a broken rule still has an
+    /// effect: its hosts do not fall back to a wider rule, and its prefixes do not become free for others.
     pub fn parse<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Rules {
         let stored: BTreeMap<String, String> = (pairs.into_iter())
             .filter(|(key, _)| key.as_ref().starts_with(KEY_PREFIX))
@@ -253,17 +253,17 @@ impl Rules {
         &self.stored
     }
 
-    /// Returns the rules of zones that parse, by the zone's name.
+    /// Returns the valid zone rules, by zone name.
     pub fn zones(&self) -> &BTreeMap<String, ZoneRule> {
         &self.zones
     }
 
-    /// Returns the rules of operators that parse, by their key.
+    /// Returns the valid operator rules, by key.
     pub fn operators(&self) -> &BTreeMap<String, Hosts> {
         &self.operators
     }
 
-    /// Returns the rules of a role that parse, by their key.
+    /// Returns the valid rules for a role, by key.
     pub fn holders(&self, role: Role) -> &BTreeMap<String, Hosts> {
         match role {
             Role::Operator => &self.operators,
@@ -276,7 +276,7 @@ impl Rules {
         self.renamed.get(zone).map_or(zone, String::as_str)
     }
 
-    /// Returns the rule that covers a zone, or `None` if no rule that parses does.
+    /// Returns the rule that covers a zone, or `None` if no valid rule does.
     pub fn rule_of(&self, zone: &str) -> Option<&ZoneRule> {
         self.zones.get(self.present_name(zone))
     }
@@ -302,8 +302,8 @@ impl Rules {
         &self.broken
     }
 
-    /// Returns what a client is: by its certificate's name if a rule has that, else by the longest network that has
-    /// its address. `None` if no rule grants it anything.
+    /// Returns a client's rights: by its certificate name if a rule lists it, and otherwise by the longest network that
+    /// contains its address. `None` if no rule grants it anything.
     pub fn identify(&self, address: Option<IpAddr>, certificate: Option<&str>) -> Option<&Grant> {
         let by_address = || {
             let host = IpNet::from(address?.to_canonical());

@@ -1,6 +1,6 @@
-//! The rules as keys of `external_ids`. This form is stored data: every later version must read it.
+//! The rules as keys of `external_ids`. This is a storage format: every later version must be able to read it.
 //!
-//! A value is words `NAME=ITEM,ITEM`. In an item, `%XX` stands for a byte that would end it.
+//! A value is a list of words of the form `NAME=ITEM,ITEM`. In an item, `%XX` escapes a byte that would end it.
 
 use std::fmt::Write as _;
 
@@ -9,13 +9,13 @@ use ipnet::IpNet;
 
 use super::{Hosts, ZoneRule};
 
-/// The start of all keys of rules.
+/// The prefix of all rule keys.
 pub const KEY_PREFIX: &str = "guard.";
 /// The key of the mode.
 pub const MODE_KEY: &str = "guard.mode";
 pub(super) const ZONE_PREFIX: &str = "guard.zone.";
 
-/// What a client can be apart from a zone.
+/// A client's role, other than being a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// It may do everything.
@@ -89,7 +89,7 @@ impl ZoneRule {
     }
 }
 
-/// Returns all that can be read of a stored rule, and its first error.
+/// Returns the readable part of a stored rule, and its first error.
 ///
 /// An unknown word is an error, as a later version may use it to restrict the rule.
 pub(super) fn parse_value(value: &str) -> (ZoneRule, Option<String>) {
@@ -129,8 +129,9 @@ fn add_item(rule: &mut ZoneRule, name: &str, item: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Adds a network. If only its length cannot be read, it fails and adds the network that was most likely meant, so that
-/// a typing error does not free it for others: the address without its zero bytes at the end, at most a /16 or /48.
+/// Adds a network. If only its prefix length is unreadable, returns an error but still adds the network that was most
+/// likely meant, so that a typo does not free it for others. The guess is the address without its trailing zero bytes,
+/// and no wider than a /16 or /48.
 fn add_network(networks: &mut Vec<IpNet>, item: &str) -> Result<(), String> {
     let parsed = parse_network(item);
     let likely = || {

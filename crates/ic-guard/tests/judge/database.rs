@@ -116,14 +116,14 @@ impl Database {
         }
     }
 
-    /// Commits operations that `;` separates, as a server without the guard does.
+    /// Commits `;`-separated operations, as a server without the guard does.
     pub fn transact_unguarded(&mut self, text: &str) -> String {
         self.execute(text, Supervision::default())
             .map(|version| self.version = version)
             .map_or_else(|error| error, |()| "ok".to_owned())
     }
 
-    /// Commits operations that `;` separates. Returns the outcome in words.
+    /// Commits `;`-separated operations. Returns the outcome as text.
     pub fn transact(&mut self, author: Option<Author<'_>>, text: &str) -> String {
         let reported = RefCell::new("ok".to_owned());
         let rules_of = |version: &Version| self.rules.borrow_mut().rules_of(version);

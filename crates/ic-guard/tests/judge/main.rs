@@ -186,7 +186,7 @@ proptest! {
             prop_assert!(published.len() <= limit && published.iter().all(is_allowed));
             prop_assert!(published.len() == limit || !withheld.iter().any(is_allowed));
             prop_assert!(withheld.is_disjoint(&published) && withheld.is_disjoint(&old));
-            // The proposal is lost with its leader.
+            // Roll back, as when a proposal is lost in a leader change.
             if chance == 0 {
                 database.version = before;
             }
