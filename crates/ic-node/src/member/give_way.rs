@@ -31,6 +31,7 @@ use super::{ClusterMember, MemberPhase};
 pub enum BackupReason {
     /// It is a standalone database, and the other nodes have a cluster.
     Standalone {
+        /// The number of rows in the replaced database, for the log.
         rows: usize,
     },
     /// It cannot be read.
