@@ -1,8 +1,8 @@
 //! Parses IP prefixes and MAC addresses. The guard, the findings and the zone checks must agree on what a value means.
 //!
-//! Values from database rows are parsed strictly: an address with leading zeros is invalid, because some programs read it
-//! as octal. [`parse_network`], [`parse_networks`] and
-//! [`parse_endpoint`] also accept what people type or paste.
+//! Values from database rows are parsed strictly: an address with leading zeros is invalid, because some programs read
+//! it as octal. [`parse_network`], [`parse_networks`] and [`parse_endpoint`] also accept the looser forms of user
+//! input.
 
 mod port;
 

@@ -6,7 +6,7 @@
 //! ([`ConflictDetector::replied`]).
 //!
 //! An administrator's `cluster recover` overrules the majority: the new cluster stays, and the one that it has
-//! [replaced](crate::lineage) stops serving for good.
+//! [replaced](crate::lineage) stops serving permanently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,7 +1,8 @@
 //! Runs [`Bootstrap`] on real connections.
 //!
-//! A server without a cluster can send one message that every member accepts, also one that runs `ovsdb-server`: a
-//! request to be added. It is sent to all nodes repeatedly, and its comment contains the report.
+//! A server without a cluster can send only one message that every member accepts, including members that run
+//! `ovsdb-server`: a request to be added. The node sends this request to all nodes repeatedly, with its report in the
+//! request's comment.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;

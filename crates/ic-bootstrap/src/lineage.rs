@@ -1,4 +1,4 @@
-//! Tells from two IDs that one cluster has replaced the other. This form is stored data.
+//! Determines from two cluster IDs whether one cluster has replaced the other. The ID layout is a persistent format.
 //!
 //! `cluster recover` derives the new cluster's ID from the old one: it keeps bytes 6 to 13, and adds one to the number in
 //! the last two bytes. The first six bytes, which abbreviations show, are random. Every member stores and reports its

@@ -1,4 +1,5 @@
-//! What keeps a node without a cluster from each of the other nodes. It explains a decision, and does not change it.
+//! Records why a node without a cluster cannot connect to each of the other nodes. These reasons only explain the
+//! node's decision, and never change it.
 
 use std::collections::BTreeMap;
 

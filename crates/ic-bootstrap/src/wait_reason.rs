@@ -1,4 +1,4 @@
-//! Why a node waits, as the log and `status` show it.
+//! The reasons why a node waits instead of creating or joining a cluster, as shown in the log and by `status`.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Asks a server what its guard grants to this command.
+//! Asks a server which permissions its guard grants to this command's connection.
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
 //! Finds a server of a database that has all data and accepts writes: a standalone server, the cluster's leader, or
 //! else a follower, which forwards writes to its leader.
 //!
-//! So a command on a member needs nothing but that member's Unix socket: no addresses, ports or keys of the others. It
-//! prefers that socket to the other members' ports, where the guard does not take it for an operator.
+//! A command that runs on a member therefore needs only that member's Unix socket, and no addresses, ports or keys of
+//! the other members. The command prefers that socket to the other members' ports, where the guard does not treat it as
+//! an operator.
 
 use std::cmp::Reverse;
 use std::fmt::Write as _;

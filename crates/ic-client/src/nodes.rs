@@ -1,4 +1,4 @@
-//! The servers of all nodes of a cluster, as the environment of a container and this machine's member name them.
+//! Finds the servers of all nodes of a cluster, from the container's environment and the local member's status.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Transactions of commands.
+//! Sends transactions on behalf of commands.
 
 use std::time::Duration;
 

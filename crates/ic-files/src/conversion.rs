@@ -1,4 +1,4 @@
-//! Converts the data of a database to another schema, and finds what an older schema has no room for.
+//! Converts the data of a database to another schema, and finds the data that an older schema cannot store.
 
 use std::sync::Arc;
 

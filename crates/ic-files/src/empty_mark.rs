@@ -1,7 +1,8 @@
-//! The mark of a northbound database that was created empty or from a backup, and may lack what the zones have.
+//! Marks a northbound database that was created empty or from a backup, and may therefore lack transit switches that
+//! the zones have.
 //!
-//! It is a key in the global row, so that all members agree on it and it outlasts restarts. Its value is random, and
-//! tells this database from an earlier one in the same directory.
+//! The mark is a key in the global row, so that all members agree on it and it survives restarts. Its value is random,
+//! and distinguishes this database from an earlier one in the same directory.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The database file that a node of a cluster finds at start.
+//! The database file that a cluster node finds at startup.
 
 use std::path::Path;
 use std::sync::Arc;

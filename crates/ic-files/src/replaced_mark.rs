@@ -1,7 +1,8 @@
-//! The empty file `FILE.replaced-CLUSTER`, which says that `cluster recover` has replaced the cluster with this ID.
+//! The empty marker file `FILE.replaced-CLUSTER`, which records that `cluster recover` has replaced the cluster with
+//! this ID.
 //!
-//! A member that has learned this must not serve its old data after a restart either, even if the new cluster is down
-//! then. The database file itself stays unchanged. This form is stored data.
+//! A member that has learned of the replacement must not serve its old data after a restart, even if the new cluster is
+//! down at that time. The database file itself stays unchanged. The marker's name is a persistent format.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

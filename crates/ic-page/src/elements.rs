@@ -1,4 +1,4 @@
-//! The smallest parts of the page. All texts of users pass through here.
+//! The basic elements of the page. All user-supplied text passes through this module.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What has happened lately, newest first.
+//! The list of recent events, newest first.
 
 use ic_view::view::View;
 use maud::{Markup, html};

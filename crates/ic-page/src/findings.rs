@@ -1,4 +1,4 @@
-//! The list of findings: what is wrong, what to do, and on request how it is known and which commands help.
+//! The list of findings. Each shows the problem and the remedy, and expands to show the evidence and the commands.
 
 use ic_view::view::{Finding, Severity, View};
 use ic_view::{format, kube_ovn};

@@ -1,4 +1,4 @@
-//! What the guard holds back.
+//! The routes that the guard withholds and the clients that it refuses.
 
 use ic_view::guard_wording;
 use ic_view::view::{GuardMode, GuardView, View};

@@ -1,4 +1,4 @@
-//! Where zones stand in the picture: each has a card, or all zones on the same transit switches share a box.
+//! Lays out the zones in the diagram: either each zone has a card, or zones on the same transit switches share a box.
 
 use crate::switch_groups::{SwitchGroups, SwitchSet};
 

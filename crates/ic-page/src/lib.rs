@@ -1,4 +1,4 @@
-//! The page in the browser: one document with its style and its script, made from a [`View`].
+//! Renders a [`View`] as the status page: a single HTML document that includes its style sheet and script.
 
 mod acceptances;
 mod commands;

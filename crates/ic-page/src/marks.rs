@@ -1,4 +1,4 @@
-//! The numbers of findings, at the places that they are about.
+//! Marks the zones, subnets and other items on the page with the numbers of the findings that concern them.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! The picture of a subnet that lies within another one.
+//! Draws a subnet that lies within another one.
 
 use std::net::IpAddr;
 

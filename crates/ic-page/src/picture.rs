@@ -1,4 +1,5 @@
-//! The picture of who learns from whom: transit switches as bars, zones as cards or tiles, and lines between them.
+//! The diagram of which zones learn routes from each other: transit switches as bars, zones as cards or tiles, and
+//! lines between them.
 
 use ic_view::view::{Connection, FindingKind, Port, Subject, Zone};
 use ic_view::{format, learning};

@@ -1,4 +1,4 @@
-//! The style, the script, and the content policy that allows nothing else.
+//! The page's style sheet and script, and the `Content-Security-Policy` that allows nothing else.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,5 @@
-//! Groups of zones that are on the same transit switches. Each zone of a group learns the same, so that an interconnection
-//! of many zones is counted by groups and not by pairs of zones.
+//! Groups the zones that are on the same transit switches. All zones of a group learn the same routes, so a large
+//! interconnection can be counted per group instead of per pair of zones.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,4 +1,4 @@
-//! Pages of the example views, and of views with all that users can write.
+//! Tests the pages rendered from the example views, and from views that contain arbitrary user-supplied text.
 
 use std::collections::HashSet;
 use std::sync::Arc;

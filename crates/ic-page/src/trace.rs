@@ -1,4 +1,4 @@
-//! The form that asks for a path, and its result.
+//! The form that requests a trace, and the trace's result.
 
 use ic_view::format::age;
 use ic_view::text::Text;

@@ -1,4 +1,4 @@
-//! The verdict, and the few numbers below it.
+//! The overall verdict, and the key figures below it.
 
 use ic_view::format;
 use ic_view::view::{Connection, Database, Severity, View};

@@ -1,4 +1,4 @@
-//! What is said of a zone in a few words, where a card or a tile has no room for the finding.
+//! Short labels for a zone's findings, for cards and tiles that have no room for the full text.
 
 use ic_view::view::{Connection, Finding, FindingKind, View, Zone};
 use maud::{Markup, html};

@@ -1,4 +1,4 @@
-//! The table of zones. Each has a row, and one below it that opens with all that is known of the zone.
+//! The table of zones. Each zone has a summary row, and below it an expandable row with all its details.
 
 use ic_view::finding::shell_argument;
 use ic_view::format;

@@ -1,7 +1,7 @@
-//! The rows together with what follows from them: topology, overlaps and issues.
+//! The rows, and the topology, overlaps and issues derived from them.
 //!
-//! These are computed on demand from what has changed, and cached until the next change. So a changed route does not cause a
-//! scan of other zones' routes.
+//! The derived data is computed on demand from the changed rows, and cached until the next change. A changed route
+//! therefore does not cause a scan of other zones' routes.
 
 use std::collections::BTreeSet;
 use std::ops::Deref;

@@ -1,6 +1,6 @@
 //! The paths that packets take between zones, as far as the rows show them.
 //!
-//! A subnet of zone B is reached from zone A over switch S if each of these links is there:
+//! Zone A can reach a subnet of zone B over switch S if all of these links exist:
 //!
 //! | Link | Checked by |
 //! |---|---|
@@ -15,8 +15,9 @@
 //! | the longest prefix leads to B alone, or to all who announce it on purpose | `overlaps.rs` |
 //! | the way back exists | the same links, from B to A |
 //!
-//! A trace applies these checks to one pair of zones. Findings and the verdict apply them to all, without looking at
-//! pairs: zones with the same network or the same tunnels on a switch form a class, and classes are compared.
+//! A trace applies these checks to one pair of zones. Findings and the verdict apply them to all zones without
+//! iterating over pairs: zones with the same network or the same tunnels on a switch form a class, and the classes are
+//! compared.
 //!
 //! | Term | Meaning |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The checks of single links. Findings and traces both use these, so they cannot disagree.
+//! Checks for the individual links of a path. Findings and traces share these checks, so they cannot disagree.
 
 use std::collections::BTreeSet;
 use std::fmt;

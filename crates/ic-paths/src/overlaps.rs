@@ -1,9 +1,10 @@
-//! Routes of different zones that meet: by mistake (an overlap), or because a hub repeats the subnet of a spoke.
+//! Finds routes of different zones that *meet*, either by mistake (an overlap) or because a hub re-advertises a spoke's
+//! subnet.
 //!
-//! Two routes meet if they are in one route table, one prefix contains the other, and some router learns both: they
-//! are on one switch, or on two that a router joins. What meets at a prefix only depends on the routes with that prefix
-//! and on the connected ones around it. So a changed route is compared with these, and nothing else is looked at, but
-//! for the prefixes within a connected one.
+//! Two routes meet if they are in the same route table, one prefix contains the other, and some router learns both:
+//! they are on the same switch, or on two switches that a router joins. The result for a prefix depends only on the
+//! routes with that prefix and on the connected routes that contain it. So a changed route is compared only with those
+//! routes. If a connected route changes, the prefixes inside it are checked again too.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

@@ -1,4 +1,4 @@
-//! What holds for the paths between all zones.
+//! Summarizes what the rows prove about reachability between all zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 

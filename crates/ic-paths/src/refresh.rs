@@ -1,4 +1,4 @@
-//! Recomputes the parts of an [`Analysis`] that changes have outdated.
+//! Recomputes the parts of an [`Analysis`] that row changes have invalidated.
 
 use std::sync::Arc;
 

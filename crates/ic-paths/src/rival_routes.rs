@@ -1,4 +1,4 @@
-//! Whether a route that a router uses competes with a subnet of another zone.
+//! Checks whether the route that a router uses conflicts with another zone's subnet.
 
 use ic_rows::routes::Route;
 use ipnet::IpNet;

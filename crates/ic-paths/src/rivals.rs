@@ -1,4 +1,5 @@
-//! The overlaps of a single route at the moment of its commit. [`crate::overlaps`] has those that last until a tick.
+//! Finds the overlaps of a single route when it is committed. [`crate::overlaps`] sees only the overlaps that still
+//! exist at the next tick.
 
 use std::collections::BTreeSet;
 

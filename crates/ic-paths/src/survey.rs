@@ -1,7 +1,7 @@
-//! The links between all zones of each switch, by classes and not by pairs.
+//! Checks the links between all zones on each switch, by comparing classes of zones instead of pairs.
 //!
-//! If two zones disagree, one of them is the one to change. That is the one that differs from the switch's own subnet,
-//! or else from most others.
+//! If two zones disagree, the one that must change is the one that differs from the switch's own subnet, or else from
+//! most other zones.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Ports and gateways, parsed and indexed. They change rarely, so this is made anew after each change.
+//! Ports and gateways, parsed and indexed. They change rarely, so the topology is rebuilt after each change.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;

@@ -1,4 +1,5 @@
-//! Compares the gateways of a switch. Those with the same kinds of tunnels form a class, and the larger class is right.
+//! Compares the gateways on a switch. Gateways with the same kinds of tunnels form a class, and the larger class is
+//! assumed to be correct.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Reads, by OpenFlow 1.3, which port the local flows of a transit switch select for each MAC address.
+//! Reads the local flows of a transit switch over OpenFlow 1.3, to find the port that they select for each MAC address.
 //!
 //! Echoes bypass these flows, and they are the ones that OVN before 24.03.2 leaves stale when a tunnel key changes.
 //! Flows of any other form are ignored, so that another release of OVN cannot cause a false alarm.

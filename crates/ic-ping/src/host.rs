@@ -1,4 +1,4 @@
-//! What is known of the host that pings: its addresses, its routes, and the tunnels of its Open vSwitch.
+//! The host that sends the pings: its addresses, its routes, and the tunnels of its Open vSwitch.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,5 @@
-//! `ovn-ic-db ping`: echoes through the tunnels between zones, as a gateway sends them. Nothing here does I/O.
+//! The logic of `ovn-ic-db ping`, which sends echo requests through the tunnels between zones as a gateway would. This
+//! crate does no I/O.
 //!
 //! [`plan`] finds the targets in the rows, and [`path`] the tunnel from this [`host`] to each. [`search`] decides what is
 //! sent to one target, [`packet`] builds and reads the packets, and [`echoes`] matches the replies. [`report`] has the

@@ -1,4 +1,5 @@
-//! Runs the scripts in `testdata`. Each line is a whole ping through a model of the network, whose faults are its words.
+//! Runs the scripts in `testdata`. Each line runs a whole ping through a model of the network, and its arguments select
+//! the faults to inject.
 //!
 //! Zone N has the gateways azNa, azNb and azNc at 192.168.N.1 to .3. The second is active for `ts1`, and the first for
 //! `ts0` and `ts2`.

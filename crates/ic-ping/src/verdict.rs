@@ -1,4 +1,4 @@
-//! Judges what was seen of a target. A cause is only named if the evidence excludes the others.
+//! Evaluates the results for a target. A cause is named only if the evidence excludes all other causes.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
-//! The nodes that `cluster add` has allowed to join: keys in `external_ids` of each database's global row. This form is
-//! stored data: every later version must read it.
+//! The nodes that `cluster add` has allowed to join, stored as keys in `external_ids` of each database's global row.
+//! This is a persistent format: every later version must be able to read it.
 //!
-//! The keys do not begin with `guard.`, as earlier versions would report them as broken rules. The value has the node's
-//! addresses, so that the guard resolves no name when it accepts a connection.
+//! The keys do not begin with `guard.`, because earlier versions would report them as invalid rules. The value contains
+//! the node's addresses, so that the guard need not resolve a name when it accepts a connection.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! What the server and the commands agree on beyond OVSDB: method names, replies, and keys in the global rows.
+//! The extensions to OVSDB that the server and the commands share: method names, replies, and keys in the global rows.
 
 pub mod added_nodes;
 pub mod control;

@@ -1,4 +1,4 @@
-//! Queries a server's cluster in `_Server`, which all OVSDB servers have.
+//! Queries a server's cluster membership through the `_Server` database, which all OVSDB servers have.
 
 use std::io::ErrorKind;
 

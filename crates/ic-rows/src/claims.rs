@@ -1,4 +1,4 @@
-//! What only one owner should have, such as an address, and who has it.
+//! Tracks the owners of values that should be unique, such as addresses, and finds the values with several owners.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! The rows of both interconnection databases as a model.
+//! An in-memory model of the rows of both interconnection databases.
 //!
 //! [`contents::Contents`] indexes the rows and follows each commit. [`listing::Listing`] is a snapshot for commands.
 //! An *entrance* is the way into a zone that a route names: a switch, a route table and a next hop.

@@ -1,4 +1,4 @@
-//! Networks and addresses as they are compared: however they were written, equal ones are equal.
+//! Normalized networks and addresses, which compare equal regardless of their notation.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Selects the settings file, and puts its values below flags and variables.
+//! Selects the settings file, and applies its values with a lower precedence than flags and environment variables.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
-//! A file beside the sockets with the paths of the keys that the row `SSL` names, while the port requires them.
+//! A file in the run directory that lists the paths of the keys in the `SSL` row, for as long as the port requires
+//! those keys.
 //!
-//! Commands need the keys to reach the other nodes, and have no setting that names them. The file stays when the server
-//! exits, as the other nodes are then the only ones that answer.
+//! Commands need the keys to reach the other nodes, but have no setting that names them. The file is kept when the
+//! server exits, because only the other nodes can answer then.
 
 use std::fs;
 use std::io::{self, ErrorKind};

@@ -1,9 +1,8 @@
 //! Settings from command line flags and environment variables, including the variables of the replaced deployment.
 //!
-//! A flag takes precedence over its variable, and that over the [`config`] file.
-//! [`Environment`] removes quotation marks and white space around a value.
-//! An empty variable counts as unset, as in shell scripts. The exception is an empty `TS_NAME`, which means no transit
-//! switch.
+//! A flag takes precedence over its variable, and a variable over the [`config`] file. [`Environment`] removes
+//! quotation marks and white space around a value. An empty variable counts as unset, as in shell scripts. The
+//! exception is an empty `TS_NAME`, which means no transit switch.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

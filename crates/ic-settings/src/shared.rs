@@ -1,4 +1,5 @@
-//! The settings that all members of a cluster must share. `NODE_IPS` and the schema settings have reports of their own.
+//! The settings that must be the same on all members of a cluster. `NODE_IPS` and the schema settings are reported
+//! separately.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Accepted findings. They are dimmed, and without colour they have `-` and `accepted` for `!` and a severity.
+//! Renders accepted findings. They are dimmed, and show `-` and `accepted` in place of `!` and the severity, so that
+//! they can be recognized without colour.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! Findings with what to do, and the commands that help.
+//! Renders findings with their advice and commands.
 
 use std::fmt::Write;
 

@@ -1,8 +1,8 @@
 //! Shows the view in a terminal: each function returns what a command prints.
 //!
-//! The texts have colours; where there is no terminal, the program removes them. No line is wider than [`width()`], except
-//! for commands to be copied. Nothing is said by colour alone, and "! " at the start of
-//! a line begins a finding and nothing else.
+//! The texts contain colour codes, which the program removes if the output is not a terminal. No line is wider than
+//! [`width()`], except for commands to be copied. Colour is never the only way in which information is shown. Only the
+//! first line of a finding starts with "! ".
 
 mod acceptances;
 mod doctor;

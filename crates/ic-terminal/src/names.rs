@@ -1,4 +1,4 @@
-//! Names of users in a terminal: they are shown and never obeyed.
+//! Escapes user-supplied names, so that a terminal displays them and never interprets them as control sequences.
 
 use ic_view::format::short_name;
 use ic_view::text::{Span, Text};

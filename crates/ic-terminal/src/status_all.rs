@@ -1,4 +1,4 @@
-//! The part of the screen of `status --all` that shows the interconnection: all rows, then the view's findings and zones.
+//! The interconnection section of `status --all`: all rows, followed by the view's findings and zones.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Colours of the terminal itself, so that they suit a light and a dark one.
+//! Text styles. They use the terminal's own palette, so that they suit both light and dark backgrounds.
 
 use anstyle::{AnsiColor, Style};
 use ic_view::view::Severity;

@@ -1,6 +1,6 @@
 //! The number of columns that the screens use.
 //!
-//! It is a setting of the thread and not a parameter, as nearly every function here would only pass it on.
+//! The width is thread-local instead of a parameter, because nearly every function here would only pass it on.
 
 use std::cell::Cell;
 

@@ -1,8 +1,9 @@
-//! Acceptances as they are stored: keys in `external_ids` of the southbound database's `IC_SB_Global`. This form is stored
-//! data, which every later version must read.
+//! The stored form of acceptances: keys in `external_ids` of the southbound database's `IC_SB_Global`. This is a
+//! persistent format: every later version must be able to read it.
 //!
-//! The key of a finding can stay while the trouble changes: `overlap-az1-az2` is also the key of the next subnet that
-//! these zones share. So an acceptance has the fingerprint of its finding, and does not cover what it did not contain.
+//! A finding can keep its key while the problem changes: `overlap-az1-az2` is also the key of the next overlap between
+//! these zones. So an acceptance stores the finding's fingerprint, and does not cover problems that the finding did not
+//! include when it was accepted.
 
 use serde::{Deserialize, Serialize};
 

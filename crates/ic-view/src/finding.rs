@@ -1,4 +1,4 @@
-//! Findings before they have a number and a start, and the keys that identify them.
+//! Issues, which are findings that have no number or start time yet, and the keys that identify them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The guard's sentences, which the terminal, the page and the findings share.
+//! Messages about the guard that the terminal, the page and the findings share.
 
 use std::collections::BTreeSet;
 

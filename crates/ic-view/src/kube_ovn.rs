@@ -1,7 +1,8 @@
-//! The commands of remedies for Kube-OVN.
+//! The commands that remedies suggest for Kube-OVN.
 //!
-//! Its controller rebuilds a zone when the ConfigMap changes under it, through the old addresses. One that starts removes
-//! nothing, and it leaves ports that exist as they are, so OVN's own commands mend those.
+//! If the ConfigMap changes while Kube-OVN's controller is running, the controller rebuilds the zone, using the old
+//! database addresses. A controller that has just started removes nothing and leaves existing ports unchanged, so those
+//! ports are fixed with OVN's own commands.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Which subnets a zone learns from which other zones.
+//! Computes which subnets a zone learns from each other zone.
 
 use crate::view::{Subnet, View, Zone};
 

@@ -1,9 +1,9 @@
-//! The view of the interconnection: which zones are connected, who learns what from whom, what is wrong and what
-//! to do about it.
+//! The view of the interconnection: which zones are connected, which routes each zone learns, what is wrong, and how to
+//! fix it.
 //!
-//! `ic-observer` produces a [`view::View`]. The terminal, JSON, metrics and the status page all show this view, and none
-//! of them computes anything of its own. An *issue* is something that is wrong now. It becomes a *finding* when it has
-//! lasted for its delay.
+//! `ic-observer` produces a [`view::View`]. The terminal, JSON, metrics and the status page all show this view, and
+//! none of them computes anything of its own. An *issue* is a current problem. It becomes a *finding* once it has
+//! outlasted its grace period.
 
 pub mod acceptance;
 #[cfg(any(test, feature = "examples"))]

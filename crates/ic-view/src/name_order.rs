@@ -1,4 +1,4 @@
-//! The order of names in which `az2` precedes `az10`.
+//! Natural sort order for names, in which `az2` precedes `az10`.
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! Texts with the meaning of their parts, so that a page can mark up what a terminal prints as it is.
+//! Text made of typed spans, such as names and addresses, so that the page can mark up what a terminal prints plainly.
 
 use std::fmt;
 use std::net::IpAddr;

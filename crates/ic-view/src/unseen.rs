@@ -1,4 +1,4 @@
-//! What the rows cannot show, and the two commands that do: `ping`, and a look into the zones.
+//! Suggests checks for problems that the rows cannot show: `ping`, and commands that read the zones' own databases.
 
 use ovsdb_util::text::shell_word;
 

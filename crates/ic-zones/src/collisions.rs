@@ -1,7 +1,7 @@
-//! Names and addresses of other zones that a zone has inside too.
+//! Finds names and addresses that a zone uses internally, and that collide with those of other zones.
 //!
-//! `ovn-ic` copies the ports and gateways of all other zones in one transaction for each database. If one of them
-//! violates an index there, none of its changes to that database take effect any more.
+//! `ovn-ic` copies the ports and gateways of all other zones in one transaction per database. If one of the copies
+//! violates a unique index, none of `ovn-ic`'s changes to that database take effect any more.
 
 use std::collections::{HashMap, HashSet};
 

@@ -1,4 +1,4 @@
-//! What `doctor` finds in the zones' own databases.
+//! The checks that `doctor` runs on the zones' own databases.
 
 use std::collections::HashSet;
 

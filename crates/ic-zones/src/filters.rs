@@ -1,4 +1,4 @@
-//! The options by which a zone's `ovn-ic` neither learns nor advertises a prefix.
+//! Finds the options that prevent a zone's `ovn-ic` from learning or advertising a prefix.
 
 use ic_addresses::parse_prefix;
 use ic_view::text::{Text, text};

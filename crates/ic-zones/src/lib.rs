@@ -1,6 +1,6 @@
 //! Compares the zones' own databases with the interconnection databases, for `doctor --zone` and `trace --zone`.
 //!
-//! Nothing here does I/O. The program reads the rows that [`tables`] names, and runs `ovn-trace` as a [`Tracer`].
+//! This crate does no I/O. The caller reads the rows that [`tables`] lists, and runs `ovn-trace` through a [`Tracer`].
 
 mod collisions;
 mod doctor;

@@ -1,4 +1,4 @@
-//! The arguments of `ovn-trace` for an echo, and what its detailed output says about the packet.
+//! Builds the arguments of `ovn-trace` for an echo packet, and parses its detailed output.
 
 use std::net::IpAddr;
 

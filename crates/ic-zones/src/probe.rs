@@ -1,4 +1,4 @@
-//! Follows echoes between sample pods of two routers, and tells intended isolation from a broken path.
+//! Traces echoes between sample pods of two routers, and distinguishes intended isolation from a broken path.
 
 use ic_view::text::{Text, text};
 

@@ -1,4 +1,4 @@
-//! Where the routers of a zone send a packet, by the northbound database.
+//! Computes from a zone's northbound database where its routers send a packet.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;

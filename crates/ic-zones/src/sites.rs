@@ -1,4 +1,4 @@
-//! Chooses the pairs of subnets between which echoes are followed.
+//! Chooses the pairs of subnets between which echoes are traced.
 
 use std::collections::{HashMap, HashSet};
 

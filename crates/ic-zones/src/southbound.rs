@@ -1,4 +1,4 @@
-//! What a zone's southbound database contains, and which northbound rows `ovn-northd` has not translated into it.
+//! The contents of a zone's southbound database, and the northbound rows that `ovn-northd` has not translated into it.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;

@@ -1,5 +1,5 @@
-//! Which columns are read from a zone's databases, and their values in a reply. OVN has all of them since 22.03,
-//! except for the optional ones.
+//! The columns that are read from a zone's databases, and their values in a reply. All of them except the optional ones
+//! have existed since OVN 22.03.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
-//! The ways out of a zone that are not followed: transit routers, linked switches and dynamic routes.
+//! Detects the exits from a zone that traces do not follow: transit routers, linked switches and dynamic routes.
 //!
-//! A packet that takes one of them may well arrive, so its path is unknown, and no route is blamed.
+//! A packet that takes such an exit may still arrive, so its path is reported as unknown, and no route is blamed.
 
 use ic_addresses::is_link_local_hop;
 use ic_view::text::{Text, text};

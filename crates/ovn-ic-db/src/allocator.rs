@@ -1,8 +1,9 @@
-//! The allocator, and when it returns freed memory to the system. `build.rs` has its settings.
+//! The allocator, and its policy for returning freed memory to the system. `build.rs` contains its settings.
 //!
-//! Usually a background thread does that after 0.1 s or more, so that the next request finds its pages mapped. But
-//! within that time clients can make the server free as much as their limit. So while they hold much, large buffers
-//! are returned as they are freed. Doing so always would triple the CPU time for the echo of 1 MiB.
+//! Usually a background thread returns memory after 0.1 s or more, so that the next request finds its pages still
+//! mapped. Within that time, however, clients can make the server free as much memory as their whole limit. So while
+//! clients hold a lot of memory, large buffers are returned as soon as they are freed. Always doing so would triple the
+//! CPU time of a 1 MiB echo request.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The two OVN interconnection databases and their tools in one program.
 //!
-//! `commands` has one module for each command, named as it is typed. `run` starts a node (the crate `ic-node`). The others
-//! are clients of a running server, or work on database files.
+//! `commands` has one module for each command, named after it. `run` starts a node (the crate `ic-node`). The other
+//! commands are clients of a running server, or work on database files.
 
 mod allocator;
 mod command_line;

@@ -1,4 +1,4 @@
-//! The signals that end a command which shows what happens.
+//! Catches SIGINT and SIGTERM, which stop commands that run until they are interrupted.
 
 use std::io;
 

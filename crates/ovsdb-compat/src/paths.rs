@@ -1,4 +1,4 @@
-//! Absolute paths for relative and omitted ones of the command line.
+//! Resolves relative and omitted paths on the command line to absolute ones.
 
 use std::path::PathBuf;
 

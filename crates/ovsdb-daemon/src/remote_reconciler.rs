@@ -1,8 +1,8 @@
 //! Reconciles the remotes of a service with the configuration, and writes their status back (ovsdb-server(1),
 //! `--remote`).
 //!
-//! The configuration has remotes by their address, and `db:DATABASE,TABLE,COLUMN`, where a database lists more. The
-//! TLS keys can be in databases, too.
+//! The configuration lists remotes either by address, or as `db:DATABASE,TABLE,COLUMN`, which refers to remotes that
+//! are stored in a database. The TLS keys can be stored in databases too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The state of the process around a database, for the status reports that clients request.
+//! Supplies the state of the process, such as its uptime and memory use, for a database's status report.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The modified version of a transaction that has not committed yet.
+//! The working copy of a database version, which a transaction modifies before it commits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

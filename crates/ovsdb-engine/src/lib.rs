@@ -5,8 +5,8 @@
 //! [`Changes`] between them and the reply. To roll back, the caller drops the result. Monitor updates, log records and
 //! the history are computed from changes, not from tables.
 //!
-//! This crate is pure: it has no I/O, clock, threads or source of randomness. Sessions, files and clusters are the
-//! subject of other crates.
+//! This crate is pure: it has no I/O, clock, threads or source of randomness. Other crates implement sessions, files
+//! and clusters.
 
 pub mod changes;
 mod commit;

@@ -1,7 +1,8 @@
-//! Memory that a request needs while it is parsed and executed, and while its monitor's updates are encoded.
+//! Accounts for the memory that a request needs while it is parsed and executed, and while its monitor's updates are
+//! encoded.
 //!
-//! A short request can produce any amount: each of its operations can read or change every row. So the work reports
-//! what it needs before it allocates it, and stops if that is refused. The limits are not the subject of this crate.
+//! A short request can need any amount of memory, because each of its operations can read or change every row. So the
+//! engine reports what it needs before allocating, and stops if that is refused. The caller sets the limits.
 
 use ovsdb::json::Json;
 use ovsdb::{Datum, Error};

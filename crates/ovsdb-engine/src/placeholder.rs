@@ -1,4 +1,5 @@
-//! A row that the program has put into a table with `maxRows` of 1, and that a client's own row replaces.
+//! A placeholder row that the server inserts into a table whose `maxRows` is 1. A row that a client inserts replaces
+//! it.
 
 use ovsdb::{ColumnId, Datum};
 

@@ -1,5 +1,5 @@
-//! What a program around the engine can impose on a transaction: rows that the client does not see, and a review of
-//! its changes.
+//! Restrictions that the engine's caller can impose on a transaction: hiding rows from the client, and reviewing the
+//! transaction's changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

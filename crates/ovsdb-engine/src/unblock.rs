@@ -1,4 +1,5 @@
-//! Which changes can end a blocked transaction: a `wait` can become true, or an operation before it can fail.
+//! Determines which changes can unblock a transaction, either by satisfying a `wait` or by making an earlier operation
+//! fail.
 
 use std::sync::Arc;
 

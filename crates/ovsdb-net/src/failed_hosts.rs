@@ -1,6 +1,6 @@
-//! Why the last connection of each host has failed, at any port of this process.
+//! Records why each host's last connection failed, across all ports of this process.
 //!
-//! The table belongs to the process, as its listeners have nothing else in common.
+//! The table is global, because the listeners share no other state.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
-//! The addresses of host names, as this process last resolved them.
+//! Resolves host names, and caches the last answer for each name.
 //!
-//! A name server can take half a minute to fail. So each lookup has a thread of its own, a name has one lookup at a
-//! time, and callers that cannot wait get the last answer. That answer also outlasts a lookup that fails, so that the
-//! outage of a name server does not divide a cluster.
+//! A name server can take half a minute to fail. So each lookup runs on its own thread, each name has at most one
+//! lookup in progress, and callers that cannot wait get the cached answer. A failed lookup keeps the cached answer, so
+//! that a name server outage does not partition a cluster.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! What is known of the other end of a network connection.
+//! The identity of a network peer: its address, and the common name in its certificate.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

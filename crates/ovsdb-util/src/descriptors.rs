@@ -1,7 +1,7 @@
-//! How the process's file descriptors are divided among those who can open connections to it.
+//! Divides the process's file descriptors among the kinds of peers that can connect to it.
 //!
-//! Each kind of peer has a share of its own, and the rest is left to database files, logs and connections to members.
-//! So a flood of connections to any port stops neither a compaction, nor the cluster, nor the other kinds of peers.
+//! Each kind of peer has its own share, and the rest is reserved for database files, logs and connections to members.
+//! So a flood of connections to one port cannot block a compaction, the cluster, or the other kinds of peers.
 
 use std::sync::{LazyLock, OnceLock};
 

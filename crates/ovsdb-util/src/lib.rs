@@ -1,5 +1,5 @@
-//! What all other crates need: counters, escaping of untrusted text, long work that must not delay other tasks, and
-//! limits on the file descriptors and log lines that a peer can cause.
+//! Shared utilities: counters, escaping of untrusted text, long-running work that must not delay other tasks, and
+//! limits on the file descriptors and log lines that a peer can consume.
 
 pub mod blocking;
 pub mod counters;

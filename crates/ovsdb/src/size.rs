@@ -1,4 +1,4 @@
-//! Approximate sizes of values, in memory and as JSON. They take no longer to compute than a walk over the value.
+//! Estimates the sizes of values, in memory and as JSON. An estimate costs at most one pass over the value.
 
 use crate::atom::Atom;
 use crate::condition::{Clause, Condition};

@@ -1,7 +1,7 @@
 //! The [`Bootstrap`] state machines of several nodes, with a network and a clock.
 //!
-//! A member only reports its cluster and adds nodes. What it does about a second cluster is tested with its real code,
-//! by the simulator's mixture `two-clusters`.
+//! A modelled member only reports its cluster and adds nodes. The simulator's `two-clusters` mixture tests how the real
+//! member code handles a second cluster.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};

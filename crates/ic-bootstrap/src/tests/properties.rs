@@ -1,4 +1,5 @@
-//! Nodes that start and stop in any order create one cluster, and never two if they can know of each other.
+//! Property tests: nodes that start and stop in any order create one cluster, and never two if they can discover each
+//! other.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Queries the servers of a database at their client ports, and sums up their replies. `status` and `health` show this.
+//! Queries the servers of a database at their client ports, and summarizes their replies for `status` and `health`.
 
 #[cfg(any(test, feature = "examples"))]
 pub mod examples;

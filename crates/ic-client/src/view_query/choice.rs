@@ -1,4 +1,4 @@
-//! Selects the view of the server that knows most.
+//! Selects the most complete and up-to-date view among the servers' replies.
 
 use std::cmp::Reverse;
 

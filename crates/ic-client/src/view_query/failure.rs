@@ -1,4 +1,4 @@
-//! The message of a command that gets no reply.
+//! The error message that a command prints when no server replies.
 
 use std::fmt;
 use std::io::Write;

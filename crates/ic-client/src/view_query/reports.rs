@@ -1,4 +1,4 @@
-//! What is known of servers that do not report to each other, in the form of such reports.
+//! Builds member reports from status replies, for servers that do not exchange such reports themselves.
 
 use std::collections::BTreeSet;
 

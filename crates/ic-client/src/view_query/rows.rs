@@ -1,5 +1,5 @@
-//! Reads the rows of any OVSDB server, and makes the view for servers that do not have it: an `ovsdb-server`, or an older
-//! ovn-ic-db. They do not tell who has written a row, so it is unknown which zones are connected.
+//! Reads the rows of any OVSDB server, and builds the view for servers that do not provide one: `ovsdb-server`, or an
+//! older ovn-ic-db. Those servers do not report which client wrote a row, so it is unknown which zones are connected.
 
 use std::time::Duration;
 

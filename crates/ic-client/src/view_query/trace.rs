@@ -1,4 +1,4 @@
-//! Asks the server with the best view for a trace, or makes the trace from the rows.
+//! Requests a trace from the server with the best view, or computes the trace from the rows.
 
 use ic_paths::analysis::Analysis;
 use ic_protocol::methods::{TRACE, TraceReply};

@@ -1,4 +1,4 @@
-//! Reads the zones' own databases for `doctor` and `trace`. The only operation that they get is `select`.
+//! Reads the zones' own databases for `doctor` and `trace`. The only operation sent to those databases is `select`.
 
 mod ovn_trace;
 mod places;

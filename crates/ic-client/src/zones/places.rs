@@ -1,4 +1,4 @@
-//! Where the zones' own databases are, by the flags.
+//! Parses the flags that give the addresses of the zones' own databases.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! Recognizes a backup that was put into the database directory. It may lack transit switches that the zones have, as
-//! an empty database does, and so gets the [`empty_mark`](crate::empty_mark).
+//! Recognizes a backup that was copied into the database directory. Like an empty database, it may lack transit
+//! switches that the zones have, so it gets the [`empty_mark`](crate::empty_mark).
 //!
-//! The sign is in the comment of the backup's only transaction, so its rows are exactly those of the database. The first
-//! write or compaction by any server removes it. This form is stored data.
+//! A backup is identified by the comment of its only transaction, so that its rows can be exactly those of the
+//! database. After the first write or compaction by any server, the file no longer counts as a backup. The comment is a
+//! persistent format.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Backups: standalone files with the whole data of a database.
+//! Backups: standalone files that contain all data of a database.
 
 pub mod before_conversion;
 pub mod copied;

@@ -1,5 +1,5 @@
-//! Reads and checks a database file completely, without locking or changing it. The checks are those of `ovsdb-server`
-//! at its start, plus a replay of every transaction.
+//! Reads and checks a whole database file, without locking or changing it. It runs the checks that `ovsdb-server` runs
+//! at startup, and also replays every transaction.
 
 mod clustered;
 mod recovery;

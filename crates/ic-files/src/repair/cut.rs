@@ -1,4 +1,4 @@
-//! Replaces a damaged file by its records before the damage.
+//! Truncates a damaged file to the records before the damage, and keeps the original under another name.
 
 use std::path::PathBuf;
 use std::sync::Arc;

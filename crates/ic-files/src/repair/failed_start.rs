@@ -1,4 +1,4 @@
-//! Lets `status` say that this machine's server has exited because of a damaged file.
+//! Lets `status` report that the local server has exited because of a damaged file.
 //!
 //! Such a server leaves a link to the file in the run directory, the only directory that `status` knows. The file is
 //! checked again each time, so a link that remains after a repair has no effect.

@@ -1,7 +1,7 @@
-//! Damaged database files: `ovn-ic-db repair`, and what a server and `status` say about them.
+//! Damaged database files: `ovn-ic-db repair`, and the messages that the server and `status` show about them.
 //!
-//! A repair keeps the records before the damage, and the whole file under another name. Records after the damage may
-//! have been acknowledged, so a server never does that unasked.
+//! A repair keeps the records before the damage, and saves the whole file under another name. Records after the damage
+//! may have been acknowledged, so a server never drops them on its own.
 
 mod cut;
 mod failed_start;

@@ -1,4 +1,4 @@
-//! Ports that no tunnel leads to.
+//! Finds ports that no tunnel leads to, because they are not bound to a gateway.
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Prefixes and addresses that cannot be read. OVN ignores them; what is lost by that has issues of its own.
+//! Finds prefixes and addresses that cannot be parsed. OVN ignores them, and the consequences are reported as separate
+//! issues.
 
 use ic_addresses::parse_subnet;
 use ic_rows::contents::zone_rows::uuid;

@@ -1,4 +1,4 @@
-//! Zones that share no switch with another one, and spokes without a way back.
+//! Finds zones that share no switch with another zone, and spokes without a return path.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the rows show to be wrong.
+//! Detects the problems that are visible in the rows.
 
 mod addresses;
 pub mod all;

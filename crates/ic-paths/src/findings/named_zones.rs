@@ -1,4 +1,4 @@
-//! Zones with what texts say about them.
+//! A zone together with the details that the texts of issues need, such as its name.
 
 use std::fmt::Display;
 

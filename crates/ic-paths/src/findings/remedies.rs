@@ -1,4 +1,5 @@
-//! Remedies and commands that several issues share. They have the values of the rows, so they work as printed.
+//! Remedies and commands that several issues share. The commands contain the actual values from the rows, so they can
+//! be run as printed.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

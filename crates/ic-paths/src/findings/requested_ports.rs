@@ -1,7 +1,7 @@
-//! Ports of the northbound database that no zone has created.
+//! Finds ports that the northbound database requests, but that no zone has created.
 //!
-//! Only the zone that has a port's chassis creates its binding, and the other zones wait for that. So nothing is logged
-//! anywhere if the chassis is wrong.
+//! Only the zone that owns a port's chassis creates its binding, and the other zones wait for that. So if the chassis
+//! is wrong, no zone logs anything.
 
 use std::collections::{HashMap, HashSet};
 

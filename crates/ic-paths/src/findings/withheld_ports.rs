@@ -1,4 +1,4 @@
-//! Ports that the guard withholds, as another zone had their address first.
+//! Reports ports that the guard withholds because another zone used their address first.
 
 use ic_addresses::PortAddresses;
 use ic_rows::row::{Row, RowId};

@@ -1,4 +1,4 @@
-//! Zones that lack something, and rows that do not belong together.
+//! Finds incomplete zones, such as those without a gateway or a subnet, and inconsistent rows.
 
 use std::collections::BTreeSet;
 

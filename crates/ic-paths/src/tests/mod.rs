@@ -1,4 +1,4 @@
-//! Tests with rows and what they show, both as text.
+//! Tests whose input rows and expected results are both written as text.
 
 mod issues;
 mod listing;

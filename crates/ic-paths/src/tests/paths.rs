@@ -1,4 +1,5 @@
-//! Set-ups with what the model says of them, in `testdata`. `UPDATE_EXPECT=1` records the output.
+//! Runs the scripts in `testdata`, which contain rows and the expected findings and traces. `UPDATE_EXPECT=1` records
+//! the output.
 //!
 //! A line is a row (see `ic_rows::testing::rows`), a comment, `new` for empty databases with the switch `ts`, `findings`, or
 //! `trace FROM TO`. Indented lines are the output of the line before them.

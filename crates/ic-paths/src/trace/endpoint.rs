@@ -1,4 +1,4 @@
-//! The ends of a trace, as people type them.
+//! Parses the endpoints of a trace from user input.
 
 use ic_addresses::parse_endpoint;
 use ic_rows::row::RowId;

@@ -1,4 +1,4 @@
-//! Finds the routers and subnets that the ends of a trace stand for, and walks between them in both directions.
+//! Resolves the endpoints of a trace to routers and subnets, and walks the path between them in both directions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Puts a step into words: its route, its switch and its tunnel.
+//! Describes one step of a trace: its route, its switch and its tunnel.
 
 use ic_rows::routes::{HopFault, Origin};
 use ic_view::text::{Text, text};

@@ -1,7 +1,8 @@
-//! What a trace can say where routes may be set by hand, which the rows do not show.
+//! Handles traces that may depend on manually configured routes, which the rows do not show.
 //!
-//! An address that no zone advertises as its own may lie in any zone that is *silent*: one that advertises nothing on a
-//! switch that it shares, or nothing at all. So there is no path only if a link to each of these zones is missing.
+//! An address that no zone advertises as its own may belong to any *silent* zone: one that advertises nothing on a
+//! switch that it shares, or nothing at all. So a trace reports that there is no path only if the path to every silent
+//! zone has a missing link.
 
 use ic_rows::routes::Origin;
 use ic_rows::row::RowId;

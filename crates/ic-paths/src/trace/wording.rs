@@ -1,4 +1,4 @@
-//! Puts a journey into words.
+//! Produces the text of a trace from the journey that was walked.
 
 use ic_rows::routes::Origin;
 use ic_rows::row::RowId;

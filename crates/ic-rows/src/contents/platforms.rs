@@ -1,4 +1,5 @@
-//! Tells what manages a zone from the marks of its switches, and from names and addresses that a program has generated.
+//! Infers the platform that manages a zone, such as Kube-OVN or Incus, from the marks on its switches and from
+//! generated names and addresses.
 
 use ic_addresses::PortAddresses;
 use ic_view::view::Platform;

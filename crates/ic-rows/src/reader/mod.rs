@@ -1,5 +1,5 @@
-//! Turns rows of the databases into those that the view is made from. Columns are found by name, once per schema: older
-//! schemas lack some of them.
+//! Converts database rows into the model's rows, from which the view is built. Columns are looked up by name, once per
+//! schema, because older schemas lack some of them.
 
 use ic_guard::mark::MARK_KEY;
 use ic_view::acceptance;

@@ -1,4 +1,4 @@
-//! Notices the databases of a distribution's `ovn-ctl`, which keeps them in another directory than Kube-OVN does.
+//! Detects existing databases of a distribution's `ovn-ctl`, which uses a different directory than Kube-OVN does.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A node's settings file as a value. A change leaves all other lines as they are.
+//! A node's settings file in parsed form. Editing a setting preserves all other lines.
 
 pub mod store;
 mod syntax;

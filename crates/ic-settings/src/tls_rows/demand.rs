@@ -1,4 +1,4 @@
-//! What the rows of `Connection` ask of a client port.
+//! Derives the TLS requirements of a client port from the `Connection` rows.
 
 use ovsdb_server::remote::Remote;
 

@@ -1,4 +1,4 @@
-//! Reads the TLS settings that a database has in its rows `SSL` and `Connection`.
+//! Reads the TLS settings from a database's `SSL` and `Connection` rows.
 
 pub mod demand;
 

@@ -1,4 +1,4 @@
-//! Tables that lose no text, for `status --all`.
+//! Tables that never truncate their content, for `status --all`.
 
 use unicode_width::UnicodeWidthStr;
 

@@ -1,4 +1,4 @@
-//! How it is known that a zone is connected.
+//! The kinds of evidence that a zone is connected.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The guard in a view: its rules, and what it holds back.
+//! The guard's part of the view: its rules, and what it withholds or refuses.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! What the view of a later server may contain, and this version does not know. Commands still show such a view: without
-//! it they would fall back to the rows, and lose all findings about connections and members.
+//! Tolerates unknown values in the view of a newer server. If commands rejected such a view, they would fall back to
+//! the rows, and lose all findings about connections and members.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! The view: what the terminal, JSON, metrics and the page show.
 //!
-//! Times are milliseconds since 1970, UTC. Readers ignore members that they do not know, and later versions may add
-//! some, so every member has a default.
+//! Times are milliseconds since 1970, UTC. Readers ignore unknown JSON members, and later versions may add members, so
+//! every field has a default.
 
 mod evidence;
 mod findings;

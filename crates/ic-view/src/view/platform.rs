@@ -1,4 +1,4 @@
-//! What manages a zone, which decides how it is mended.
+//! The platform that manages a zone, such as Kube-OVN. It determines which remedy a finding suggests.
 
 use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! What a server is for a database.
+//! A server's role for one database, such as leader or follower.
 
 use serde::{Deserialize, Serialize};
 

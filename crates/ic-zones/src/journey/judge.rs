@@ -1,4 +1,4 @@
-//! Turns the course that `ovn-trace` shows in one zone into the next step of a journey, or into a fault.
+//! Turns the path that `ovn-trace` reports within one zone into the next step of a journey, or into a fault.
 
 use ic_view::text::{Text, text};
 use ic_view::view::LinkKind;

@@ -1,7 +1,8 @@
 //! Follows an echo and its reply from zone to zone, on each equal-cost path.
 //!
-//! In each zone `ovn-trace` decides, as it knows policies, NAT and ACLs. The northbound routes explain its result, and
-//! stand in where it cannot run. A zone that was not read is taken to have learned what it is offered.
+//! Within each zone, the result of `ovn-trace` is authoritative, because it accounts for policies, NAT and ACLs. The
+//! northbound routes explain that result, and are the fallback where `ovn-trace` cannot run. A zone whose databases
+//! were not read is assumed to have learned all routes that it is offered.
 
 mod judge;
 mod visit;

@@ -1,4 +1,4 @@
-//! Takes a packet through one zone, by `ovn-trace` and by the northbound routes.
+//! Follows a packet through one zone, using both `ovn-trace` and the northbound routes.
 
 use ic_view::text::{Text, text};
 use ic_view::view::LinkKind;

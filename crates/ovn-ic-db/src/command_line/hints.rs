@@ -1,4 +1,4 @@
-//! Names the right command for a command line that is a likely guess, but not valid.
+//! Suggests the right command when the user enters a plausible but invalid command line.
 
 use clap::error::{ContextKind, ErrorKind};
 

@@ -1,4 +1,4 @@
-//! One module for each command, named as it is typed. `ovsdb-server` is the crate `ovsdb-compat`.
+//! One module for each command, named after it. The `ovsdb-server` command is in the crate `ovsdb-compat`.
 
 mod backup;
 mod check;

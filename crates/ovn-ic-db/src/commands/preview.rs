@@ -1,4 +1,5 @@
-//! What a change would do, for all commands that change the rules or replace rows of zones, and the question before it.
+//! Previews a change and asks for confirmation. Used by all commands that change the guard's rules or replace zones'
+//! rows.
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};

@@ -1,4 +1,4 @@
-//! Whether the database files fit the settings.
+//! Checks whether the database files are compatible with the settings.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

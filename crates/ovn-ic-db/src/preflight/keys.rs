@@ -1,4 +1,5 @@
-//! Finds TLS files that the next reboot deletes. Their default directory is Kube-OVN's, where a secret is mounted.
+//! Finds TLS files that the next reboot would delete. They can end up on a tmpfs because the default directory is the
+//! one in which Kube-OVN mounts a secret.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Whether the ports of a server are free, once its predecessor has stopped.
+//! Checks whether a server's ports will be free once the previous server has stopped.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 

@@ -1,4 +1,4 @@
-//! Tests of the changes that rules go through: edits, files, renames, a lost database.
+//! Tests of changes to the guard's rules: edits, rule files, renames, and the loss of a database.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! Hosts that return with old files or with none, and clusters that are created beside data.
+//! Tests of hosts that return with old files or with none, and of clusters that are created while a node already has
+//! data.
 
 use anyhow::{Result, ensure};
 use test_harness::cluster::status::announced;

@@ -1,4 +1,5 @@
-//! Commands that write the global `external_ids` find out what became of a transaction whose connection broke.
+//! Tests that commands that write the global `external_ids` determine the outcome of a transaction whose connection
+//! broke.
 
 use anyhow::{Result, ensure};
 use serde_json::json;

@@ -1,5 +1,5 @@
-//! Tests of what operators decide and look up: acceptances, the events of findings, what `zone remove` takes, and
-//! narrow terminals.
+//! Tests of operator tasks: accepting findings, the events of findings, the list of rows that `zone remove` deletes,
+//! and output on narrow terminals.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Tests of errors that prevent the program's start. The files are not changed then.
+//! Tests of errors that prevent startup. A failed startup must not change the files.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Tests of `ovn-ic-db report`. That of a cluster is in `cluster_add.rs`.
+//! Tests of `ovn-ic-db report`. The test with a cluster is in `cluster_add.rs`.
 
 use std::fs;
 use std::io::Write;

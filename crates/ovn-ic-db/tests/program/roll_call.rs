@@ -1,4 +1,4 @@
-//! Tests of what the sessions of `ovn-ic` show: the roll call, and rejected writes.
+//! Tests of what the server learns from `ovn-ic` sessions: the roll call, and rejected writes.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Tests of what a start prints on a terminal, elsewhere, and with `--quiet`.
+//! Tests of the startup output on a terminal, without a terminal, and with `--quiet`.
 
 use std::ffi::OsString;
 use std::fs;

@@ -1,6 +1,6 @@
-//! The processes of one server (ovsdb-server(1), "Daemon Options"): the one that was started from outside, the monitor
-//! (`--monitor`), and the worker, which serves, in the background with `--detach`. Each starts the next one by starting
-//! the program again.
+//! The processes of one server (ovsdb-server(1), "Daemon Options"): the original process, the monitor (`--monitor`),
+//! and the worker, which serves the clients and runs in the background with `--detach`. Each process starts the next
+//! one by executing the program again.
 
 mod crash_signals;
 mod detach;

@@ -1,5 +1,5 @@
-//! The monitor (`--monitor`): it restarts the worker after a crash, with the configuration that control commands have
-//! changed.
+//! The monitor process (`--monitor`), which restarts the worker after a crash. Configuration changes made by control
+//! commands survive the restart.
 
 use std::ffi::OsString;
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! The command that changes the format of changes in files.
+//! `ovsdb/file/column-diff-enable`, the command that makes database files record changed columns as differences.
 
 use ovsdb_server::file_form::{has_differences, set_differences};
 

@@ -1,4 +1,4 @@
-//! Opens and closes the log files. A thread of its own opens each one, as that blocks on a disk that hangs.
+//! Opens and closes the log files. Each file is opened on a separate thread, because opening blocks if the disk hangs.
 
 use std::fs::{File, OpenOptions};
 use std::io;

@@ -1,5 +1,5 @@
-//! The queue in front of the console or a log file. A thread writes its lines, as any write can block: on a pipe that
-//! nothing reads, and on a disk that hangs.
+//! The queue in front of the console or a log file. A separate thread writes the lines, because any write can block,
+//! for example on a pipe that nothing reads or on a disk that hangs.
 //!
 //! The queue is bounded. Lines that find it full or cannot be written are dropped, and their number is logged once lines
 //! are written again.

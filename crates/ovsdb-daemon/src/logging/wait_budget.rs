@@ -1,8 +1,8 @@
-//! How long threads that log may wait for their lines to be written.
+//! Limits how long logging threads wait for their lines to be written.
 //!
-//! A script that has the reply to a request expects the lines about it in the log, as with `ovsdb-server`. A sound disk
-//! takes microseconds for a line, so the thread that logs waits for it. The budget keeps a slow disk, or one that hangs,
-//! from delaying clients and heartbeats.
+//! As with `ovsdb-server`, a script that has received the reply to a request expects the related lines to be in the log
+//! already. A healthy disk writes a line in microseconds, so the logging thread waits for the write. The budget
+//! prevents a slow or hanging disk from delaying clients and heartbeats.
 
 use std::time::{Duration, Instant};
 

@@ -1,8 +1,8 @@
-//! Environment variables without quotation marks and white space around their values.
+//! Reads environment variables, and strips quotation marks and white space around their values.
 //!
-//! Tools add them by accident: `docker --env-file` keeps the quotation marks of a line, and a file from Windows has a
-//! carriage return at its end. In the name of a directory they would make it another one, where the server would create
-//! empty databases.
+//! Tools add these characters by accident: `docker --env-file` keeps the quotation marks of a line, and lines in a file
+//! from Windows end in a carriage return. In a directory name, they would select a different directory, in which the
+//! server would create empty databases.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

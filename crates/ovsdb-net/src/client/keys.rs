@@ -1,5 +1,5 @@
-//! The TLS files of this process's client connections. A port can have files of its own, as each
-//! database has its own row `SSL`.
+//! The TLS files of this process's client connections. Each port can use different files, because each database has its
+//! own `SSL` row.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

@@ -1,10 +1,9 @@
-//! Bootstraps the authority from the first server to which this program connects (ovsdb-server(1),
+//! Bootstraps the CA certificate from the first server to which this program connects (ovsdb-server(1),
 //! `--bootstrap-ca-cert`).
 //!
-//! As long as the authorities' file is missing, a server is trusted if the last certificate that it
-//! presents is a CA certificate that leads to its own. That CA certificate is written to the file,
-//! and the connection is closed. From then on all peers are checked against it. Incoming
-//! connections are rejected until then.
+//! While the CA file is missing, a server is trusted if the last certificate that it presents is a CA certificate to
+//! which its own certificate chains. That CA certificate is written to the file, and the connection is closed. From
+//! then on, all peers are verified against it. Until then, incoming connections are rejected.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};

@@ -1,8 +1,8 @@
-//! Checks the own chain and the authorities when they are loaded, so that a fault shows before the
-//! first peer is rejected.
+//! Checks this program's own certificate chain and the trusted CAs when they are loaded, so that a problem is logged
+//! before the first peer is rejected.
 //!
-//! These are only warnings. Peers may trust other authorities than this program does, as with the
-//! two CAs of `ovs-pki`, and a server that never connects to another needs no `clientAuth`.
+//! These are only warnings. Peers may trust different CAs than this program does, as with the two CAs of `ovs-pki`, and
+//! a server that never connects to another one needs no `clientAuth`.
 
 use crate::tls::certificate::Certificate;
 use crate::tls::chain::Purpose;

@@ -1,4 +1,5 @@
-//! Errors of rustls in plain words. rustls describes alerts and the mistakes of peers only by their names in Rust.
+//! Translates rustls errors into plain words. rustls describes alerts and peers' protocol violations only by their Rust
+//! identifiers.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! Reads and checks the three files: a private key, its certificate, and the trusted authorities.
+//! Reads and checks the three TLS files: a private key, its certificate, and the trusted CA certificates.
 
 use std::fmt;
 use std::io::{self, Read};

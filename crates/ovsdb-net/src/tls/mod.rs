@@ -1,8 +1,7 @@
 //! TLS as OVSDB uses it (ovsdb(7), ovsdb-server(1) "Public Key Infrastructure Options").
 //!
-//! Both sides present a certificate. Each checks the other's chain and validity against its own
-//! authorities, but never the host name: certificates of `ovs-pki` have no suitable names, and may
-//! be of X.509 version 1.
+//! Both sides present a certificate. Each side checks the other's chain and validity period against its own trusted
+//! CAs, but never checks the host name: certificates from `ovs-pki` have no suitable names, and may be X.509 version 1.
 //!
 //! * [`certificate`] parses certificates, and [`chain`] checks them.
 //! * [`key_set`] reads the three files: key, certificate and authorities.

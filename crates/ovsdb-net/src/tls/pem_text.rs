@@ -1,4 +1,4 @@
-//! Parses PEM text (RFC 7468), also as editors on Windows and templates write it.
+//! Parses PEM text (RFC 7468), including the variants that Windows editors and templates produce.
 //!
 //! Byte order marks, indented lines, and sections without a line end between them are accepted:
 //! they are unambiguous, and a bundle must not lose an authority silently. Text without any line

@@ -1,4 +1,4 @@
-//! Bootstrapping the authority from the first server to which a client connects.
+//! Tests bootstrapping the CA certificate from the first server to which a client connects.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};

@@ -1,4 +1,4 @@
-//! Errors of the operating system, as Open vSwitch words them.
+//! Formats operating system errors in the same words as Open vSwitch.
 
 use std::io;
 

@@ -1,7 +1,7 @@
 //! Writing the members that surround the parameters, the result or the error of a message.
 //!
-//! A closure appends what is inside, so that a send queue can share a large buffer instead of copying it. An `id` is
-//! JSON text. A `method` is written as it is, and must need no escapes.
+//! A closure appends the payload, so that a send queue can share a large buffer instead of copying it. An `id` is JSON
+//! text. A `method` is written verbatim, so it must not need escaping.
 
 /// The `id` of inactivity probes, as in Open vSwitch.
 pub const PROBE_ID: &[u8] = b"\"echo\"";

@@ -1,6 +1,7 @@
-//! How large a received message may be, in bytes. The receiver closes the connection at a larger one.
+//! Size limits for received messages, in bytes. The receiver closes the connection if a message exceeds its limit.
 //!
-//! Where a limit covers the text and its index, short values count most: the index has an entry for each value.
+//! If a limit covers both the text and its index, messages with many short values reach it soonest, because the index
+//! has an entry for each value.
 
 /// Text and index of a message from a client to a database. A server with a low `--client-memory` has a lower limit.
 pub const MAX_CLIENT_MESSAGE: usize = 256 << 20;

@@ -1,4 +1,4 @@
-//! Functions that evaluate single replies.
+//! Extracts facts, such as the leader or the commit index, from a single server's reply.
 
 use ic_view::view;
 use ovsdb::Uuid;

@@ -1,4 +1,4 @@
-//! One server of a database: its reply, and what follows from that and from the replies of the others.
+//! The summary of one server of a database, derived from its own reply and from those of the other servers.
 
 use ic_view::view::Role;
 use ovsdb::Uuid;

@@ -1,4 +1,4 @@
-//! Keeps a backup that an empty database is about to replace.
+//! Preserves an existing backup that is about to be overwritten by the backup of an empty database.
 //!
 //! A server that has lost its files answers `backup` like any other, and the nightly job would then destroy the backup
 //! that is needed to repair it.

@@ -1,4 +1,4 @@
-//! Writes a standalone file for a person who waits for it.
+//! Writes a standalone file, and shows the progress on a terminal.
 
 use std::path::Path;
 use std::process::ExitCode;

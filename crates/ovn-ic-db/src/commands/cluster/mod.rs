@@ -1,4 +1,5 @@
-//! `ovn-ic-db cluster`: one module for each subcommand, and what those share that change a running cluster.
+//! `ovn-ic-db cluster`: one module for each subcommand, and shared code for the subcommands that change a running
+//! cluster.
 
 mod add;
 mod keep_this_or_join_other;

@@ -1,4 +1,4 @@
-//! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases, and takes back `cluster add`.
+//! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases, and undoes `cluster add`.
 
 use std::process::ExitCode;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The differences between two sets of settings, for people.
+//! Describes the differences between two sets of settings in human-readable form.
 
 use std::collections::BTreeSet;
 

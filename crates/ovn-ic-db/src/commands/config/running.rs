@@ -1,4 +1,4 @@
-//! Questions to the running server and to the resolver, each with a time limit.
+//! Queries the running server's settings and resolves host names, each with a timeout.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! `ovn-ic-db doctor accept` and `doctor revoke`: a finding does not count any more, or counts again.
+//! `ovn-ic-db doctor accept` and `doctor revoke`: accepts a finding so that it no longer counts, or revokes the
+//! acceptance.
 
 use std::process::ExitCode;
 

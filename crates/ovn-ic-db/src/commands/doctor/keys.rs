@@ -1,4 +1,4 @@
-//! Finds the key of a finding or an acceptance, as people type and paste it.
+//! Matches user input, which may be pasted, to the key of a finding or an acceptance.
 
 use ic_view::view::View;
 use ovsdb_util::text::line;

@@ -1,4 +1,4 @@
-//! `ovn-ic-db doctor`: shows all findings with the commands that help, and what was checked.
+//! `ovn-ic-db doctor`: shows all findings with their suggested commands, and lists what was checked.
 
 mod acceptance;
 mod keys;

@@ -1,5 +1,5 @@
-//! `ovn-ic-db doctor --roll-call`: raises the counter of `--wait=sb`, which makes each `ovn-ic` from OVN 24.03 on write
-//! its zone's row. The write names its session.
+//! `ovn-ic-db doctor --roll-call`: increases the counter that `--wait=sb` uses. In response, each `ovn-ic` of OVN 24.03
+//! or later writes its zone's row, which reveals the session that belongs to that zone.
 
 use std::process::ExitCode;
 use std::time::Duration;

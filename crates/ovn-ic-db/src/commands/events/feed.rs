@@ -1,4 +1,4 @@
-//! Fetches events that have not been fetched yet, from one server while it replies, and then from the next one.
+//! Fetches new events. Stays with one server for as long as it replies, and then fails over to the next one.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What the subcommands of `guard` make of the stored rules.
+//! Computes the new rules that each `guard` subcommand stores.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Reads and writes the two copies of the rules. The southbound one leads, and the northbound one is made equal to it.
+//! Reads and writes the two copies of the rules. The southbound copy is authoritative, and the northbound copy is
+//! updated to match it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `ovn-ic-db guard suggest`: prints a shell script with rules for the zones of today.
+//! `ovn-ic-db guard suggest`: prints a shell script with rules for the current zones.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;

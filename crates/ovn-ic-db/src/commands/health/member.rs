@@ -1,5 +1,5 @@
-//! What the server's view says about its own node. A single status cannot show that a member falls behind, or keeps
-//! losing its leader.
+//! Checks the health of the server's own node in the view. A single status reply cannot show that a member is falling
+//! behind, or keeps losing its leader.
 
 use std::time::Duration;
 

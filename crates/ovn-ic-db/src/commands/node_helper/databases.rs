@@ -1,4 +1,4 @@
-//! What the script needs to know about the database files, and `set-aside`.
+//! Describes the database files for `ovn-ic-db-node`, and implements `set-aside`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! `set` and `unset`. Each change first takes over the settings of a container that was started in another way.
+//! `set` and `unset`. If the existing container was started in another way, each change first imports its settings.
 
 use std::path::Path;
 

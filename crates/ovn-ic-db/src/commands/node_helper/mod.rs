@@ -1,8 +1,8 @@
-//! `ovn-ic-db node-helper FILE VERB ...`: all that `ovn-ic-db-node` needs to know about settings, containers and files.
+//! `ovn-ic-db node-helper FILE VERB ...`: handles settings, containers and files for the `ovn-ic-db-node` script.
 //!
-//! The command is not listed, and only that script calls it. A script also calls `check` and `wait` of the versions that it
-//! upgrades or goes back to, so these two keep their arguments and exit statuses. Status 2 comes only from a version
-//! without this command.
+//! The command is hidden, and only that script calls it. The script also calls `check` and `wait` of the other version
+//! during an upgrade or a rollback, so the arguments and exit statuses of those two verbs must not change. Only a
+//! version without this command exits with status 2.
 
 mod container;
 mod databases;

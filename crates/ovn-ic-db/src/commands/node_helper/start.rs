@@ -1,4 +1,5 @@
-//! The steps of `start`: the check before it, the wait after it, and the way back to the settings that ran.
+//! The steps of `start`: checking the settings, waiting for the server, and rolling back to the settings that last
+//! worked.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Both ends of `copy-to`. The receiver checks all that it gets before it changes anything.
+//! The sending and the receiving side of `copy-to`. The receiver validates all input before it changes anything.
 
 use std::collections::BTreeSet;
 use std::path::Path;

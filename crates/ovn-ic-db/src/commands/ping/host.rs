@@ -1,4 +1,4 @@
-//! What `ping` needs to know of the host that it runs on.
+//! Collects the information that `ping` needs about the local host.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};

@@ -1,4 +1,4 @@
-//! `ovn-ic-db pki`: creates a CA with keys and certificates, adds further ones, and renews them.
+//! `ovn-ic-db pki`: creates a CA with keys and certificates, issues additional ones, and renews them.
 
 mod ca;
 mod files;

@@ -1,7 +1,7 @@
 //! `ovn-ic-db pki --renew`.
 //!
-//! The keys stay. So one rename replaces a certificate, a server never finds a key with the certificate of another
-//! one, and no secret has to be copied again.
+//! Renewal keeps the existing keys. So a single rename replaces a certificate, a server never sees a key and a
+//! certificate that do not match, and no secret has to be copied again.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Collects what a report shows. Each part has a time limit, and is an error with the reason if it is missing.
+//! Collects the data for a report. Each part has a timeout, and a part that cannot be collected holds the reason
+//! instead.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `ovn-ic-db report`: one text for a bug report.
+//! `ovn-ic-db report`: collects diagnostics into a single text for a bug report.
 
 mod facts;
 mod logs;

@@ -1,7 +1,7 @@
 //! Keeps keys and control characters out of a report.
 //!
-//! This program's messages have no keys. But other programs have written to the same logs, and the end of a log can
-//! begin within a key. So each line is judged without those before it.
+//! This program's messages contain no keys. But other programs have written to the same logs, and the tail of a log can
+//! begin in the middle of a key. So each line is checked independently of the preceding lines.
 
 /// Minimum length of a word in base64 that is taken for a part of a key. Full lines of PEM text have 64 characters.
 const MIN_BASE64_LENGTH: usize = 40;

@@ -1,8 +1,9 @@
 //! Decides whether a restore can keep the counters of `ovn-ic-nbctl --wait=sb`.
 //!
-//! While the global counters of the two databases differ, each `ovn-ic` increments its zone's counter until that equals
-//! the northbound one. A zone that is above it never stops. So the live counters are valid only if no southbound one is
-//! above the northbound one, which is no longer true once the northbound database has been lost.
+//! While the global counters of the two databases differ, each `ovn-ic` increments its zone's counter until it equals
+//! the northbound counter. A zone whose counter is already higher never stops. So the live counters are valid only if
+//! no southbound counter exceeds the northbound one, which is no longer true once the northbound database has been
+//! lost.
 
 use ovsdb_engine::Version;
 

@@ -1,7 +1,8 @@
 //! Keeps the guard's rules of a running database, the marks on its routes, and the nodes that `cluster add` has added.
 //!
-//! Old rules would cut off the zones that have come since, and a backup without rules would publish all withheld routes.
-//! The added nodes belong to the cluster, like its members: an old list would let a removed node join again.
+//! Old rules would cut off the zones that have joined since the backup, and a backup without rules would publish all
+//! withheld routes. Like the members, the added nodes are part of the cluster's state: an old list would let a removed
+//! node join again.
 
 use std::collections::BTreeMap;
 

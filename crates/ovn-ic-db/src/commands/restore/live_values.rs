@@ -1,8 +1,8 @@
-//! Keeps those values of a running southbound or northbound database that zones depend on: tunnel keys and counters.
+//! Preserves the values in a running database that zones depend on: tunnel keys and counters.
 //!
-//! They are not configuration: `ovn-ic` has chosen them, and older values do harm. With another tunnel key on a port in
-//! use, `ovn-controller` of OVN 23.03 drops its traffic until it recomputes all flows. A live value is kept only if it is
-//! valid together with the restored rows.
+//! These values are not configuration: `ovn-ic` chose them, and restoring older ones does harm. If the tunnel key of a
+//! port in use changes, `ovn-controller` of OVN 23.03 drops the port's traffic until it recomputes all flows. A live
+//! value is kept only if it is valid together with the restored rows.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

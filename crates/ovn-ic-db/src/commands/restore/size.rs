@@ -1,4 +1,4 @@
-//! Checks whether a server accepts a message of a transaction's length.
+//! Checks whether a transaction fits within a server's message size limit.
 
 use std::time::Duration;
 

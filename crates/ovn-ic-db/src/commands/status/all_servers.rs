@@ -1,4 +1,4 @@
-//! The part of the screen of `status --all` that shows a database: its servers, load, clients and issues.
+//! The section of `status --all` for one database: its servers, load, clients and issues.
 
 use std::fmt::Write;
 

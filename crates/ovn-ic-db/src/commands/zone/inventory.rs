@@ -1,4 +1,4 @@
-//! Lists what the removal of a zone takes or changes beyond the gateways, ports and subnets of the view.
+//! Lists the rows that removing a zone deletes or changes, beyond the gateways, ports and subnets that the view shows.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

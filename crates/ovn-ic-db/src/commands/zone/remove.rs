@@ -1,4 +1,4 @@
-//! `ovn-ic-db zone remove`: removes a zone that is gone.
+//! `ovn-ic-db zone remove`: removes the rows of a zone that no longer exists.
 
 use std::process::ExitCode;
 use std::time::Duration;

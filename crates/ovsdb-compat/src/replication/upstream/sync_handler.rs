@@ -1,4 +1,4 @@
-//! What a relay or a standby does with the data that it gets from another server.
+//! The trait through which a relay or a standby receives the data from another server.
 
 use std::sync::Arc;
 

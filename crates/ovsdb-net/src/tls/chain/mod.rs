@@ -1,6 +1,6 @@
-//! Checks whether a certificate leads to a trusted authority (RFC 5280 section 6.1).
+//! Checks whether a certificate chains to a trusted CA (RFC 5280 section 6.1).
 //!
-//! `ovsdb-server` and the clients of OVN use OpenSSL, so its result is the goal. There are three
+//! `ovsdb-server` and OVN's clients use OpenSSL, so the goal is to reach the same result as OpenSSL. There are three
 //! steps:
 //!
 //! 1. `search` selects the one path that OpenSSL would select.
@@ -9,7 +9,7 @@
 //! 3. `webpki_verdict` has webpki verify the path. Its refusal is final, unless the path has a
 //!    shape that webpki refuses by design, such as a certificate of version 1.
 //!
-//! No path is accepted without the second step, so a shape that webpki refuses lifts no rule.
+//! No path is accepted without the second step, so all rules also apply to the shapes that webpki refuses.
 
 mod name_constraints;
 mod rules;

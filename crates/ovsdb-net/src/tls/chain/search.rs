@@ -1,8 +1,8 @@
-//! Selects the path from a certificate to a trusted authority.
+//! Selects the path from a certificate to a trusted CA.
 //!
-//! Several paths may exist, as a CA can be issued more than once. Only the first is checked, in
-//! OpenSSL's order. If the search went on after a violated rule, a peer could evade an expired or
-//! constrained CA in the file of authorities by sending another certificate of that CA.
+//! Several paths may exist, because a CA can have more than one certificate. Only the first path in OpenSSL's order is
+//! checked. If the search continued after a rule was violated, a peer could evade an expired or constrained certificate
+//! in the CA file by sending another certificate of the same CA.
 
 use super::{TrustStore, signature};
 use crate::tls::certificate::Certificate;

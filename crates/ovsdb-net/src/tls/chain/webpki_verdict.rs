@@ -1,4 +1,4 @@
-//! Has webpki verify a path, and lists the shapes that it refuses by design.
+//! Verifies a path with webpki, and lists the shapes that webpki refuses by design.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `migrate`: gives a node the settings under which it serves the files of `ovn-ctl` as `ovsdb-server` did.
+//! `migrate`: configures a node to serve the files of `ovn-ctl` in the same way as `ovsdb-server` did.
 
 mod options;
 mod settings;
