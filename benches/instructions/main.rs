@@ -1,6 +1,6 @@
 //! Counts the instructions of each step of a commit with callgrind, and reports how they have changed.
 //!
-//! Unlike times, the counts do not depend on other work of the machine. `UPDATE_EXPECT=1` records the current ones.
+//! Unlike timings, the counts do not depend on the machine's load. `UPDATE_EXPECT=1` records the current counts.
 
 mod workload;
 

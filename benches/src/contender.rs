@@ -1,4 +1,4 @@
-//! The two compared programs, and a running server of either.
+//! The two programs that are compared, and a running server of either one.
 
 use std::io::BufRead;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};

@@ -1,4 +1,4 @@
-//! The manual as a whole: its links, and that a test types each of its procedures.
+//! Checks the manual as a whole: its links must be valid, and a test must run each of its procedures.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Plays a fixed set of stories, and the stories of former faults.
+//! Plays a fixed set of stories, and the stories that exposed earlier bugs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

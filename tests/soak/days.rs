@@ -1,4 +1,4 @@
-//! Many days in operation, side by side. `docs/dev/days.md` has the variables.
+//! Runs many simulated days of operation in parallel. `docs/dev/days.md` lists the variables.
 
 use std::sync::Mutex;
 

@@ -1,4 +1,4 @@
-//! Docker and Podman on a host of the test's own, whose containers really use that host's network.
+//! Tests with Docker and Podman on a private host, so that the containers can really use host networking.
 
 use anyhow::{Result, ensure};
 use test_harness::process;

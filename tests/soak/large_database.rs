@@ -1,4 +1,4 @@
-//! The largest of the honest uses that the memory limit must not prevent.
+//! Tests the largest legitimate workload that the memory limit must allow.
 
 use anyhow::{Result, ensure};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! `ovn-ic-db-node` is interrupted at each call of Docker, systemd or `ssh`, and then typed again.
+//! Interrupts `ovn-ic-db-node` at each call of Docker, systemd or `ssh`, and then runs it again.
 
 use anyhow::{Context, Result, ensure};
 use test_harness::container::debian_host::DebianHost;

@@ -1,4 +1,4 @@
-//! What a compaction costs a client that writes meanwhile.
+//! Measures how much a compaction delays a client that writes at the same time.
 
 use std::time::{Duration, Instant};
 

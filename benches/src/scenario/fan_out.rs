@@ -1,4 +1,4 @@
-//! One writer and many monitors of all tables: rate of the commits that all monitors have received.
+//! One writer and many clients that monitor all tables. Measures the rate at which commits reach all monitors.
 
 use std::time::{Duration, Instant};
 

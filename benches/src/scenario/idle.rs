@@ -1,4 +1,4 @@
-//! Updates beside many idle clients, which the updates do not concern.
+//! Measures updates while many idle clients are connected that the updates do not affect.
 
 use anyhow::Result;
 

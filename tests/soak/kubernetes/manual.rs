@@ -1,4 +1,5 @@
-//! The commands of docs/user/kubernetes.md. The old pods run this program too: `container` takes over `ovsdb-server`.
+//! Runs the commands of docs/user/kubernetes.md. The old pods also run this program; the tests in `container` cover the
+//! takeover from `ovsdb-server`.
 
 use std::fs;
 

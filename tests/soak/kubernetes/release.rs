@@ -1,4 +1,4 @@
-//! What an administrator does with a release of the chart, and sees of it.
+//! Operations on a Helm release of the chart, and queries of its state, as an administrator would run them.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;

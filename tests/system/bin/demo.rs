@@ -1,6 +1,6 @@
 //! `make demo`: three zones with real packets around ovn-ic-db, until Ctrl-C.
 //!
-//! It needs no handler for signals: the world goes with this process.
+//! The demo needs no signal handler, because the world is removed when this process exits.
 
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;

@@ -1,4 +1,4 @@
-//! An operator's slips with `ovn-ic-db-node`. They must end alike with Docker and with the package.
+//! Operator mistakes with `ovn-ic-db-node`. Each must have the same outcome with Docker and with the package.
 
 use anyhow::{Result, ensure};
 use test_harness::container::debian_host::DebianHost;

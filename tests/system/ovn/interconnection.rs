@@ -1,5 +1,6 @@
-//! What the server says about an interconnection with real `ovn-ic` daemons: in a browser, on the terminal and as JSON.
-//! Also what only a browser shows of the page: its layout, its buttons, and a server that fails.
+//! Tests what the server reports about an interconnection with real `ovn-ic` daemons: in a browser, on the terminal and
+//! as JSON. Also tests the parts of the page that need a browser: its layout, its buttons, and its reaction to a server
+//! failure.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

@@ -1,10 +1,10 @@
-//! Measures what faults of a cluster cost its clients, with `ovsdb-server` and with ovn-ic-db, and prints the tables.
+//! Measures how cluster faults affect clients, with `ovsdb-server` and with ovn-ic-db, and prints the tables.
 //!
 //! `cargo run -p ovn-ic-db-bench --bin fault-figures -- [ROUNDS] [reference] [slow-disks]`
 //!
-//! With `reference`, `ovsdb-server` is measured twice, which shows the error of the method. With `slow-disks`, only
-//! their table is measured. `OVSDB_SERVER_BIN` names another `ovsdb-server` than Debian's. Fails if a median of
-//! ovn-ic-db exceeds its limit.
+//! With `reference`, `ovsdb-server` is measured twice, which shows the measurement error. With `slow-disks`, only the
+//! slow-disk table is measured. `OVSDB_SERVER_BIN` selects an `ovsdb-server` other than Debian's. The run fails if one
+//! of ovn-ic-db's medians exceeds its limit.
 
 mod figures;
 mod rounds;

@@ -1,4 +1,4 @@
-//! Measures what slow disks cost. All figures are of the southbound database, except for the zone's reconnections.
+//! Measures the effect of slow disks. All figures are for the southbound database, except for the zone's reconnections.
 
 use std::fs;
 use std::thread::sleep;

@@ -1,4 +1,4 @@
-//! The figures of slow disks, their limits and their table.
+//! The slow-disk figures, their limits and their table.
 
 use std::collections::BTreeMap;
 

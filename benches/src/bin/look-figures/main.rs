@@ -1,8 +1,9 @@
-//! Measures what looks at a large interconnection cost its server, and whether a writer notices them.
+//! Measures what status requests cost the server of a large interconnection, and whether they slow down a writer.
 //!
 //! `cargo run --release -p ovn-ic-db-bench --bin look-figures -- [ZONES] [PAIRS]`
 //!
-//! `OVN_IC_DB_BIN` selects the program. A pair is a turn of the writer alone and one beside the lookers.
+//! `OVN_IC_DB_BIN` selects the program. A pair consists of two measurements of the writer: one alone, and one while
+//! monitoring clients request the status.
 
 mod server;
 mod zones;

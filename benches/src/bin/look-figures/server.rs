@@ -1,4 +1,4 @@
-//! The server, the looks at it, and what they cost it.
+//! The server under test, the status requests that it receives, and measurements of their cost.
 
 use std::collections::HashMap;
 use std::fs;

@@ -1,4 +1,5 @@
-//! The rules for `--guard`, and a twin that they refuse.
+//! The rules for `--guard`, and a client that keeps trying to delete another zone's routes, which the rules must
+//! refuse.
 
 use std::collections::BTreeSet;
 use std::io::Write;

@@ -1,13 +1,12 @@
-//! The work that zones cause: each monitors all of `OVN_IC_Southbound` and writes its routes, as `ovn-ic` does.
+//! The load that zones cause: each zone monitors all of `OVN_IC_Southbound` and writes its routes, as `ovn-ic` does.
 //!
-//! Simulated, as Open vSwitch's client library does it: the requests after connecting, the monitor of `_Server`, leaving
-//! a server whose row has no leadership or a stale index, a shuffled list of remotes with waits between tries, the time limit for connecting,
-//! probes in both directions, resuming from the last transaction, and one transaction in flight that is repeated if its
-//! connection is lost.
+//! The zones simulate these behaviors of Open vSwitch's client library: the requests after connecting, monitoring
+//! `_Server`, leaving a server that is not the leader or has a stale index, a shuffled list of remotes with backoff
+//! between attempts, the connection timeout, probes in both directions, resuming from the last transaction, and one
+//! transaction in flight that is retried if its connection is lost.
 //!
-//! Not simulated: the northbound database; the second connection to the southbound, with a lock, that new versions of
-//! `ovn-ic` have; the time that a zone needs to parse and apply rows; a network's
-//! delay and bandwidth.
+//! They do not simulate the northbound database, the second southbound connection that newer versions of `ovn-ic` use
+//! for a lock, the time that a zone needs to parse and apply rows, or network delay and bandwidth.
 
 pub mod endurance;
 pub mod failover;

@@ -1,4 +1,5 @@
-//! When a zone gives up on a server, which remote it tries next, and when. The times are those of Open vSwitch's client library.
+//! Decides when a zone gives up on a server, which remote it tries next, and when. The timings are those of Open
+//! vSwitch's client library.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! What a zone sends. Zones and routes are numbered from 0.
+//! The requests that a zone sends. Zones and routes are numbered from 0.
 
 use std::fmt::Write;
 use std::ops::Range;

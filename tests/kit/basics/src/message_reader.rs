@@ -1,4 +1,5 @@
-//! Receiving messages in tests that run the server on their own runtime, which a blocking client would stall.
+//! Receives messages asynchronously, for tests that run the server on their own runtime, which a blocking client would
+//! stall.
 
 use ovsdb::jsonrpc::Framer;
 use tokio::io::{AsyncRead, AsyncReadExt};

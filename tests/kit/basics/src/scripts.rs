@@ -1,4 +1,4 @@
-//! Tests of state machines as scripts.
+//! Runs scripted tests of state machines.
 //!
 //! A line of a script is an event, and the indented lines after it are its expected output. Lines with `#` are
 //! comments. With `UPDATE_EXPECT=1`, a test replaces the expected output by the actual one.

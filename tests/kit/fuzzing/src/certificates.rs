@@ -1,7 +1,8 @@
-//! Certificates of a peer and of the trusted authorities: the parser, the search for a path, and its rules.
+//! Fuzzes the certificates of a peer and of the trusted CAs: the parser, the path search, and the path rules.
 //!
-//! The first byte has the purpose in its lowest bit, and the number of authorities in the next two. Certificates follow,
-//! each after its length in two bytes: the authorities, the peer's own, and those that the peer sends with it.
+//! The lowest bit of the first byte selects the purpose, and the next two bits give the number of CAs. The certificates
+//! follow, each prefixed by a two-byte length: first the CAs, then the peer's own certificate, then those that the peer
+//! sends with it.
 
 use ovsdb_net::tls::CertificateRejection;
 use ovsdb_net::tls::certificate::Certificate;

@@ -1,4 +1,4 @@
-//! Chromium without a window, driven over the WebDriver protocol.
+//! Headless Chromium, driven over the WebDriver protocol.
 
 use std::ffi::OsString;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Runs commands of ovn-ic-db, such as `status` or `backup`, as an operator types them in a shell.
+//! Runs ovn-ic-db commands, such as `status` or `backup`, as an operator would run them in a shell.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
-//! Linux namespaces of a test, which a process keeps open.
+//! A test's Linux namespaces, which a helper process keeps open.
 //!
-//! That process waits for the end of its standard input, a pipe from the test. When it exits, the kernel removes the
-//! namespaces, so nothing is left however the test ends. A user other than root gets a user namespace too.
+//! The helper waits for end of file on its standard input, a pipe from the test. When it exits, the kernel removes the
+//! namespaces, so nothing is left behind regardless of how the test ends. A user other than root also gets a user
+//! namespace.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{BufRead, BufReader, Write};

@@ -1,4 +1,4 @@
-//! A client that the server takes for the `ovn-ic` of a zone.
+//! A mock client that the server recognizes as a zone's `ovn-ic`.
 
 use anyhow::Result;
 use serde_json::{Map, Value, json};

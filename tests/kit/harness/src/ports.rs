@@ -1,4 +1,4 @@
-//! TCP ports for programs that cannot report a port of their own choice.
+//! Allocates TCP ports for programs that cannot choose a free port and report it.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! A member: its disk, which outlives its processes, and the present process.
+//! A simulated member: its disk, which outlives its processes, and its current process.
 
 use std::path::PathBuf;
 use std::sync::Arc;

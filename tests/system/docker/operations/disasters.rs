@@ -1,4 +1,4 @@
-//! Nodes that are lost: one, most, all.
+//! Recovery from the loss of one node, of most nodes, and of all nodes.
 
 use anyhow::{Result, ensure};
 use test_harness::container::writers::{Writers, wait_for_names};

@@ -1,5 +1,5 @@
-//! The manual's tasks, typed on hosts with containers of the image. A test sets the scene, follows sections, and looks
-//! at what has become of the data. What is typed is in docs/user alone.
+//! Runs the manual's tasks on hosts with containers of the image. A test prepares the hosts, runs sections of the
+//! manual, and checks the resulting data. The commands themselves are only in docs/user.
 
 mod disasters;
 mod everyday;

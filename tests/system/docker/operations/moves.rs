@@ -1,4 +1,4 @@
-//! From the old deployment to ours and back.
+//! Migration from the old deployment to ovn-ic-db, and back.
 
 use std::fs;
 

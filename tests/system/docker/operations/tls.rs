@@ -1,4 +1,4 @@
-//! TLS on a cluster that serves.
+//! Enables and renews TLS on a running cluster, and creates a new cluster with TLS.
 
 use anyhow::{Result, ensure};
 use serde_json::json;

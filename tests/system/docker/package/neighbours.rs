@@ -1,4 +1,4 @@
-//! The service beside other programs that use its directories, and on a machine that is not ready for it.
+//! Tests the service alongside other programs that use its directories, and on a machine that is not ready for it.
 
 use anyhow::{Result, ensure};
 use test_harness::container::debian_host::DebianHost;

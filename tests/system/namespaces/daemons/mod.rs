@@ -1,4 +1,4 @@
-//! Servers that detach from the program that starts them. Only a PID namespace ends them with a killed test.
+//! Tests of servers that daemonize. They need a PID namespace, as nothing else terminates them if the test is killed.
 
 mod monitored;
 pub mod ovn_ctl;

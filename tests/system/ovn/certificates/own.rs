@@ -1,4 +1,4 @@
-//! The program's own key and chain.
+//! Tests of the program's own key and certificate chain.
 
 use std::fs;
 use std::sync::Arc;

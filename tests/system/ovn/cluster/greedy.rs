@@ -1,4 +1,4 @@
-//! A request that would take any member's memory fails at the leader, wherever its client is connected.
+//! A request that would exhaust a member's memory fails at the leader, whichever member its client is connected to.
 
 use anyhow::{Result, ensure};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! A cluster gets the guard by an upgrade, goes back with its rules stored, and is upgraded again.
+//! A cluster is upgraded to a version with the guard, downgraded while rules are stored, and upgraded again.
 
 use std::net::Ipv4Addr;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Large but honest uses, which the memory limit must not prevent.
+//! Large but legitimate workloads, which the memory limit must allow.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;

@@ -1,4 +1,5 @@
-//! Each way in which clients can make a server hold or produce bytes ends at the limit. Other clients are still served.
+//! The memory limit covers every way in which clients can make a server hold or produce data. Other clients are still
+//! served.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;

@@ -1,4 +1,4 @@
-//! Tests of the program whose evidence comes from OVN, Open vSwitch, OpenSSL or libfaketime.
+//! Tests of the program that need OVN, Open vSwitch, OpenSSL or libfaketime.
 
 mod clustered;
 mod conflicts;

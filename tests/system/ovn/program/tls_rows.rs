@@ -1,4 +1,4 @@
-//! Tests of client ports whose rows `SSL` and `Connection` ask for TLS only.
+//! Tests of client ports whose `SSL` and `Connection` rows require TLS.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

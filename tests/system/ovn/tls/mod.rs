@@ -1,7 +1,7 @@
 //! TLS between real programs: Debian's clients, ovn-ic-db and `ovsdb-server` members, and keys of `ovs-pki`.
 //!
-//! Two authorities that `ovs-pki` creates in the same second have the same name. The expected errors here therefore
-//! match both "not trusted" and "another key".
+//! Two CAs that `ovs-pki` creates in the same second have the same name. The expected errors here therefore match both
+//! "not trusted" and "another key".
 
 mod clients;
 mod members;

@@ -1,4 +1,4 @@
-//! The course of a round, and the checks during and after it.
+//! Runs the rounds of a day, with the checks during and after each round.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Which writes one database must have, and which it must not. Each write adds one numbered key.
+//! Tracks which writes a database must contain, and which it must not. Each write adds one numbered key.
 
 use std::collections::BTreeSet;
 

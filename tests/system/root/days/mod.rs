@@ -1,5 +1,5 @@
-//! Days in operation: a seed draws a set-up, and then faults and tasks that happen to it under real zones.
-//! `docs/dev/days.md` describes the steps and the checks.
+//! Simulated days of operation: a seed selects a set-up, and then the faults and tasks that are applied to it while
+//! real zones are connected. `docs/dev/days.md` describes the steps and the checks.
 
 mod action;
 mod day;

@@ -1,4 +1,4 @@
-//! Draws the plan of a day from a seed. Nothing here depends on the time or on a process.
+//! Generates the plan of a day from a seed. The plan does not depend on the time or on any process.
 
 use std::fmt;
 

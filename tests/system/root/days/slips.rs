@@ -1,4 +1,4 @@
-//! The actions in which an operator slips during a recovery. No zone may lose a port by them.
+//! Actions in which an operator makes a mistake during a recovery. No zone may lose a port as a result.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Which entries of the catalogue are played, and in which worlds.
+//! Selects the catalogue entries to run, and the worlds to run them in.
 
 use std::sync::Mutex;
 use std::time::Instant;

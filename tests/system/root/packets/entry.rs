@@ -1,4 +1,4 @@
-//! The entries of the catalogue, as `catalogue/*.txt` has them. `docs/dev/packets.md` explains the lines.
+//! Parses the catalogue entries in `catalogue/*.txt`. `docs/dev/packets.md` explains the format.
 
 use anyhow::{Context, Result, bail, ensure};
 use test_harness::packets::Ovn;

@@ -1,4 +1,5 @@
-//! Holds `ping` and `--zone` against the entries of the catalogue that the interconnection databases do not judge.
+//! Checks `ping` and `--zone` against the catalogue entries that cannot be diagnosed from the interconnection
+//! databases.
 
 use anyhow::{Result, ensure};
 use test_harness::packets::World;

@@ -1,4 +1,4 @@
-//! The guard keeps five accidents of one zone from the others: they lose no ping.
+//! The guard protects the other zones from five accidents in one zone: the other zones must lose no ping.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;

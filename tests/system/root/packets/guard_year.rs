@@ -1,4 +1,5 @@
-//! A year under the enforcing guard. The operator types what `doctor` prints, and the other zones lose no ping.
+//! A year's operations with the guard enforcing. The operator runs the commands that `doctor` prints, and the other
+//! zones must lose no ping.
 
 use anyhow::{Context, Result, ensure};
 use test_harness::packets::{Options, World};

@@ -1,4 +1,4 @@
-//! The manual's procedures that change hosts, typed as printed while zones ping each other and exchange subnets.
+//! Runs the manual's procedures for changing hosts verbatim, while zones ping each other and exchange subnets.
 
 use anyhow::{Result, ensure};
 use test_harness::manual::steps;

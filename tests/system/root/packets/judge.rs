@@ -1,6 +1,6 @@
-//! Plays a script in a world, and holds `doctor` and `trace` against the packets.
+//! Runs a script in a world, and checks the output of `doctor` and `trace` against what happens to real packets.
 //!
-//! Each expectation is a state that the world must reach, so a busy machine only makes the judge wait.
+//! Each expectation is a state that the world must eventually reach, so a busy machine only makes the test slower.
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The manual's tutorials, and its tasks about zones and the guard, typed as printed.
+//! Runs the manual's tutorials, and its tasks for zones and the guard, verbatim.
 
 use anyhow::Result;
 use test_harness::manual::{Step, example, steps};

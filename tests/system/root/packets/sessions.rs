@@ -1,8 +1,8 @@
-//! Reads from the log of `ovn-ic` whether a member has held a zone up.
+//! Determines from the log of `ovn-ic` whether a member has delayed a zone's reconnection.
 //!
-//! The time that a zone needs to come back says little about the server. Open vSwitch's library pauses for 1, 2, 4 and 8 s
-//! between its attempts, and tries the addresses in a random order, also those of dead nodes. The server's part is to
-//! close a session that it cannot serve any more, and to serve the first attempt that reaches it.
+//! The time that a zone needs to reconnect says little about the server. Open vSwitch's library pauses for 1, 2, 4 and
+//! 8 s between attempts, and tries the addresses in random order, including those of dead nodes. The server is only
+//! responsible for closing a session that it can no longer serve, and for serving the first attempt that reaches it.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Zones that must not notice what happens to the nodes: they lose no ping, and learn each new subnet.
+//! Checks that changes to the nodes do not affect the zones: they must lose no ping, and must learn each new subnet.
 
 use anyhow::{Context, Result};
 use test_harness::packets::{Pings, World, ZONES, host_address};

@@ -1,4 +1,4 @@
-//! Losses that the interconnection databases cannot show: `ping` or `--zone` must name the zone and the cause.
+//! Packet losses that the interconnection databases cannot show. `ping` or `--zone` must name the zone and the cause.
 
 use anyhow::{Context, Result, ensure};
 use test_harness::packets::{Options, Ovn, World};

@@ -1,4 +1,4 @@
-//! The history that the clients of a workload record, with the times of one clock.
+//! Records the history of a workload's clients, with timestamps from a single clock.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};

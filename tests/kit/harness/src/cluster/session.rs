@@ -1,4 +1,4 @@
-//! The search of a client for a suitable member, as OVN's clients do it.
+//! Finds a suitable member for a client, in the same way as OVN's clients do.
 
 use std::path::PathBuf;
 use std::time::Duration;

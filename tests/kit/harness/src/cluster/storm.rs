@@ -1,4 +1,4 @@
-//! Random faults that overlap. After every few of them, all are repaired and the cluster must recover.
+//! Injects random, overlapping faults. After every few faults, all of them are repaired and the cluster must recover.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! A stand-in for the host's network, as a server on the real one would open its databases to everybody.
+//! A substitute for the host's network, because a server on the real one would expose its databases to other machines.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! Converts the messages of a client into a form that is equal for two servers with equivalent behaviour.
+//! Normalizes the messages that a client receives, so that they are equal for two servers with equivalent behaviour.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Reduces a difference to few actions.
+//! Shrinks a sequence of actions that shows a difference between the servers.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The sections of the manual, and what is typed in each.
+//! Parses the manual into sections and their commands.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
-//! The pages of docs/user as transcripts that can be typed again.
+//! Runs the pages of docs/user as transcripts.
 //!
-//! `document` reads them, and [`Site`] is the hosts that they speak of, on which a test follows one section after the
-//! other. A test has only what comes before a procedure, and what is to be seen afterwards.
+//! `document` parses the pages. [`Site`] provides the hosts that they refer to, on which a test runs one section after
+//! another. The test itself contains only the setup for a procedure and the checks after it.
 
 mod document;
 mod machine;

@@ -1,4 +1,4 @@
-//! Whether a command printed what the document says.
+//! Checks whether a command's output matches the output shown in the manual.
 
 /// The first of the document's lines that is not printed, looking for each behind the one before.
 /// `...` stands for anything, and spaces count as one.

@@ -1,4 +1,4 @@
-//! The machines of the document, with its sections followed on them.
+//! The machines that the manual refers to. Runs the manual's sections on them.
 
 use std::fs;
 use std::process::Output;

@@ -1,7 +1,7 @@
 //! Zones whose pods ping each other: real `ovn-northd`, `ovn-controller`, `ovn-ic` and `ovs-vswitchd` around ovn-ic-db.
 //!
-//! A [`World`] consists of named hosts, and a test types command lines at them. `steps.sh` has the functions that those
-//! lines may call. `docs/dev/packets.md` has the hosts and their addresses.
+//! A [`World`] consists of named hosts, on which a test runs command lines. `steps.sh` defines the functions that those
+//! lines may call. `docs/dev/packets.md` lists the hosts and their addresses.
 
 mod pages;
 mod pings;

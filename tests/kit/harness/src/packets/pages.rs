@@ -1,4 +1,4 @@
-//! Types the commands of the manual in a world: the hosts A to F are `db1` to `db6`.
+//! Runs the manual's commands in a world. The manual's hosts A to F are `db1` to `db6`.
 
 use anyhow::{Context, Result, ensure};
 

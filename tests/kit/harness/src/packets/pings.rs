@@ -1,5 +1,5 @@
-//! Pings between pods. A busy machine delays replies, so no function here takes a late reply for a lost one in a way
-//! that could fail a test.
+//! Pings between pods. A busy machine delays replies, so these functions never fail a test because a reply is only
+//! late.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};

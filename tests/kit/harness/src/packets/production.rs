@@ -1,4 +1,5 @@
-//! A world in the shape of production, which is judged by TCP. `production.sh` builds its zones.
+//! A world that resembles a production deployment, and is checked with TCP connections. `production.sh` builds its
+//! zones.
 
 use anyhow::{Result, ensure};
 

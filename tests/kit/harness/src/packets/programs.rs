@@ -1,4 +1,4 @@
-//! The programs of the machine that a world needs.
+//! The installed programs that a world needs.
 
 use std::fmt;
 use std::fs;

@@ -1,7 +1,8 @@
 //! The namespaces that contain a world: one for processes, one for mounts, and one for each host's network.
 //!
-//! The files and the hosts' network namespaces are in a private `/run` in memory, and go with the last process. So nothing
-//! is left however this process ends, and names and ports cannot collide with other tests.
+//! The files and the hosts' network namespaces are in a private, in-memory `/run`, and disappear when the last process
+//! exits. So nothing is left behind regardless of how this process ends, and names and ports cannot collide with other
+//! tests.
 
 use std::fmt;
 use std::fs;

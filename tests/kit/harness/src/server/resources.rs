@@ -1,4 +1,4 @@
-//! The memory, processor time and open files of a running server.
+//! The memory, CPU time and open files of a running server.
 
 use std::fs;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! OVN 25.03 of Debian 13, which `tests/kit/setup/unpack-newer-ovsdb.sh` unpacks beside the installed release.
+//! OVN 25.03 from Debian 13, which `tests/kit/setup/unpack-newer-ovsdb.sh` unpacks alongside the installed release.
 
 use std::path::PathBuf;
 

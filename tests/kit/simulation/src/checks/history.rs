@@ -1,12 +1,14 @@
 //! Checks that transactions take effect in the order in which clients saw them.
 //!
-//! A transaction ends for its client with the reply, or with the connection. It must not take effect after one that was
-//! sent later. For one without a reply, a member can only promise that in part: it cannot call back what it has
-//! forwarded, and cannot tell a client that gives up from one that only closes its sending side. So it must drop the
-//! transaction of a closed connection only if it had no leader, or another one, in the meantime.
+//! From the client's point of view, a transaction ends when the reply arrives or the connection closes. It must not
+//! take effect after a transaction that was sent later. For a transaction without a reply, a member can guarantee this
+//! only in part: it cannot recall what it has forwarded, and cannot distinguish a client that gives up from one that
+//! only closes its sending side. So it is required to drop a closed connection's transaction only if it had no leader,
+//! or a different leader, in the meantime.
 //!
-//! A session that is handed over has a connection of its own, which shows the leader the client's end. So its transaction
-//! must also be dropped if an outage has kept it from the leader until after that end.
+//! A handed-over session has its own connection to the leader, so the leader sees when the client disconnects. Its
+//! transaction must therefore also be dropped if an outage kept it from reaching the leader until after the
+//! disconnection.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The checks of a story: promises at the moment when a member sends them, and the data at the end.
+//! The checks of a story: each vote and acknowledgment is checked when a member sends it, and the data is checked at
+//! the end.
 
 mod end;
 mod hanging_leader;

@@ -1,4 +1,4 @@
-//! Checks the promises to other members and to clients at the moment when a member sends them.
+//! Checks each promise to another member or to a client, such as a vote or an acknowledgment, when a member sends it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -1,6 +1,7 @@
 //! Stories with the guard: an operator changes the rules, and zones write and monitor routes through any member.
 //!
-//! Zone N is `azN`, and connects from 10.9.0.N. The rules always have that address, so no session has a reason to end.
+//! Zone N is `azN`, and connects from 10.9.0.N. The rules always include that address, so the guard never has a reason
+//! to close a session.
 
 mod routes;
 mod zone_client;

@@ -1,4 +1,4 @@
-//! What must hold for the routes in every version.
+//! The invariants that the routes must satisfy in every database version.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The ways in which a second cluster comes to exist. Random faults alone rarely produce one.
+//! Scripted scenarios that create a second cluster. Random faults alone rarely produce one.
 
 use ovsdb_file::testing::Random;
 

@@ -1,4 +1,4 @@
-//! Conditions that are bad for a whole story, but not so bad that they may cause an election.
+//! Slow disks, delays and pauses that last for a whole story, but are mild enough that they must not cause an election.
 
 use std::time::Duration;
 

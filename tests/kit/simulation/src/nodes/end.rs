@@ -1,4 +1,5 @@
-//! Checks that the nodes end as one cluster, or wait for an administrator exactly where the rule says so.
+//! Checks that the nodes end up in one cluster, or wait for an administrator in exactly the cases where they are
+//! required to.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

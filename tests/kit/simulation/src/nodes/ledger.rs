@@ -1,4 +1,4 @@
-//! Records acknowledged rows, majorities and backups, and checks each file that a node gives up against them.
+//! Records acknowledged rows, majorities and backups, and checks every file that a node discards against these records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

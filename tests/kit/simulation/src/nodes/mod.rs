@@ -1,7 +1,7 @@
 //! Plays a story with whole nodes, among which a second cluster can arise.
 //!
-//! A node runs [`ic_node::member::ClusterMember`] for the northbound database, as `ovn-ic-db run` does. So the real
-//! code creates or joins a cluster, notices another one, and gives way to it.
+//! A node runs [`ic_node::member::ClusterMember`] for the northbound database, as `ovn-ic-db run` does. So it is the
+//! real code that creates or joins a cluster, detects a second one, and discards its own.
 
 mod end;
 mod host;

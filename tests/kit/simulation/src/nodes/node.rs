@@ -1,4 +1,4 @@
-//! A node: its disk and variables, which outlive its processes, and the present process.
+//! A simulated node: its disk and variables, which outlive its processes, and its current process.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Whatever zone 2 sends through any member, zone 1's rows and the rules stay, and neither zone sees a withheld route
-//! of the other. `GUARD_SEED` selects other transactions.
+//! No transaction that zone 2 sends through any member may change zone 1's rows or the rules, and neither zone may see
+//! the other's withheld routes. `GUARD_SEED` selects other random transactions.
 
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;

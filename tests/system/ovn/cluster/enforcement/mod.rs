@@ -1,4 +1,4 @@
-//! The guard in a cluster, with raw clients: who connects, writes, sees and joins.
+//! Tests the guard in a cluster with raw clients: which peers may connect, write, see rows and join the cluster.
 
 mod any_transaction;
 pub mod zones;

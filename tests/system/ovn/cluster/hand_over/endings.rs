@@ -1,4 +1,4 @@
-//! How sessions that were handed over end, and what slow ends cost.
+//! Tests how handed-over sessions end, and the effect of a slow peer at either end.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! The leader knows who a client is, and believes only members.
+//! The leader learns the identity of a handed-over client, and accepts such an identity only from a member.
 
 use std::io::Write;
 use std::net::IpAddr;

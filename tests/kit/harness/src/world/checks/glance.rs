@@ -1,4 +1,4 @@
-//! The zones in the output of `ovn-ic-db status`, for any server.
+//! Checks that `ovn-ic-db status` shows both zones, with any kind of server.
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
-//! The reset of Kube-OVN's guide: the switch is deleted in each zone, appears again, and is connected again. The same
-//! after a deletion in the interconnection database.
+//! The reset procedure from Kube-OVN's guide: the switch is deleted in each zone, reappears, and is connected again.
+//! The check is repeated after deleting the switch in the interconnection database.
 
 use anyhow::Result;
 use serde_json::json;
