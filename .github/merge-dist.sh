@@ -1,7 +1,7 @@
 #!/bin/sh
 # Adds the files of `make dist` on arm64 to those of x86-64: .github/merge-dist.sh X86_DIRECTORY ARM_DIRECTORY
 #
-# A file whose name says no architecture keeps that name for x86-64.
+# If a file's name has no architecture in it, the x86-64 file keeps the name and the arm64 file gets a suffix.
 set -eu
 for directory in "$1" "$2"; do (cd "$directory" && sha256sum --check --quiet SHA256SUMS); done
 

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Deletes what a zone that is gone has left in the southbound database: clean-ic-az-db.sh az ZONE, or
-# node HOSTNAME for the zone of one of its gateways. All of it goes in one transaction, or nothing does. A
-# zone whose ovn-ic still runs writes its rows again.
+# Deletes the rows that a removed zone has left in the southbound database, in a single transaction. Select the zone by
+# name (clean-ic-az-db.sh az ZONE) or by one of its gateways (clean-ic-az-db.sh node HOSTNAME). If the zone's ovn-ic is
+# still running, it writes the rows again.
 #
 #   OVN_IC_SB_DB  the database [this machine's server]
 set -euo pipefail

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Puts this project's files of the images into a directory, with their paths there: docker/collect.sh PROGRAM DIRECTORY
+# Copies this project's files for the images into a directory, under the paths that they have in an image:
+# docker/collect.sh PROGRAM DIRECTORY
 set -eu
 # The modes in the images must not depend on the user who builds them.
 umask 022

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Prints the name of the image to build upon: BASE, or debian:trixie-slim if it is here or can be pulled, or one that
-# make-base.sh makes.
+# Prints the name of the base image: BASE if it is set, else debian:trixie-slim if it is present or can be pulled, else
+# an image that make-base.sh builds.
 set -eu
 usual=debian:trixie-slim
 if [ -n "${BASE:-}" ]; then

@@ -1,4 +1,4 @@
 #!/bin/bash
-# The command of Kube-OVN's probes, for liveness and readiness alike: a node that waits for the others of its
-# cluster is not helped by a new start.
+# The command that Kube-OVN runs as both its liveness and its readiness probe. A node that is waiting for the rest of
+# its cluster passes, because restarting it would not help.
 exec ovn-ic-db health --may-wait "$@"

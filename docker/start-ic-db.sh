@@ -1,3 +1,3 @@
 #!/bin/bash
-# The command that the containers before were started with.
+# The start command of the containers that this image replaces.
 exec ovn-ic-db run

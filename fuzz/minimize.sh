@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the inputs in fuzz/corpus those few that reach all that the fuzzers have reached so far, in short ones.
+# Reduces fuzz/corpus to a few short inputs, chosen from a minimal set with the coverage that the fuzzers have reached:
 #     fuzz/minimize.sh [FUZZER...]
 set -eu
 cd "$(dirname "$0")"

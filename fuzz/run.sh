@@ -1,8 +1,8 @@
 #!/bin/sh
-# Runs each fuzzer, or those that are named, for some minutes:
+# Runs all fuzzers, or the named ones, for MINUTES each:
 #     fuzz/run.sh MINUTES [FUZZER...]
-# What they find new is kept below the target folder, and goes on from there the next time. An input
-# that breaks a promise is in fuzz/artifacts, and ends it.
+# New inputs are kept in the target directory, and the next run continues from them. An input that violates an invariant
+# is saved in fuzz/artifacts, and stops the run.
 set -eu
 VERSION=0.13.1
 cd "$(dirname "$0")"

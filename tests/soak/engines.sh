@@ -1,5 +1,5 @@
 #!/bin/bash
-# Follows a story of engines.rs, which runs this in new namespaces: engines.sh PROGRAM docker|podman
+# Runs a test scenario for engines.rs, which starts this script in new namespaces: engines.sh PROGRAM docker|podman
 # shellcheck source=tests/soak/own-host.sh
 . "$(dirname "$0")/own-host.sh"
 program=$1 engine=$2

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes a virtual environment in the target folder with PyPI's packages of python-requirements.txt, for
-# tests. Does nothing where it is there already.
+# Creates a Python virtual environment for the tests in the target directory, with the PyPI packages that
+# python-requirements.txt lists. Does nothing if the environment is up to date.
 set -eu
 cd "$(dirname "$0")/../../.."
 requirements=tests/kit/setup/python-requirements.txt

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Unpacks OVN 26.03 and its Open vSwitch from Debian's unstable suite, with their libraries, into the target folder.
-# That suite changes over time, so only the slow tests use it. Nothing of the machine's own Debian changes. Does nothing
-# where all of the programs are there already.
+# Unpacks OVN 26.03 and its Open vSwitch from Debian's unstable suite, with their libraries, into the target directory.
+# That suite changes over time, so only the slow tests use it. The machine's installed packages are not changed. Does
+# nothing if all programs are unpacked already.
 #
 #   DEBIAN_MIRROR  where packages come from [where apt gets those of the machine's own release]
 set -eu

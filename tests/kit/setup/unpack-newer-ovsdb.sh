@@ -1,7 +1,7 @@
 #!/bin/sh
-# Unpacks Debian trixie's Open vSwitch 3.5 and OVN 25.03 with their libraries into the target folder, for tests of
-# clusters and zones with several versions. Nothing of the machine's own Debian changes. Does nothing where all of the
-# programs are there already.
+# Unpacks Debian trixie's Open vSwitch 3.5 and OVN 25.03, with their libraries, into the target directory, for tests of
+# mixed-version clusters and zones. The machine's installed packages are not changed. Does nothing if all programs are
+# unpacked already.
 #
 #   DEBIAN_MIRROR  where packages come from [where apt gets those of the machine's own release]
 set -eu

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034 # The scripts that include this file use `packages`.
-# For the scripts that unpack the Open vSwitch and OVN of another Debian release.
+# Shared functions for the scripts that unpack the Open vSwitch and OVN of another Debian release.
 
 packages="openvswitch-switch ovn-central ovn-host ovn-ic ovn-ic-db"
 programs="sbin/ovsdb-server lib/openvswitch-switch/ovs-vswitchd bin/ovsdb-tool bin/ovs-vsctl bin/ovs-appctl

@@ -1,5 +1,5 @@
 #!/bin/sh
-# on HOST [COMMAND...]: runs a command at a host of the world, or a shell. It may be a function of steps.sh.
+# on HOST [COMMAND...]: runs a command, or else a shell, on a host of the world. The command may be a steps.sh function.
 if [ ! -d "/run/hosts/${1:-?}" ]; then
     echo "usage: on HOST [COMMAND...], where HOST is one of: $(cd /run/hosts && echo ./* | tr -d ./)" >&2
     exit 2
