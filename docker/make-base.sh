@@ -1,7 +1,7 @@
 #!/bin/sh
-# Makes the image that ovn-ic-db's stands on from Debian's packages, without a registry, and prints
-# its name. Does nothing but print where it is there already: the name changes with this folder's
-# package list and file list.
+# Builds the base image for ovn-ic-db from Debian's packages, without a registry, and prints its name. If the image
+# exists already, only prints the name. The name contains a hash of this script, slim.sh, the package list and the list
+# of excluded files.
 #
 #   RELEASE        Debian's release [trixie]
 #   DEBIAN_MIRROR  where packages come from [mmdebstrap's default]

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Runs inside of a new base: takes out Python, which only scripts of Open vSwitch and OVN need, and what installing left.
+# Runs inside a new base image. Removes Python, which only scripts of Open vSwitch and OVN need, and the files that the
+# installation has left behind.
 set -eu
 # dpkg's list forgets that the two packages depend on Python. A removal by force would leave apt unusable in the image.
 sed -i -E '/^Package: (ovn|openvswitch)-common$/,/^$/ {
