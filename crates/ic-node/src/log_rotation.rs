@@ -19,7 +19,7 @@ pub fn start(logging: Logging, files: [(IcDatabase, PathBuf); 2]) -> io::Result<
         loop {
             for ((database, path), must_reopen) in files.iter().zip(&mut must_reopen) {
                 if *must_reopen || rename_if_large(path) {
-                    *must_reopen = matches!(logging.reopen(Some(*database)), Some(Err(_)));
+                    *must_reopen = matches!(logging.reopen(Some(database.short())), Some(Err(_)));
                 }
             }
             std::thread::sleep(CHECK_INTERVAL);

@@ -32,11 +32,11 @@ fn command() -> ExitCode {
     // A link named `ovsdb-server` behaves like that program.
     let program_name = arguments.first().map(Path::new).and_then(Path::file_name);
     if program_name.is_some_and(|name| name == SERVER_COMMAND) {
-        return ovsdb_compat::main(arguments.split_off(1));
+        return ovsdb_compat::main(arguments.split_off(1), commands::run::log_names());
     }
     // `clap` cannot parse these options, such as `-vconsole:off`.
     if arguments.get(1).is_some_and(|word| word == SERVER_COMMAND) {
-        return ovsdb_compat::main(arguments.split_off(2));
+        return ovsdb_compat::main(arguments.split_off(2), commands::run::log_names());
     }
     // `clap` would offer even a hidden command in completions and suggestions.
     if arguments

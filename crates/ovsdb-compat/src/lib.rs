@@ -19,10 +19,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
-use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::logging::log_control::LogControl;
 use ovsdb_daemon::logging::names::{Destination, Level};
 use ovsdb_daemon::logging::specification;
+use ovsdb_daemon::logging::{DatabaseName, Logging};
 use ovsdb_daemon::pid_file::PidFile;
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Environment, Sources, client_memory, client_memory_limit, log_shape};
@@ -51,8 +51,8 @@ const SYSLOG_METHOD_VARIABLE: &str = "OVS_SYSLOG_METHOD";
 /// The output of `--version` and of the control command `version`.
 const VERSION: &str = concat!("ovsdb-server (ovn-ic-db) ", env!("CARGO_PKG_VERSION"));
 
-/// Runs the program with its arguments. Returns the exit status.
-pub fn main(arguments: Vec<OsString>) -> ExitCode {
+/// Runs the program with its arguments. Returns the exit status. Log lines use the short names of `databases`.
+pub fn main(arguments: Vec<OsString>, databases: [DatabaseName; 2]) -> ExitCode {
     let request = match Request::parse(arguments.iter().cloned()) {
         Ok(request) => request,
         Err(error) => return fail(&error),
@@ -62,7 +62,7 @@ pub fn main(arguments: Vec<OsString>) -> ExitCode {
         Request::Version => return program::print(&format!("{VERSION}\n")),
         Request::Serve(options) => options,
     };
-    let outcome = start(&options, &arguments);
+    let outcome = start(&options, &arguments, databases);
     outcome.unwrap_or_else(|error| fail(&format!("{error:#}")))
 }
 
@@ -80,7 +80,11 @@ fn set_process_name() {
 }
 
 /// Becomes the process that the options ask for: starts the next process and waits for it, or serves.
-fn start(options: &Options, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+fn start(
+    options: &Options,
+    arguments: &[OsString],
+    databases: [DatabaseName; 2],
+) -> anyhow::Result<ExitCode> {
     set_process_name();
     let arguments = without_process_role(arguments);
     let next = background::next_role(options);
@@ -107,7 +111,7 @@ fn start(options: &Options, arguments: &[OsString]) -> anyhow::Result<ExitCode> 
         environment: &environment,
     };
     let memory_limit = client_memory_limit(&sources, &options.client_memory)?;
-    let logging = start_log(options, &environment)?;
+    let logging = start_log(options, &environment, databases)?;
     if !open_log(&logging, &paths) && matches!(options.log_file, Some(Some(_))) {
         // As in `ovsdb-server`, only the failure of a file that the command line names is fatal.
         return Ok(ExitCode::FAILURE);
@@ -151,9 +155,13 @@ fn without_process_role(arguments: &[OsString]) -> Vec<OsString> {
     others.cloned().collect()
 }
 
-fn start_log(options: &Options, environment: &Environment<'_>) -> anyhow::Result<Logging> {
+fn start_log(
+    options: &Options,
+    environment: &Environment<'_>,
+    databases: [DatabaseName; 2],
+) -> anyhow::Result<Logging> {
     let shape = log_shape(&Sources { environment }, &None)?;
-    let logging = Logging::start(LevelFilter::INFO, shape, false)?;
+    let logging = Logging::start(LevelFilter::INFO, shape, databases, false)?;
     let log = logging.database_log(None);
     for spec in &options.verbosity {
         let set = match spec.as_str() {

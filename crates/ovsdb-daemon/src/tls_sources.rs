@@ -4,7 +4,6 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ic_schemas::IcDatabase;
 use ovsdb_net::tls::{Files, Tls, TlsParameters};
 use ovsdb_server::remotes::ColumnPath;
 use ovsdb_server::service::DatabaseLookup;
@@ -77,9 +76,9 @@ impl TlsSources {
         texts.any(|text| ColumnPath::is_column_path(text))
     }
 
-    /// Returns the columns that `ovn-ic-nbctl set-ssl` and `ovn-ic-sbctl set-ssl` write.
-    pub fn of_database(database: IcDatabase) -> TlsSources {
-        let column = |name| Some(format!("db:{},SSL,{name}", database.database()));
+    /// Returns the columns that `ovn-ic-nbctl set-ssl` and `ovn-ic-sbctl set-ssl` write in a database.
+    pub fn of_database(database: &str) -> TlsSources {
+        let column = |name| Some(format!("db:{database},SSL,{name}"));
         TlsSources {
             key: column("private_key"),
             certificate: column("certificate"),

@@ -384,7 +384,7 @@ impl ClusterMember {
             tls_rows.before_member_starts(file.replayed()).await?;
         }
         let start = self.context.add_member(file, settings, connections);
-        let span = ovsdb_daemon::logging::of_database(self.database);
+        let span = ovsdb_daemon::logging::of_database(self.database.short());
         let member = start.instrument(span).await;
         let member = member.map_err(|error| hints::with_file_hint(error, &path))?;
         let cluster = match identity.cluster_id {

@@ -51,7 +51,7 @@ pub(super) async fn open_files(
     }
     if let (Err(_), Err(error)) = (&northbound, &southbound) {
         // The program exits with the first error, so the second one is logged here.
-        let span = ovsdb_daemon::logging::of_database(IcDatabase::Southbound);
+        let span = ovsdb_daemon::logging::of_database(IcDatabase::Southbound.short());
         span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
     }
     Ok([northbound?, southbound?])
@@ -157,7 +157,7 @@ async fn serve_standalone(
     let file =
         prepare_standalone(database, path, Arc::clone(schemas), settings.protects_zones).await?;
     let path = file.path().to_owned();
-    let span = ovsdb_daemon::logging::of_database(database);
+    let span = ovsdb_daemon::logging::of_database(database.short());
     let opened = span.in_scope(|| server.add(file, settings.durability))?;
     if database == IcDatabase::Northbound {
         let mut reconciler = SwitchReconciler::new(
@@ -191,8 +191,10 @@ async fn open_file(
     cluster: Option<ClusterSettings>,
 ) -> anyhow::Result<LocalFile> {
     let open = move || local_file::open(ThisHost.file_system(), database, &path, cluster.as_ref());
-    tokio::task::spawn_blocking(move || ovsdb_daemon::logging::of_database(database).in_scope(open))
-        .await?
+    tokio::task::spawn_blocking(move || {
+        ovsdb_daemon::logging::of_database(database.short()).in_scope(open)
+    })
+    .await?
 }
 
 async fn prepare_standalone(
@@ -203,7 +205,7 @@ async fn prepare_standalone(
 ) -> anyhow::Result<DatabaseFile> {
     let prepare = move || standalone::prepare(database, &path, &schemas, protects_zones);
     tokio::task::spawn_blocking(move || {
-        ovsdb_daemon::logging::of_database(database).in_scope(prepare)
+        ovsdb_daemon::logging::of_database(database.short()).in_scope(prepare)
     })
     .await?
 }

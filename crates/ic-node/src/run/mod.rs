@@ -150,7 +150,7 @@ async fn serve(
     let databases = IcDatabase::BOTH.into_iter().zip(&decisions);
     for ((database, decisions), port) in databases.zip(&mut ports) {
         // Log lines about listeners and control sockets belong to this database.
-        let _span = ovsdb_daemon::logging::of_database(database).entered();
+        let _span = ovsdb_daemon::logging::of_database(database.short()).entered();
         let resources = open_resources(database, settings, directories, tls)?;
         *port = resources
             .listeners
@@ -160,7 +160,7 @@ async fn serve(
         let options = ServingOptions {
             version: VERSION.to_owned(),
             default_options,
-            log: logging.database_log(Some(database)),
+            log: logging.database_log(Some(database.short())),
             stop: stop.clone(),
             memory: Arc::clone(&memory),
         };
@@ -304,7 +304,7 @@ fn open_resources(
         // The settings take precedence over the keys that the database names.
         tls: TlsSources {
             only_restricts: tls.is_some(),
-            ..TlsSources::of_database(database)
+            ..TlsSources::of_database(database.database())
         },
         // A server may have to join a cluster before it has a database.
         allow_missing_databases: true,

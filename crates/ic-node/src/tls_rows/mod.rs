@@ -179,7 +179,7 @@ impl TlsRows {
             let version = database.committed().version.clone();
             self.examine(version, WithoutKeys::ClosePort).await?;
         }
-        let span = logging::of_database(self.database);
+        let span = logging::of_database(self.database.short());
         let reconciling = self.context.remote_reconciler.reconcile();
         // The reconciler logs its own errors.
         let _ = reconciling.instrument(span).await;
@@ -220,7 +220,10 @@ impl TlsRows {
         if *self.is_decided.borrow() {
             return Ok(());
         }
-        let (rows, span) = (Arc::clone(self), logging::of_database(self.database));
+        let (rows, span) = (
+            Arc::clone(self),
+            logging::of_database(self.database.short()),
+        );
         spawn_blocking_work(move || span.in_scope(|| rows.examine_blocking(version, without_keys)))
             .await?
     }

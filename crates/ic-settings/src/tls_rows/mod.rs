@@ -31,7 +31,7 @@ impl TlsConfig {
         let source = DatabaseLookup::Available(version);
         let remotes = ColumnPath::parse(&connections_column(database))
             .and_then(|column| column.remotes(&source, DefaultOptions::OVSDB_SERVER));
-        let sources = TlsSources::of_database(database);
+        let sources = TlsSources::of_database(database.database());
         TlsConfig {
             has_ssl_row,
             remotes: remotes.unwrap_or_default(),

@@ -18,7 +18,7 @@ mod preview;
 mod repair;
 mod report;
 mod restore;
-mod run;
+pub mod run;
 mod status;
 mod trace;
 mod version;
@@ -89,6 +89,8 @@ pub fn dispatch(line: CommandLine) -> Result<ExitCode, ExitCode> {
         Some(Command::Version) => Ok(version::main()),
         Some(Command::Completions { shell }) => Ok(completions::main(shell)),
         Some(Command::Man { directory }) => man::main(&directory),
-        Some(Command::OvsdbServer { arguments }) => Ok(ovsdb_compat::main(arguments)),
+        Some(Command::OvsdbServer { arguments }) => {
+            Ok(ovsdb_compat::main(arguments, run::log_names()))
+        }
     }
 }

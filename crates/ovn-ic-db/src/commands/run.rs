@@ -13,13 +13,21 @@ use ic_settings::file::Values;
 use ic_settings::startup::{Setting, StartupSettings};
 use ic_settings::variables::{self, PROCESS_VARIABLES};
 use ic_settings::{ConsoleOutput, Environment, RunFlags, Settings, misspelled};
-use ovsdb_daemon::logging::Logging;
+use ovsdb_daemon::logging::{DatabaseName, Logging};
 use ovsdb_daemon::program;
 use ovsdb_daemon::threads::Threads;
 use ovsdb_util::text;
 
 /// The program's name, version and commit.
 pub const PROGRAM: &str = concat!("ovn-ic-db ", env!("PROGRAM_VERSION"));
+
+/// Returns the names of the two databases, for the log.
+pub fn log_names() -> [DatabaseName; 2] {
+    IcDatabase::BOTH.map(|database| DatabaseName {
+        short: database.short(),
+        full: database.database(),
+    })
+}
 
 /// Applies the settings file to this process, and returns the values that it contributes.
 fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
@@ -71,8 +79,8 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
     };
     let tls = settings.tls.as_ref().map(|it| it.load()).transpose();
     let tls = tls.map_err(exit::failure)?;
-    let logging =
-        Logging::start(settings.log_level, settings.log_shape, true).map_err(exit::failure)?;
+    let logging = Logging::start(settings.log_level, settings.log_shape, log_names(), true)
+        .map_err(exit::failure)?;
     if ConsoleOutput::of_process(&settings) != ConsoleOutput::Log {
         logging.limit_console_to_warnings();
     }
@@ -84,7 +92,7 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
     }
     for database in IcDatabase::BOTH {
         let path = directories.log(database);
-        if let Err(error) = logging.open(Some(database), &path) {
+        if let Err(error) = logging.open(Some(database.short()), &path) {
             tracing::warn!("{}: the log file cannot be opened: {error}", path.display());
         }
     }

@@ -1,7 +1,5 @@
 //! The part of the log that one control socket shows and changes: the console, syslog and one log file.
 
-use ic_schemas::IcDatabase;
-
 use crate::logging::Logging;
 use crate::logging::log_control::{LogControl, ModuleLevels};
 use crate::logging::modules::MODULES;
@@ -13,11 +11,11 @@ use crate::logging::sinks::LineFormat;
 #[derive(Clone)]
 pub struct DatabaseLog {
     logging: Logging,
-    database: Option<IcDatabase>,
+    database: Option<&'static str>,
 }
 
 impl DatabaseLog {
-    pub(crate) fn new(logging: Logging, database: Option<IcDatabase>) -> DatabaseLog {
+    pub(crate) fn new(logging: Logging, database: Option<&'static str>) -> DatabaseLog {
         DatabaseLog { logging, database }
     }
 
@@ -99,7 +97,7 @@ impl LogControl for DatabaseLog {
     }
 
     fn say(&self, message: &str) {
-        tracing::info!(db = self.database.map(IcDatabase::short), "{message}");
+        tracing::info!(db = self.database, "{message}");
     }
 
     fn reopen(&self) -> Option<std::io::Result<()>> {

@@ -2,12 +2,13 @@
 
 use std::fmt;
 
-use ic_schemas::IcDatabase;
 use serde_json::Value;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+
+use crate::logging::DatabaseName;
 
 /// Maximum length of a line's message, in characters. A longer message is truncated.
 pub(crate) const MAX_LENGTH: usize = 8000;
@@ -37,21 +38,25 @@ pub(crate) struct Parts {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct DatabaseTag {
     /// The database whose log file the event goes to; `None` for the log files of both.
-    pub(crate) database: Option<IcDatabase>,
+    pub(crate) database: Option<DatabaseName>,
     /// The name of any other database.
     pub(crate) other: Option<String>,
 }
 
 impl DatabaseTag {
-    /// Sets the database from the value of the field `db`, a short name or a full one.
+    /// Stores the value of the field `db`.
     fn set(&mut self, name: &str) {
-        let has_name =
-            |database: &IcDatabase| name == database.short() || name == database.database();
-        self.database = IcDatabase::BOTH.into_iter().find(has_name);
-        self.other = match self.database {
-            Some(_) => None,
-            None => Some(name.to_owned()),
-        };
+        self.other = Some(name.to_owned());
+    }
+
+    /// Looks the stored name up among the short and the full names of the databases that can have a log file.
+    pub(crate) fn resolve(&mut self, databases: [DatabaseName; 2]) {
+        let name: Option<&str> = self.other.as_deref();
+        let has_name = |it: &DatabaseName| name == Some(it.short) || name == Some(it.full);
+        self.database = databases.into_iter().find(has_name);
+        if self.database.is_some() {
+            self.other = None;
+        }
     }
 
     /// Returns whether no database is set.
@@ -61,7 +66,7 @@ impl DatabaseTag {
 
     /// Returns the name for the member `db` of a JSON line, or `None` if no database is set.
     pub(crate) fn name(&self) -> Option<&str> {
-        let short = self.database.map(IcDatabase::short);
+        let short = self.database.map(|it| it.short);
         short.or(self.other.as_deref())
     }
 }
@@ -80,10 +85,10 @@ impl Parts {
         let mut text = self.text(max_length);
         if let Some(database) = self.tag.database
             && !self.verbatim
-            && !self.message.starts_with(database.database())
+            && !self.message.starts_with(database.full)
         {
             text.push_str(" db=");
-            text.push_str(database.short());
+            text.push_str(database.short);
         }
         text
     }

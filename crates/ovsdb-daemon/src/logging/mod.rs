@@ -1,6 +1,6 @@
 //! The program's log: lines on the console, in files and in syslog.
 //!
-//! An event about one database has the field `db`: `"nb"`, `"sb"` or the database's name. The field can also be on a
+//! An event about one database has the field `db`, with its short or its full name. The field can also be on a
 //! span around it ([`of_database`]). Such an event goes to the log file of that database; an event without the field
 //! goes to all log files. The console gets all events.
 //!
@@ -27,7 +27,6 @@ mod wait_budget;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ic_schemas::IcDatabase;
 use ovsdb_util::blocking::run_blocking;
 use tokio::sync::Semaphore;
 use tracing::level_filters::LevelFilter;
@@ -44,6 +43,14 @@ use syslog::{Method, SyslogAddress, SyslogSender};
 
 pub use database_log::DatabaseLog;
 pub use problem::Problem;
+
+/// The names of a database that can have its own log file. The methods of [`Logging`] take the short one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DatabaseName {
+    pub short: &'static str,
+    /// The name in the schema.
+    pub full: &'static str,
+}
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -116,9 +123,10 @@ impl Logging {
     pub fn start(
         level: LevelFilter,
         shape: Shape,
+        databases: [DatabaseName; 2],
         per_database: bool,
     ) -> Result<Self, tracing::dispatcher::SetGlobalDefaultError> {
-        let (logging, subscriber) = Self::build((level, level), shape, per_database);
+        let (logging, subscriber) = Self::build((level, level), shape, databases, per_database);
         tracing::subscriber::set_global_default(subscriber)?;
         // It is not set yet: the line above fails for a second log.
         let _ = GLOBAL.set(logging.clone());
@@ -137,9 +145,10 @@ impl Logging {
     fn build(
         levels: (LevelFilter, LevelFilter),
         shape: Shape,
+        databases: [DatabaseName; 2],
         per_database: bool,
     ) -> (Self, impl Subscriber + Send + Sync) {
-        let sinks = Arc::new(Sinks::new(levels, shape, per_database));
+        let sinks = Arc::new(Sinks::new(levels, shape, databases, per_database));
         let subscriber = Registry::default().with(LineLayer(Arc::clone(&sinks)));
         let openers = Arc::new(Semaphore::new(opening::MAX_OPENERS));
         (Logging { sinks, openers }, subscriber)
@@ -189,7 +198,7 @@ impl Logging {
     }
 
     /// Returns the log as the control socket of one database changes it; `None` in a process without `per_database`.
-    pub fn database_log(&self, database: Option<IcDatabase>) -> DatabaseLog {
+    pub fn database_log(&self, database: Option<&'static str>) -> DatabaseLog {
         DatabaseLog::new(self.clone(), database)
     }
 
@@ -218,9 +227,9 @@ impl Logging {
 struct LineLayer(Arc<Sinks>);
 
 /// Returns a span for work on one database. Events in the span, or with it as their parent, are about that database.
-pub fn of_database(database: IcDatabase) -> tracing::Span {
+pub fn of_database(name: &str) -> tracing::Span {
     // At level error, so that no setting disables the span.
-    tracing::error_span!("database", db = database.short())
+    tracing::error_span!("database", db = name)
 }
 
 impl LineLayer {
@@ -269,6 +278,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
         {
             parts.tag = tag;
         }
+        parts.tag.resolve(self.0.databases);
         self.0.log(&parts, event.metadata());
     }
 }

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use ic_schemas::IcDatabase;
 use ovsdb_util::blocking::run_blocking;
 
 use super::Logging;
@@ -23,7 +22,7 @@ impl Logging {
     /// # Errors
     /// If the file cannot be opened. The log continues as before, and [`Logging::reopen`] tries the path again. After
     /// [`io::ErrorKind::TimedOut`] the file is used as soon as its disk responds.
-    pub fn open(&self, database: Option<IcDatabase>, path: &Path) -> io::Result<()> {
+    pub fn open(&self, database: Option<&'static str>, path: &Path) -> io::Result<()> {
         self.sinks.file(database).state.lock().path = Some(path.to_owned());
         let timed_out = || io::Error::new(io::ErrorKind::TimedOut, "its disk does not respond");
         let Ok(opener) = Arc::clone(&self.openers).try_acquire_owned() else {
@@ -47,8 +46,8 @@ impl Logging {
         })
     }
 
-    fn open_blocking(&self, database: Option<IcDatabase>, path: &Path) -> io::Result<()> {
-        let (sink, db) = (self.sinks.file(database), database.map(IcDatabase::short));
+    fn open_blocking(&self, database: Option<&'static str>, path: &Path) -> io::Result<()> {
+        let (sink, db) = (self.sinks.file(database), database);
         let opened = append_to(path)?;
         let former = sink.state.lock().file.clone();
         match former {
@@ -62,7 +61,7 @@ impl Logging {
     }
 
     /// Reopens a log file after log rotation has renamed it (`vlog/reopen`). Returns `None` if there is no log file.
-    pub fn reopen(&self, database: Option<IcDatabase>) -> Option<io::Result<()>> {
+    pub fn reopen(&self, database: Option<&'static str>) -> Option<io::Result<()>> {
         // The path is copied, so that the lock is not held while the file is opened.
         let path = self.sinks.file(database).state.lock().path.clone()?;
         Some(self.open(database, &path))
@@ -81,7 +80,7 @@ impl Logging {
     }
 
     /// Closes a log file after its last line (`vlog/close`).
-    pub fn close(&self, database: Option<IcDatabase>) {
+    pub fn close(&self, database: Option<&'static str>) {
         self.sinks.file(database).replace(None);
         run_blocking(|| self.flush());
     }

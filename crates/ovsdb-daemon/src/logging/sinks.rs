@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use ic_schemas::IcDatabase;
 use jiff::Timestamp;
 use parking_lot::{Mutex, RwLock};
 use tracing::level_filters::LevelFilter;
 use tracing::{Level, Metadata};
 
+use crate::logging::DatabaseName;
 use crate::logging::levels::{Levels, level_of};
 use crate::logging::line::{Parts, max_length};
 use crate::logging::modules;
@@ -55,8 +55,8 @@ pub(crate) struct Console {
 
 /// The destination of one log file.
 pub(crate) struct FileSink {
-    /// The database that the file is for; `None` if the process has a single log file for all databases.
-    pub(crate) database: Option<IcDatabase>,
+    /// The short name of the file's database; `None` if the process has a single log file for all databases.
+    pub(crate) database: Option<&'static str>,
     pub(crate) levels: Levels,
     pub(crate) format: RwLock<LineFormat>,
     pub(crate) state: Mutex<LogFile>,
@@ -167,7 +167,8 @@ impl Syslog {
 pub(crate) struct Sinks {
     pub(crate) console: Console,
     pub(crate) syslog: Syslog,
-    /// The log file of the northbound database, or of all databases, and that of the southbound one.
+    pub(crate) databases: [DatabaseName; 2],
+    /// The log file of the first database, or of all databases, and that of the second one.
     pub(crate) files: [FileSink; 2],
     pub(crate) rate_limit: LineRateLimit,
     wait_budget: Mutex<WaitBudget>,
@@ -187,16 +188,17 @@ impl Sinks {
     pub(crate) fn new(
         (console, files): (LevelFilter, LevelFilter),
         shape: Shape,
+        databases: [DatabaseName; 2],
         per_database: bool,
     ) -> Sinks {
-        let file = |database: IcDatabase| FileSink {
-            database: per_database.then_some(database),
+        let file = |database: DatabaseName| FileSink {
+            database: per_database.then_some(database.short),
             levels: Levels::new(files),
             format: LineFormat::new(shape, pattern::FILE),
             state: Mutex::default(),
             queue: LineQueue::new(move |lines| {
                 tracing::warn!(
-                    db = per_database.then(|| database.short()),
+                    db = per_database.then_some(database.short),
                     "{lines} lines for the log file were dropped: it was too slow, or could not be written"
                 );
             }),
@@ -217,7 +219,8 @@ impl Sinks {
                 }),
             },
             syslog: Syslog::new(syslog),
-            files: IcDatabase::BOTH.map(file),
+            files: databases.map(file),
+            databases,
             rate_limit: LineRateLimit::new(),
             wait_budget: Mutex::new(WaitBudget::new(Instant::now())),
             next_line: AtomicU64::new(1),
@@ -230,11 +233,12 @@ impl Sinks {
     }
 
     /// Returns the log file of a database, or the only one for `None`.
-    pub(crate) fn file(&self, database: Option<IcDatabase>) -> &FileSink {
+    pub(crate) fn file(&self, database: Option<&'static str>) -> &FileSink {
         let [first, second] = &self.files;
-        match database {
-            None | Some(IcDatabase::Northbound) => first,
-            Some(IcDatabase::Southbound) => second,
+        if database == Some(self.databases[1].short) {
+            second
+        } else {
+            first
         }
     }
 
@@ -296,7 +300,7 @@ impl Sinks {
 
     /// Returns the log files that an event goes to.
     fn files_of(&self, parts: &Parts) -> impl Iterator<Item = &FileSink> {
-        let database = parts.tag.database;
+        let database = parts.tag.database.map(|it| it.short);
         let files = self.files.iter();
         files.filter(move |file| {
             file.database.is_none() || database.is_none() || database == file.database

@@ -3,15 +3,29 @@ use crate::logging::log_control::LogControl;
 use std::path::Path;
 use std::{fs, io};
 
-const NB: Option<IcDatabase> = Some(IcDatabase::Northbound);
-const SB: Option<IcDatabase> = Some(IcDatabase::Southbound);
+const NB: Option<&str> = Some("nb");
+const SB: Option<&str> = Some("sb");
+const DATABASES: [DatabaseName; 2] = [
+    DatabaseName {
+        short: "nb",
+        full: "OVN_IC_Northbound",
+    },
+    DatabaseName {
+        short: "sb",
+        full: "OVN_IC_Southbound",
+    },
+];
 
 #[test]
 fn databases_have_separate_log_files_that_can_be_rotated() -> io::Result<()> {
     let dir = tempfile::tempdir()?;
     let (nb, sb) = (dir.path().join("nb.log"), dir.path().join("sb.log"));
-    let (logging, subscriber) =
-        Logging::build((LevelFilter::OFF, LevelFilter::INFO), Shape::Text, true);
+    let (logging, subscriber) = Logging::build(
+        (LevelFilter::OFF, LevelFilter::INFO),
+        Shape::Text,
+        DATABASES,
+        true,
+    );
     tracing::subscriber::with_default(subscriber, || -> io::Result<()> {
         logging.open(NB, &nb)?;
         logging.open(SB, &sb)?;
@@ -45,8 +59,12 @@ fn databases_have_separate_log_files_that_can_be_rotated() -> io::Result<()> {
 fn single_log_file_has_lines_of_all_databases() -> io::Result<()> {
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("all.log");
-    let (logging, subscriber) =
-        Logging::build((LevelFilter::OFF, LevelFilter::INFO), Shape::Text, false);
+    let (logging, subscriber) = Logging::build(
+        (LevelFilter::OFF, LevelFilter::INFO),
+        Shape::Text,
+        DATABASES,
+        false,
+    );
     assert!(logging.database_log(None).reopen().is_none());
     tracing::subscriber::with_default(subscriber, || -> io::Result<()> {
         logging.open(None, &path)?;
@@ -66,8 +84,12 @@ fn single_log_file_has_lines_of_all_databases() -> io::Result<()> {
 
 #[test]
 fn log_continues_without_log_file() {
-    let (logging, subscriber) =
-        Logging::build((LevelFilter::OFF, LevelFilter::INFO), Shape::Text, true);
+    let (logging, subscriber) = Logging::build(
+        (LevelFilter::OFF, LevelFilter::INFO),
+        Shape::Text,
+        DATABASES,
+        true,
+    );
     let nowhere = Path::new("/proc/no/such/folder/file.log");
     assert!(logging.open(NB, nowhere).is_err());
     tracing::subscriber::with_default(subscriber, || tracing::info!("goes on"));
@@ -77,11 +99,16 @@ fn log_continues_without_log_file() {
 /// Runs `work` with a log file for each database. Returns the contents of both.
 fn logged(shape: Shape, work: impl FnOnce(&Logging)) -> io::Result<[String; 2]> {
     let dir = tempfile::tempdir()?;
-    let files = IcDatabase::BOTH.map(|database| dir.path().join(database.short()));
-    let (logging, subscriber) = Logging::build((LevelFilter::OFF, LevelFilter::INFO), shape, true);
+    let files = DATABASES.map(|database| dir.path().join(database.short));
+    let (logging, subscriber) = Logging::build(
+        (LevelFilter::OFF, LevelFilter::INFO),
+        shape,
+        DATABASES,
+        true,
+    );
     tracing::subscriber::with_default(subscriber, || -> io::Result<()> {
-        for (database, file) in IcDatabase::BOTH.into_iter().zip(&files) {
-            logging.open(Some(database), file)?;
+        for (database, file) in DATABASES.into_iter().zip(&files) {
+            logging.open(Some(database.short), file)?;
         }
         work(&logging);
         Ok(())
@@ -94,7 +121,7 @@ fn logged(shape: Shape, work: impl FnOnce(&Logging)) -> io::Result<[String; 2]> 
 #[test]
 fn span_or_field_selects_log_file() -> io::Result<()> {
     let [north, south] = logged(Shape::Text, |_| {
-        let span = of_database(IcDatabase::Southbound);
+        let span = of_database("sb");
         span.in_scope(|| tracing::info!("one"));
         tracing::info!(parent: &span, "two");
         // The event's own field takes precedence over the span's.
@@ -120,7 +147,7 @@ fn lines_on_shared_destinations_name_the_database() {
         let parts = Parts {
             message: message.to_owned(),
             tag: DatabaseTag {
-                database,
+                database: DATABASES.into_iter().find(|it| Some(it.short) == database),
                 other: None,
             },
             ..Parts::default()
@@ -259,7 +286,7 @@ fn syslog_and_target_receive_messages() -> io::Result<()> {
     system.set_read_timeout(timeout)?;
     target.set_read_timeout(timeout)?;
     let levels = (LevelFilter::OFF, LevelFilter::INFO);
-    let (logging, subscriber) = Logging::build(levels, Shape::Text, false);
+    let (logging, subscriber) = Logging::build(levels, Shape::Text, DATABASES, false);
     logging.set_subprogram("monitor");
     tracing::subscriber::with_default(subscriber, || {
         let log = logging.database_log(None);
