@@ -11,7 +11,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run demo build release image dist clean help check test doctests soak lint advisories packages current-ovn base-images test-runner \
+.PHONY: run demo build release image dist clean help check test doctests soak soak-round lint advisories packages current-ovn base-images test-runner \
 	simulate catalogue days endurance upgrade-test package-test kubernetes-test arm64-test from-nothing-test \
 	fuzz bench faults world instructions
 
@@ -93,10 +93,7 @@ SOAK_SECONDS ?= 14400
 # The next seed, for the next soak.
 SOAK_SEED ?= $(TARGET)/soak-seed
 
-# First all of tests/soak, and an hour of steady load.
-# Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters,
-# ten minutes of random faults in a cluster with writers and monitors, a large snapshot, pairs of the catalogue, and ten
-# days in operation. The first failure ends it. The next soak begins with the round that failed or was stopped.
+# Runs all of tests/soak and an hour of steady load, and then rounds with new seeds.
 soak: kubernetes-test upgrade-test package-test arm64-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
 	$(SETUP)/install-packages.sh docker-registry
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|catalogue|days)::/))
@@ -104,18 +101,19 @@ soak: kubernetes-test upgrade-test package-test arm64-test current-ovn release #
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) days
 	$(MAKE) days DAYS_OVN=26.03 DAYS_SETUPS=10
-	@set -e; export $(WITH_RELEASE_BUILD); end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
-	while [ "$$(date +%s)" -lt "$$end" ]; do \
-		seed=$$(cat $(SOAK_SEED) 2>/dev/null || date +%s | tee $(SOAK_SEED)); \
-		DIFFERENTIAL_SEED=$$seed DIFFERENTIAL_SCHEMAS=100 DIFFERENTIAL_STEPS=60000 \
-			$(call system_tests,ovn::differential::) --no-capture; \
-		$(MAKE) simulate FROM=$$seed SEEDS=100; \
-		CLUSTER_SEED=$$seed CLUSTER_SOAK_SECONDS=600 $(call system_tests,\w+::cluster::random_faults::) --no-capture; \
-		CLUSTER_SNAPSHOT_MB=400 $(call system_tests,\w+::cluster::snapshot::) --no-capture; \
-		CATALOGUE_ONLY=pairs CATALOGUE_SEED=$$seed $(MAKE) catalogue; \
-		$(MAKE) days DAYS_SEED=$$seed DAYS_SETUPS=10; \
-		echo $$((seed + 100)) > $(SOAK_SEED); \
-	done
+	MAKE="$(MAKE)" tests/soak/rounds.sh $(SOAK_SECONDS) $(SOAK_SEED)
+
+# From the seed FROM on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults in a cluster
+# with writers and monitors, a large snapshot, pairs of the catalogue, and ten days in operation.
+soak-round: packages test-runner release
+	$(WITH_RELEASE_BUILD) DIFFERENTIAL_SEED=$(FROM) DIFFERENTIAL_SCHEMAS=100 DIFFERENTIAL_STEPS=60000 \
+		$(call system_tests,ovn::differential::) --no-capture
+	$(MAKE) simulate SEEDS=100
+	$(WITH_RELEASE_BUILD) CLUSTER_SEED=$(FROM) CLUSTER_SOAK_SECONDS=600 \
+		$(call system_tests,\w+::cluster::random_faults::) --no-capture
+	$(WITH_RELEASE_BUILD) CLUSTER_SNAPSHOT_MB=400 $(call system_tests,\w+::cluster::snapshot::) --no-capture
+	CATALOGUE_ONLY=pairs CATALOGUE_SEED=$(FROM) $(MAKE) catalogue
+	$(MAKE) days DAYS_SEED=$(FROM) DAYS_SETUPS=10
 
 # Naming the examples gives the documentation the features of clippy's line, so that no dependency is compiled twice.
 lint: $(MACHETE) $(DENY) ## format, unused dependencies, licences, clippy and rustdoc
