@@ -5,7 +5,9 @@ repository=$(cd "$(dirname "$0")/../.." && pwd)
 trap 'echo "failed in line $LINENO: $BASH_COMMAND"' ERR
 [ $$ = 1 ] || { echo "this needs namespaces of its own" >&2 && exit 2; }
 PATH=/usr/local/sbin:$PATH
-unset DOCKER_HOST
+# The containers of this daemon are removed at the end, so no context of the user may select another one.
+unset DOCKER_CONTEXT
+export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/run/docker-config
 
 # Changes to /etc and /usr stay in this namespace.
 for directory in /run /var/lib /var/log /var/backups; do mount -t tmpfs none $directory; done
