@@ -11,8 +11,10 @@ pub const MIN_LIMIT: usize = 16 << 20;
 /// Default limit as a multiple of the size of large databases. As JSON, rows take up to twice their size, and one
 /// reply may take half of the limit.
 const DATABASE_FACTOR: usize = 4;
-/// Part of a cgroup's limit that is left to the program and to the buffers of its sockets, in bytes.
-const PROGRAM_MEMORY: usize = 128 << 20;
+/// Part of a cgroup's limit that is left to the program and to the buffers of its sockets, in bytes: a third, within
+/// these bounds.
+const MIN_PROGRAM_MEMORY: usize = 48 << 20;
+const MAX_PROGRAM_MEMORY: usize = 128 << 20;
 
 /// What the limits depend on, besides the size of the databases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -29,8 +31,10 @@ impl MemoryConfig {
         self.limit.unwrap_or_else(|| {
             let wanted = DEFAULT_LIMIT.max(databases.saturating_mul(DATABASE_FACTOR));
             // Reserve a quarter for the Raft log, the history, and memory that is freed but still resident.
-            let available =
-                |cgroup: usize| cgroup.saturating_sub(PROGRAM_MEMORY + databases) / 4 * 3;
+            let available = |cgroup: usize| {
+                let program: usize = (cgroup / 3).clamp(MIN_PROGRAM_MEMORY, MAX_PROGRAM_MEMORY);
+                cgroup.saturating_sub(program + databases) / 4 * 3
+            };
             let available = self.cgroup.map_or(usize::MAX, available);
             wanted.min(available).max(MIN_LIMIT)
         })

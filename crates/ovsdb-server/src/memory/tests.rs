@@ -38,9 +38,10 @@ fn default_grows_with_the_databases_and_shrinks_under_a_cgroup() {
         [
             total(10, Some(1024)),
             total(0, Some(512)),
+            total(16, Some(128)),
             total(0, Some(64))
         ],
-        [640, 288, 16]
+        [640, 288, 48, 16]
     );
     assert_eq!(total(500, Some(1024)), 297);
     assert_eq!(Limit::Message.part_of(640 * MIB), 256 * MIB);
