@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ovsdb_net::renewable_listener::RenewableListener;
 use ovsdb_server::remotes::RemoteManager;
+use ovsdb_util::ticks;
 use tracing::Span;
 
 use crate::pid_file::PidFile;
@@ -46,7 +47,7 @@ impl FileRenewal {
             tokio::select! {
                 biased;
                 () = stop.asked() => return self.pid_file,
-                () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                () = ticks::pause(CHECK_INTERVAL) => {}
             }
             // The run directory may be on a slow disk, and a member's heartbeats must not wait for it.
             let span = Span::current();

@@ -13,6 +13,7 @@ use ovsdb_server::remotes::{
     ColumnPath, DefaultOptions, DesiredRemotes, RemoteManager, differences,
 };
 use ovsdb_server::service::{DatabaseLookup, Service};
+use ovsdb_util::ticks;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
@@ -245,8 +246,7 @@ impl RemoteReconciler {
     /// Updates the status columns of the rows that list remotes, until it is cancelled. As `ovsdb-server`, it writes to
     /// no replicated and no read-only database.
     pub async fn update_status(self: Arc<Self>) {
-        let mut ticks = tokio::time::interval(STATUS_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = ticks::every(STATUS_INTERVAL);
         let mut logged_error = None;
         loop {
             ticks.tick().await;

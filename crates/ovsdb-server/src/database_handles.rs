@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ovsdb::Error;
+use ovsdb_util::ticks;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -165,8 +166,7 @@ impl Databases {
 
     /// Maintains the files of the standalone databases until it is cancelled.
     pub async fn maintain(self: Arc<Self>) {
-        let mut ticks = tokio::time::interval(MAINTENANCE_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = ticks::every(MAINTENANCE_INTERVAL);
         loop {
             ticks.tick().await;
             let databases = Arc::clone(&self);

@@ -15,14 +15,15 @@ use ovsdb_raft::wire::extension::{GUARD, GUARD_2};
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::own_transaction;
 use ovsdb_server::service::Service;
+use ovsdb_util::ticks;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{Guard, RefusalKind};
 
 /// Polling interval for the rules and the members. A session whose access has changed is closed within this time, but
 /// the new rules apply to its requests immediately.
-const INTERVAL: Duration = Duration::from_millis(250);
+const INTERVAL: Duration = Duration::from_millis(200);
 /// Minimum time between two checks of all marks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -49,7 +50,7 @@ impl Guard {
             self.follow_sibling().await;
             let (rules, has_other_members) = (self.rules(), self.update_members());
             // The delay lets a client that changed its own access receive the reply before it is disconnected.
-            sleep(INTERVAL).await;
+            ticks::pause(INTERVAL).await;
             let Some(service) = self.service.upgrade() else {
                 return;
             };

@@ -13,6 +13,7 @@ use ic_files::conversion::{Conversion, selected_schema};
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
+use ovsdb_util::ticks;
 
 use crate::schemas::Schemas;
 
@@ -41,8 +42,7 @@ impl SchemaUpgrader<'_> {
     /// If the schema of this program cannot be parsed.
     pub async fn run(&self) -> anyhow::Result<()> {
         let mut selected = None;
-        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = ticks::every(CHECK_INTERVAL);
         let (mut successes, mut checks_until_retry) = (0, 0);
         loop {
             ticks.tick().await;

@@ -13,6 +13,7 @@ use ovsdb_net::peer::LOCAL_SOCKET;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::service::Service;
 use ovsdb_util::blocking::spawn_blocking_work;
+use ovsdb_util::ticks;
 use parking_lot::Mutex;
 
 use super::mismatch::{self, PortFacts, RowKeys};
@@ -55,7 +56,7 @@ impl TlsCheck {
             let check = Arc::clone(&self);
             let report = spawn_blocking_work(move || check.compare(&context)).await;
             *self.last.lock() = report.ok().flatten().unwrap_or_default();
-            tokio::time::sleep(INTERVAL).await;
+            ticks::pause(INTERVAL).await;
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ic_schemas::IcDatabase;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::remotes::ServedPort;
+use ovsdb_util::ticks;
 use tokio::time::sleep;
 
 /// Interval at which the role and the port are checked.
@@ -37,6 +38,6 @@ pub(super) async fn avoid_while_closed(
                 (transfers, pause) = (transfers + 1, MAX_PAUSE.min(pause * 2));
             }
         }
-        sleep(CHECK_INTERVAL).await;
+        ticks::pause(CHECK_INTERVAL).await;
     }
 }

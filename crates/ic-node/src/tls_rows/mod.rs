@@ -30,6 +30,7 @@ use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::remotes::{RowAdmission, ServedPort};
 use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
+use ovsdb_util::ticks;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::Instrument as _;
@@ -206,7 +207,7 @@ impl TlsRows {
                 }
             }
             match is_decided {
-                true => tokio::time::sleep(KEY_LIST_INTERVAL).await,
+                true => ticks::pause(KEY_LIST_INTERVAL).await,
                 false => drop(decision.changed().await),
             }
         }

@@ -16,9 +16,10 @@ use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_server::report;
 use ovsdb_util::blocking::block_if_large;
+use ovsdb_util::ticks;
 use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::clock::{time_of_day, timestamp};
 
@@ -151,7 +152,7 @@ async fn ask_always(host: String, ports: [u16; 2], states: PeerStates) {
                 .collect();
             state.answer = Some((timestamp(), answer));
         }
-        sleep(INTERVAL).await;
+        ticks::pause(INTERVAL).await;
     }
 }
 

@@ -7,6 +7,7 @@ use futures_util::future::select_all;
 use ic_schemas::IcDatabase;
 use ovsdb_server::service::Service;
 use ovsdb_util::blocking::spawn_blocking_work;
+use ovsdb_util::ticks;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -45,7 +46,8 @@ async fn look_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> O
         let started = Instant::now();
         driver = work(driver, Driver::look).await?;
         let ended = Instant::now();
-        let earliest = ended + ((ended - started) * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+        let pause: Duration = ((ended - started) * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+        let earliest: Instant = ticks::near(ended + pause);
         loop {
             tokio::select! {
                 biased;
@@ -58,7 +60,7 @@ async fn look_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> O
         }
         // Poll faster while a database is unavailable, so that its recovery shows at once.
         let latest = if driver.handle.view().is_served() {
-            ended + MAX_PAUSE
+            ticks::near(ended + MAX_PAUSE)
         } else {
             earliest
         };

@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_util::ticks;
+
 use crate::tls::endpoint::Tls;
 use crate::tls::expiry::ExpiryWarning;
 use crate::tls::key_set::{Files, KeySet, current_time};
@@ -57,8 +59,7 @@ impl Tls {
             since_warnings: 0,
             failure: None,
         };
-        let mut checks = tokio::time::interval(CHECK_INTERVAL);
-        checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut checks = ticks::every(CHECK_INTERVAL);
         loop {
             checks.tick().await;
             let tls = Arc::clone(&self);

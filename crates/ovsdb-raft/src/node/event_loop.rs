@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use openraft::async_runtime::WatchReceiver;
 use ovsdb_net::address::Address;
 use ovsdb_util::blocking::spawn_blocking_work;
+use ovsdb_util::ticks;
 
 use super::core::MemberCore;
 use super::foreign_members::ForeignMember;
@@ -170,8 +171,7 @@ async fn handle_events(
 ) -> ExitReason {
     let mut server_metrics = instance.raft.server_metrics();
     let mut metrics = instance.raft.metrics();
-    let mut ticks = tokio::time::interval(TICK_INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticks = ticks::every(TICK_INTERVAL);
     let mut last_requests = Instant::now();
     let mut last_role = None;
     loop {

@@ -10,9 +10,10 @@ use std::time::Duration;
 use ovsdb::Uuid;
 use ovsdb_engine::Reply;
 use ovsdb_util::blocking::{self, block_if_many_rows, run_blocking};
+use ovsdb_util::ticks;
 use parking_lot::MutexGuard;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::ClusteredDatabase;
@@ -40,8 +41,7 @@ pub(super) async fn run(
     stop: CancellationToken,
 ) {
     let mut retry_at: Option<Instant> = None;
-    let mut ticks = tokio::time::interval(TICK_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = ticks::every(TICK_INTERVAL);
     loop {
         let first = tokio::select! {
             event = events.recv() => event,

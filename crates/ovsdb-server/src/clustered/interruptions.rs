@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ovsdb_util::ticks;
+
 use super::ClusteredDatabase;
 
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
@@ -18,7 +20,7 @@ pub(super) async fn watch(clustered: Arc<ClusteredDatabase>) {
             let is_missing =
                 node.is_some_and(|(node, it)| node.is_silent(it) || !node.is_connected(it));
             (clustered.interruptions.lock()).tick(is_missing, Instant::now());
-            tokio::time::sleep(TICK_INTERVAL).await;
+            ticks::pause(TICK_INTERVAL).await;
         }
     };
     clustered.stop.run_until_cancelled(ticks).await;

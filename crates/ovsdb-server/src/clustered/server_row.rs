@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ovsdb::Uuid;
-use tokio::time::MissedTickBehavior;
+use ovsdb_util::ticks;
 
 use super::ClusteredDatabase;
 use crate::server_database::{Model, Status};
@@ -16,8 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// Updates the row after each change, until the member stops.
 pub(super) async fn keep_up_to_date(clustered: Arc<ClusteredDatabase>) {
     let mut leadership = clustered.leadership.subscribe();
-    let mut ticks = tokio::time::interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = ticks::every(INTERVAL);
     let stop = clustered.stop.clone();
     let weak = Arc::downgrade(&clustered);
     drop(clustered);

@@ -9,8 +9,8 @@ use ovsdb_raft::node::Node;
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::transport::HandOverRequest;
 use ovsdb_util::descriptors::ClientDescriptor;
+use ovsdb_util::ticks;
 use tokio::sync::mpsc;
-use tokio::time::MissedTickBehavior;
 
 use super::followers::{CHECK_INTERVAL, Contact, Followers};
 use super::route::followed_leader;
@@ -41,8 +41,7 @@ impl HandOver {
         mut requests: mpsc::Receiver<HandOverRequest>,
     ) {
         let mut followers = Followers::default();
-        let mut checks = tokio::time::interval(CHECK_INTERVAL);
-        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut checks = ticks::every(CHECK_INTERVAL);
         loop {
             let request = tokio::select! {
                 biased;

@@ -19,6 +19,7 @@ use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::{block_if_many_rows, spawn_blocking_work};
+use ovsdb_util::ticks;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -80,8 +81,7 @@ impl ConflictContext {
         &self,
         member: &Arc<ClusteredDatabase>,
     ) -> (BackupReason, Option<RenamedFile>) {
-        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = ticks::every(CHECK_INTERVAL);
         let mut reported = ReportedState {
             // `ClusterMember` has started the node with these addresses avoided.
             avoided: self.replies.iter().map(|(node, _)| node.clone()).collect(),

@@ -8,6 +8,7 @@ use bytes::Buf;
 use ovsdb::jsonrpc::envelope::{self, Output as _, PROBE_ID};
 use ovsdb_net::peer::Peer;
 use ovsdb_util::blocking::block_if_large;
+use ovsdb_util::ticks;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::activity::LastActivity;
@@ -319,7 +320,12 @@ impl ConnectionTask {
             let last_active = self.activity.last_active();
             let idle_time = self.activity.idle_time();
             if idle_time < interval {
-                tokio::time::sleep((interval - idle_time).min(MAX_CHECK_INTERVAL)).await;
+                let remaining: Duration = interval - idle_time;
+                if remaining > MAX_CHECK_INTERVAL {
+                    ticks::pause(MAX_CHECK_INTERVAL).await;
+                } else {
+                    tokio::time::sleep(remaining).await;
+                }
             } else if probed_at == Some(last_active) {
                 return CloseReason::ProbeTimeout;
             } else {

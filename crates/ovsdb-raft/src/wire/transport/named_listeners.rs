@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
+use ovsdb_util::ticks;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::accept::accept_all;
@@ -72,7 +73,7 @@ impl NamedListeners {
     async fn follow(mut self) {
         let mut logged = None;
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            ticks::pause(CHECK_INTERVAL).await;
             let error = self.update().err().map(|error| error.to_string());
             if let Some(error) = error.as_ref().filter(|_| error != logged) {
                 tracing::warn!(db = self.shared.db(), "cannot accept members: {error}");
