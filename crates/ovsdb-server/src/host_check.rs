@@ -6,6 +6,7 @@
 //! `TCP_USER_TIMEOUT`, but that also closes connections of clients that do not read for that long, although
 //! their hosts respond. So this module asks the kernel for the time since the last response instead.
 
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::getsockopt;
@@ -38,6 +39,23 @@ sockopt_impl!(
     RawInfo
 );
 
+/// Returns the kernel's state of a connection, or `None` if the system does not report it.
+fn tcp_info(stream: &TcpStream) -> Option<RawInfo> {
+    // QEMU's user mode truncates every TCP option to an integer, at which `getsockopt` would panic.
+    static HAS_LONG_OPTIONS: OnceLock<bool> = OnceLock::new();
+    let is_truncated = |name: Vec<u8>| name.len() <= size_of::<libc::c_int>();
+    let check = || {
+        !SockRef::from(stream)
+            .tcp_congestion()
+            .is_ok_and(is_truncated)
+    };
+    if *HAS_LONG_OPTIONS.get_or_init(check) {
+        getsockopt(stream, TcpInfo).ok()
+    } else {
+        None
+    }
+}
+
 /// Makes the kernel close a connection whose host does not respond. If the system does not support that, only
 /// the inactivity probe detects it.
 pub(crate) fn watch(stream: &TcpStream) {
@@ -51,15 +69,22 @@ pub(crate) fn watch(stream: &TcpStream) {
 /// Returns the time since the last response of a host, or `None` if no response is due or the system does not
 /// report it.
 pub(crate) fn unanswered(stream: &TcpStream) -> Option<Duration> {
-    let info = getsockopt(stream, TcpInfo).ok()?;
+    let info = tcp_info(stream)?;
     let [_, _, _, probes] = info[0].to_ne_bytes();
     let (unacknowledged, last_answer) = (info[6], info[14]);
     (probes > 0 || unacknowledged > 0).then(|| Duration::from_millis(last_answer.into()))
 }
 
+/// Returns the time since the kernel last sent data, or `None` if it is retransmitting or the system does not report it.
+pub(crate) fn since_new_data(stream: &TcpStream) -> Option<Duration> {
+    let info: RawInfo = tcp_info(stream)?;
+    let [_, _, timeouts, _] = info[0].to_ne_bytes();
+    (timeouts == 0).then(|| Duration::from_millis(info[11].into()))
+}
+
 /// Returns whether the kernel has data that the host did not acknowledge within the retransmission timeout.
 pub(crate) fn is_retransmitting(stream: &TcpStream) -> bool {
-    getsockopt(stream, TcpInfo).is_ok_and(|info| {
+    tcp_info(stream).is_some_and(|info| {
         // Data that cannot even leave this host is counted in `probes`. A single probe may just be a keepalive in
         // flight.
         let [_, _, timeouts, probes] = info[0].to_ne_bytes();

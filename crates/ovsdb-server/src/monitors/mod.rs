@@ -3,6 +3,7 @@
 
 mod registry;
 mod shared_monitor;
+mod update_cache;
 mod viewer;
 
 pub(crate) use registry::{MonitorRegistry, Subscription};

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ovsdb::{Schema, TableId};
 use ovsdb_engine::Monitor;
+use ovsdb_util::ticks;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
@@ -16,7 +17,7 @@ use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
 use crate::memory::{Account, Cache};
 
-/// Interval at which cached initial data is dropped and idle sessions release the old versions that they hold.
+/// Interval at which caches are trimmed and idle sessions release the old versions that they hold.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -100,6 +101,7 @@ impl MonitorRegistry {
         }
         let key = (session, number);
         entry.subscribers.insert(key, mailbox.clone());
+        entry.shared.set_subscriber_count(entry.subscribers.len());
         Subscription {
             shared: entry.shared.clone(),
             registry: self.clone(),
@@ -137,7 +139,7 @@ impl MonitorRegistry {
     /// Encodes updates and notifies the sessions, until the database is dropped.
     pub(crate) async fn run(self: Arc<Self>, database: Weak<Database>) {
         let (mut handled, mut refreshed) = (0, 0);
-        let mut ticks = tokio::time::interval(REFRESH_INTERVAL);
+        let mut ticks = ticks::every(REFRESH_INTERVAL);
         loop {
             let is_tick = tokio::select! {
                 () = self.commit_notify.notified() => false,
@@ -150,7 +152,7 @@ impl MonitorRegistry {
             let sequence = now.version.sequence();
             if is_tick {
                 for shared in self.select(|_| true, |_| true) {
-                    shared.forget_initial();
+                    shared.tick();
                     if sequence != refreshed {
                         self.wake(&shared);
                     }
@@ -230,6 +232,7 @@ impl Drop for Subscription {
             && Arc::ptr_eq(&entry.shared, &self.shared)
         {
             entry.subscribers.remove(&self.key);
+            entry.shared.set_subscriber_count(entry.subscribers.len());
             if entry.subscribers.is_empty() {
                 entries.remove(monitor);
             }

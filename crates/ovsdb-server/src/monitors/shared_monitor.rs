@@ -1,80 +1,33 @@
 //! A monitor that any number of sessions share, and its recent updates.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::{Changes, Monitor, PastCommit, Version};
 use ovsdb_util::blocking::{self, block_if_many_rows};
 use parking_lot::Mutex;
 
+use super::update_cache::{Update, UpdateCache};
 use super::{Sight, Viewer};
 use crate::database::{Committed, Database};
-use crate::memory::{Account, SharedBuffer, metered};
+use crate::memory::{Account, Limit, SharedBuffer, metered};
 
-/// Maximum number of cached updates per monitor. A session that is further behind gets a merged update of its
-/// own.
-const MAX_UPDATES: usize = 1024;
-/// Maximum size of the cached updates per monitor, in bytes. Older ones are dropped, except for the last.
-const MAX_BYTES: usize = 1 << 20;
-
-/// The update of a monitor for one commit, or for several merged ones.
-#[derive(Debug, Clone)]
-struct Update {
-    /// Sequence number of the version before the changes.
-    from: u64,
-    /// Sequence number of the version after the changes.
-    sequence: u64,
-    /// ID of the last transaction.
-    id: Uuid,
-    /// A `<table-updates>` object. Empty if merged changes cancel out, or if only private rows have changed.
-    updates: SharedBuffer,
-    /// The owners of the changed rows that the monitor's filter hides.
-    owners: BTreeSet<String>,
-}
+/// Number of subscribers from which on updates are also merged into blocks. That encodes each row a second time, which
+/// costs little compared with sending it to so many.
+const MANY_SUBSCRIBERS: usize = 8;
+/// Size of the cache during a burst as a multiple of the size of the monitored tables. As JSON, rows take up to twice
+/// their size, and each is cached twice. More updates than that would take longer to send than all rows.
+const BURST_FACTOR: usize = 4;
 
 #[derive(Debug)]
 struct State {
     /// Commit up to which updates were encoded.
     last: Arc<Committed>,
-    /// Sequence number after which all updates are in `recent`.
-    since: u64,
-    recent: VecDeque<Update>,
-    bytes: usize,
+    recent: UpdateCache,
     /// Whether there are updates of which subscribers have not been notified yet.
     has_new_updates: bool,
-}
-
-impl State {
-    /// Passes the updates after a version to `deliver`. Returns false, and passes none, unless all are cached.
-    fn deliver_after(&self, sequence: u64, deliver: impl FnMut(&Update)) -> bool {
-        let last_seen = self.recent.iter().rposition(|it| it.sequence <= sequence);
-        let first = last_seen.map_or(0, |position| position + 1);
-        // A merged update may start before that version.
-        if sequence < self.since || self.recent.get(first).is_some_and(|it| it.from < sequence) {
-            return false;
-        }
-        let updates = self.recent.range(first..);
-        updates
-            .filter(|it| !it.updates.bytes.is_empty())
-            .for_each(deliver);
-        true
-    }
-
-    /// Returns whether any private rows visible to `sight` have changed since version `sequence`.
-    fn has_private_after(&self, sequence: u64, sight: &Sight) -> bool {
-        let updates = self.recent.iter().rev();
-        let mut updates = updates.take_while(|it| it.sequence > sequence);
-        updates.any(|it| sight.includes_any(&it.owners))
-    }
-
-    fn drop_oldest(&mut self) {
-        if let Some(oldest) = self.recent.pop_front() {
-            self.bytes -= oldest.updates.bytes.len();
-            self.since = oldest.sequence;
-            debug_assert!(self.bytes == 0 || !self.recent.is_empty());
-        }
-    }
 }
 
 /// The initial data of a monitor at a commit.
@@ -89,6 +42,7 @@ pub(crate) struct SharedMonitor {
     /// Account for the updates and the initial data.
     account: Arc<Account>,
     state: Mutex<State>,
+    has_many_subscribers: AtomicBool,
     /// Cached initial data, which sessions that subscribe at the same time share.
     initial: tokio::sync::Mutex<Initial>,
 }
@@ -107,17 +61,20 @@ impl SharedMonitor {
             account,
             state: Mutex::new(State {
                 last: now,
-                since: sequence,
-                recent: VecDeque::new(),
-                bytes: 0,
+                recent: UpdateCache::after(sequence),
                 has_new_updates: false,
             }),
+            has_many_subscribers: AtomicBool::new(false),
             initial: tokio::sync::Mutex::default(),
         }
     }
 
     pub(crate) fn monitor(&self) -> &Arc<Monitor> {
         &self.monitor
+    }
+
+    pub(super) fn set_subscriber_count(&self, count: usize) {
+        (self.has_many_subscribers).store(count >= MANY_SUBSCRIBERS, Ordering::Relaxed);
     }
 
     /// Returns whether the monitor was parsed with this schema.
@@ -152,7 +109,7 @@ impl SharedMonitor {
             Some(commits) => {
                 let until = new.sequence();
                 for commit in commits.iter().take_while(|past| past.sequence <= until) {
-                    self.push(state, commit.sequence - 1, commit);
+                    self.push(state, commit.sequence - 1, commit, new);
                 }
             }
             None => {
@@ -163,7 +120,7 @@ impl SharedMonitor {
                     changes: self.changes(old, new).into(),
                     session: None,
                 };
-                self.push(state, from, &merged);
+                self.push(state, from, &merged, new);
             }
         }
         state.last = now.clone();
@@ -179,17 +136,27 @@ impl SharedMonitor {
         block_if_many_rows(rows, || old.changes_in(self.monitor.tables(), new))
     }
 
-    fn push(&self, state: &mut State, from: u64, commit: &PastCommit) {
-        let rows = commit.changes.row_count();
+    /// Encodes an update for all subscribers. Returns `None` if the changes do not concern the monitor.
+    fn encode(&self, changes: &Changes) -> Result<Option<Vec<u8>>, Error> {
         let encode = || {
             metered(&self.account, |meter| {
-                self.monitor.update_within(&commit.changes, meter)
+                self.monitor.update_within(changes, meter)
             })
         };
-        let Ok(updates) = block_if_many_rows(rows, encode) else {
+        block_if_many_rows(changes.row_count(), encode)
+    }
+
+    fn encode_block(&self, run: &[Arc<Changes>]) -> Option<SharedBuffer> {
+        let merged: Changes = Changes::merge(self.schema.clone(), run.iter().map(Arc::as_ref));
+        let updates: Vec<u8> = self.encode(&merged).ok()?.unwrap_or_default();
+        Some(SharedBuffer::new(updates, &self.account))
+    }
+
+    /// Caches the update for the changes from version `from` to `commit`. `newest` is the last committed version.
+    fn push(&self, state: &mut State, from: u64, commit: &PastCommit, newest: &Version) {
+        let Ok(updates) = self.encode(&commit.changes) else {
             // Each session then encodes an update of its own, and is disconnected if that is refused as well.
-            state.recent.clear();
-            (state.since, state.bytes) = (commit.sequence, 0);
+            state.recent = UpdateCache::after(commit.sequence);
             state.has_new_updates = true;
             return;
         };
@@ -207,12 +174,25 @@ impl SharedMonitor {
             owners,
         };
         state.has_new_updates = true;
-        state.bytes += update.updates.bytes.len();
-        state.recent.push_back(update);
-        while state.recent.len() > MAX_UPDATES || state.bytes > MAX_BYTES && state.recent.len() > 1
-        {
-            state.drop_oldest();
+        if self.has_many_subscribers.load(Ordering::Relaxed) {
+            let size: usize = self.burst_bytes(newest);
+            let encode = |run: &[Arc<Changes>]| self.encode_block(run);
+            (state.recent).push_and_merge(update, &commit.changes, size, encode);
+        } else {
+            state.recent.push(update);
         }
+    }
+
+    /// Returns the size to which the cache may grow during a burst. It must stay clear of the clients' limit, because it
+    /// cannot be shrunk while it is locked to grow.
+    fn burst_bytes(&self, newest: &Version) -> usize {
+        let memory = self.account.memory();
+        let limit: usize = memory.limit(Limit::Total);
+        if memory.used() > limit / 2 {
+            return 0;
+        }
+        let tables: usize = self.monitor.initial_size(newest);
+        tables.saturating_mul(BURST_FACTOR).min(limit / 8)
     }
 
     fn private_owners(&self, changes: &Changes) -> BTreeSet<String> {
@@ -260,8 +240,8 @@ impl SharedMonitor {
         let mut deliver = |id, updates: &SharedBuffer| {
             deliver(sight.map_or(id, |sight| sight.translate(id)), updates)
         };
-        let is_shared = sight.is_none_or(|sight| !state.has_private_after(sequence, sight));
-        if is_shared && state.deliver_after(sequence, |it| deliver(it.id, &it.updates)) {
+        let is_shared = sight.is_none_or(|sight| !state.recent.has_private_after(sequence, sight));
+        if is_shared && state.recent.deliver_after(sequence, &mut deliver) {
             return Ok(last);
         }
         drop(state);
@@ -347,11 +327,7 @@ impl SharedMonitor {
     /// Drops the cached updates and initial data that no session is sending, unless they are locked.
     pub(super) fn shrink(&self) {
         if let Some(mut state) = self.state.try_lock() {
-            let is_unused = |update: &Update| !update.updates.is_being_sent();
-            while state.recent.front().is_some_and(is_unused) {
-                state.drop_oldest();
-            }
-            state.recent.shrink_to_fit();
+            state.recent.shrink();
         }
         if let Ok(mut initial) = self.initial.try_lock() {
             initial.take_if(|(_, contents)| !contents.is_being_sent());
@@ -367,8 +343,11 @@ impl SharedMonitor {
         blocking::lock(&self.state).recent.len() + usize::from(initial)
     }
 
-    /// Drops cached initial data, unless it is being encoded.
-    pub(crate) fn forget_initial(&self) {
+    /// Drops the cached initial data and what is left of a burst of commits, unless they are locked.
+    pub(super) fn tick(&self) {
+        if let Some(mut state) = self.state.try_lock() {
+            state.recent.tick();
+        }
         if let Ok(mut initial) = self.initial.try_lock() {
             *initial = None;
         }

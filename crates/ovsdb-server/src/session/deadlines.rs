@@ -1,6 +1,6 @@
 //! The timers of a session: the inactivity probe, the check of the client's host, and timeouts of `wait`.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ovsdb::jsonrpc::envelope;
 use ovsdb_net::probe::Action;
@@ -8,6 +8,9 @@ use ovsdb_net::probe::Action;
 use super::Session;
 use super::exit::SessionExit;
 use crate::host_check::{self, HostCheck};
+
+/// Time within which the kernel sends written data that does not have to wait for the client.
+const SEND_TIME: Duration = Duration::from_millis(100);
 
 impl Session {
     pub(super) fn next_deadline(&self) -> Option<Instant> {
@@ -27,6 +30,13 @@ impl Session {
         Ok(())
     }
 
+    /// Returns whether the client has made room for data that waited in the kernel. The kernel queues megabytes, and
+    /// reports free space only after a third of them, so the session itself sees no progress of a slow client.
+    fn has_client_read(&self, now: Instant) -> bool {
+        let since_sent: Option<Duration> = self.stream.tcp().and_then(host_check::since_new_data);
+        since_sent.is_some_and(|it| it + SEND_TIME < now - self.written_at)
+    }
+
     pub(super) fn on_deadline(&mut self) -> Result<(), SessionExit> {
         let now = Instant::now();
         self.transactions.retry_expired(now, self.id);
@@ -39,6 +49,10 @@ impl Session {
         } else if self.outbox.is_empty() && !self.wants_input() {
             // The client cannot prove that it is alive while this server does not read.
             self.probe.received(now);
+        }
+        if due && self.has_client_read(now) {
+            self.probe.drained(now);
+            self.written_at = now;
         }
         match self.probe.on_deadline(now) {
             Action::Nothing => {}

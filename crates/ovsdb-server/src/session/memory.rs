@@ -7,8 +7,8 @@ use ovsdb::jsonrpc::Framer;
 use ovsdb_net::stream::Stream;
 use ovsdb_net::tls::TlsSocket;
 
+use super::Session;
 use super::exit::SessionExit;
-use super::{HIGH_WATER, Session};
 use crate::counters::SessionEnd;
 use crate::memory::{Account, Limit, Reservation, Share};
 use crate::outbox::Outbox;
@@ -103,9 +103,9 @@ impl Session {
         self.memory.pending.count(bytes);
     }
 
-    /// Charges the session for the old versions that its monitors hold while a full outbox delays their updates.
+    /// Charges the session for the old versions that its monitors hold while a backlog delays their updates.
     pub(super) fn count_old_versions(&mut self) {
-        if self.outbox.len() < HIGH_WATER {
+        if !self.backlog {
             self.memory.old_versions.clear();
         } else if self.memory.old_versions.is_empty() {
             self.memory.old_versions = self.monitors.share_versions(&self.mailbox.account);

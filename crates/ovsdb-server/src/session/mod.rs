@@ -57,7 +57,7 @@ use monitors::Monitors;
 use pending::PendingTransactions;
 use transactions::Submission;
 
-/// High-water mark of the outbox, in bytes. Above it, no more input is read and monitor updates are delayed.
+/// High-water mark of the outbox, in bytes. Above it, no more input is read.
 const HIGH_WATER: usize = 256 << 10;
 
 /// Whether a request was handled.
@@ -141,6 +141,8 @@ struct Session {
     registration: SessionRegistration,
     behavior: behavior::BehaviorFlags,
     probe: Probe,
+    /// Last time at which the socket accepted bytes.
+    written_at: Instant,
     /// Check of the client's host. `None` if only inactivity probes detect its failure.
     host: Option<HostCheck>,
     transactions: PendingTransactions,
@@ -229,6 +231,7 @@ pub(crate) async fn run(
         unread_answers: 0,
         behavior: behavior::BehaviorFlags::default(),
         probe: Probe::new(interval, Instant::now()),
+        written_at: Instant::now(),
         host,
         transactions: PendingTransactions::default(),
         monitors: Monitors::default(),
@@ -320,14 +323,17 @@ impl Session {
                 break true;
             }
         };
-        if self.mailbox.has_updates() && self.outbox.len() < HIGH_WATER {
+        // While the client is behind, its updates wait in the shared cache instead of in a copy of its own.
+        let are_updates_delayed: bool = self.backlog && self.mailbox.has_updates();
+        if !self.backlog && self.mailbox.has_updates() {
             self.flush_monitors();
         }
         let was_full = self.outbox.len() >= HIGH_WATER;
         self.send()?;
         self.input.tidy();
         self.count_old_versions();
-        Ok(more || was_full && self.outbox.len() < HIGH_WATER)
+        let has_room_again: bool = was_full && self.outbox.len() < HIGH_WATER;
+        Ok(more || has_room_again || are_updates_delayed && !self.backlog)
     }
 
     fn send(&mut self) -> Result<(), SessionExit> {
@@ -335,10 +341,13 @@ impl Session {
         self.count_pending();
         let before = self.outbox.len();
         let progress = self.outbox.send(&self.stream)?;
+        if progress {
+            self.written_at = Instant::now();
+        }
         // Data that the socket accepts immediately does not prove that the client is reading. Progress on a backlog
         // does, because the socket's buffer would otherwise soon be full.
         if progress && self.backlog {
-            self.probe.drained(Instant::now());
+            self.probe.drained(self.written_at);
             self.service.memory.backlog_read(before - self.outbox.len());
         }
         if std::mem::replace(&mut self.backlog, !self.outbox.is_empty()) != self.backlog {

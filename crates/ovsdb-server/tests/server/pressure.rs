@@ -11,7 +11,7 @@ use ovsdb_server::service::Service;
 use ovsdb_testkit::MessageReader;
 use ovsdb_testkit::wait::DEADLINE;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 use crate::in_memory_client::Client;
 use crate::local_server::{MONITOR, SCHEMA, insert, start};
@@ -52,6 +52,38 @@ async fn slow_reader_gets_merged_updates() {
     assert_eq!(inserted, COUNT);
     assert!(messages < COUNT, "{messages} messages: nothing was merged");
     server.service.close().await;
+}
+
+/// The kernel holds megabytes of the reply, and would report free space only after several probe intervals. The client
+/// shares the server's only thread, so it reads between two deadlines even if the process stalls.
+#[tokio::test]
+async fn client_that_slowly_reads_a_large_reply_needs_to_answer_no_probe() {
+    const INTERVAL: Duration = Duration::from_millis(500);
+    const SIZE: usize = 8 << 20;
+    let address = "127.0.0.1:0".parse().expect("address");
+    let listener = Listener::open(&Remote::Tcp(address)).expect("listen");
+    let address = ([127, 0, 0, 1], listener.port().expect("port")).into();
+    let options = SessionOptions {
+        probe_interval: Some(INTERVAL),
+        ..SessionOptions::default()
+    };
+    let service = Service::new().expect("service");
+    tokio::spawn(service.accept(Arc::new(listener), RemoteContext::new("", options)));
+    let socket = TcpSocket::new_v4().expect("socket");
+    socket.set_recv_buffer_size(32 << 10).expect("option");
+    let mut client = socket.connect(address).await.expect("connect");
+    let echo = format!(
+        r#"{{"id":1,"method":"echo","params":["{}"]}}"#,
+        "x".repeat(SIZE)
+    );
+    client.write_all(echo.as_bytes()).await.expect("write");
+    let mut reply = vec![0; SIZE];
+    for (number, piece) in reply.chunks_mut(64 << 10).enumerate() {
+        client.read_exact(piece).await.expect("the whole reply");
+        if number < 25 {
+            tokio::time::sleep(INTERVAL / 4).await;
+        }
+    }
 }
 
 /// The responsive client is a task on the server's only thread, and a probe wakes it directly. So it always answers before
