@@ -161,11 +161,13 @@ impl Figure {
                 high: turns[turns.len() - 1 - quarter],
             });
         }
-        let ratios =
-            self.round_ratios(ovn_ic_db, |measurement| match self.meaning.more_is_better {
-                true => Some(measurement.value.recip()),
-                false => Some(measurement.value),
-            })?;
+        let ratios = self.round_ratios(ovn_ic_db, |measurement| {
+            if self.meaning.more_is_better {
+                Some(measurement.value.recip())
+            } else {
+                Some(measurement.value)
+            }
+        })?;
         Some(Ratio {
             low: ratios.iter().copied().reduce(f64::min)?,
             high: ratios.iter().copied().reduce(f64::max)?,

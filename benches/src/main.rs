@@ -109,9 +109,12 @@ fn chosen(options: &Options) -> Result<Vec<&'static Scenario>> {
             );
         }
     }
-    let wanted = |scenario: &&Scenario| match options.guard {
-        true => scenario.name == "zones",
-        false => options.only.is_empty() || options.only.iter().any(|name| name == scenario.name),
+    let wanted = |scenario: &&Scenario| {
+        if options.guard {
+            scenario.name == "zones"
+        } else {
+            options.only.is_empty() || options.only.iter().any(|name| name == scenario.name)
+        }
     };
     let named = ON_REQUEST.iter().filter(|_| !options.only.is_empty());
     Ok(ALL.iter().chain(named).filter(wanted).collect())

@@ -160,9 +160,10 @@ pub fn parse_networks(text: &str) -> Result<Vec<IpNet>, String> {
 
 /// Returns a network as people write it: a single host without its length.
 pub fn network_text(network: &IpNet) -> String {
-    match network.prefix_len() == network.max_prefix_len() {
-        true => network.addr().to_string(),
-        false => network.to_string(),
+    if network.prefix_len() == network.max_prefix_len() {
+        network.addr().to_string()
+    } else {
+        network.to_string()
     }
 }
 

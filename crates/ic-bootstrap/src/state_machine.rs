@@ -154,9 +154,10 @@ impl Bootstrap {
                 incoming,
             } => {
                 // An ovsdb-server connects only to the server that it wants to join.
-                let names_us = match report.is_ovn_ic_db {
-                    true => report.leader.as_ref() == Some(&self.own),
-                    false => incoming && !report.is_member(),
+                let names_us = if report.is_ovn_ic_db {
+                    report.leader.as_ref() == Some(&self.own)
+                } else {
+                    incoming && !report.is_member()
                 };
                 self.called |= names_us;
                 if names_us || report.is_member() {

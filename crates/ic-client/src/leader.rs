@@ -36,11 +36,12 @@ const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member withou
 
 /// Returns the likely reasons why servers have closed their connections without a reply.
 pub(super) fn closing_hint<'a>(servers: impl IntoIterator<Item = &'a Address>) -> String {
-    match servers.into_iter().all(crate::remotes::uses_tls) {
-        true => LOCKED_OUT.to_owned(),
-        false => format!(
+    if servers.into_iter().all(crate::remotes::uses_tls) {
+        LOCKED_OUT.to_owned()
+    } else {
+        format!(
             "If the server requires TLS, pass -p, -c and -C, with --host or ssl: addresses. {LOCKED_OUT}"
-        ),
+        )
     }
 }
 

@@ -46,9 +46,10 @@ impl ServerAddresses {
         if let Some(address) = own.first() {
             source::share(address.clone());
         }
-        let transport = match ic_settings::tls_enabled(environment)? {
-            true => Transport::Ssl,
-            false => Transport::Tcp,
+        let transport = if ic_settings::tls_enabled(environment)? {
+            Transport::Ssl
+        } else {
+            Transport::Tcp
         };
         let port = |variable, database: IcDatabase| {
             sources.port(variable, &None, variable, database.default_port())

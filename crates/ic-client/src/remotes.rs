@@ -66,15 +66,14 @@ impl ServerAddresses {
         ServerAddresses::from_environment(|environment| {
             let addresses = ServerAddresses::resolve(flags, environment)?;
             let is_selected = flags.host.is_some() || flags.nb.is_some() || flags.run_dir.is_some();
-            match is_selected {
-                true => Ok(addresses),
-                false => {
-                    let addresses = addresses.with_other_nodes(environment)?;
-                    let addresses = addresses.with_tls_of_rows(flags, environment)?;
-                    let addresses = addresses.with_tls_first(flags, environment)?;
-                    addresses.load_keys(&flags.keys, environment)?;
-                    Ok(addresses)
-                }
+            if is_selected {
+                Ok(addresses)
+            } else {
+                let addresses = addresses.with_other_nodes(environment)?;
+                let addresses = addresses.with_tls_of_rows(flags, environment)?;
+                let addresses = addresses.with_tls_first(flags, environment)?;
+                addresses.load_keys(&flags.keys, environment)?;
+                Ok(addresses)
             }
         })
     }
@@ -245,9 +244,10 @@ pub(super) fn parse_host(host: &str, scheme: &str, port: u16) -> Result<Address,
         .split('%')
         .next()
         .is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
-    let remote = match is_bare_v6 {
-        true => format!("{scheme}:[{host}]:{port}"),
-        false => format!("{scheme}:{host}:{port}"),
+    let remote = if is_bare_v6 {
+        format!("{scheme}:[{host}]:{port}")
+    } else {
+        format!("{scheme}:{host}:{port}")
     };
     remote
         .parse()
@@ -258,9 +258,10 @@ pub(super) fn parse_host(host: &str, scheme: &str, port: u16) -> Result<Address,
 pub(super) fn parse_remotes(flag: &'static str, list: &str) -> Result<Vec<Address>, RemotesError> {
     let remotes = entries(list).map(|remote| parse_remote(flag, remote));
     let remotes: Vec<Address> = remotes.collect::<Result<_, _>>()?;
-    match remotes.is_empty() {
-        true => Err(RemotesError::Empty(flag)),
-        false => Ok(deduplicate(remotes)),
+    if remotes.is_empty() {
+        Err(RemotesError::Empty(flag))
+    } else {
+        Ok(deduplicate(remotes))
     }
 }
 

@@ -27,9 +27,10 @@ pub fn read_results(results: &[Value], waits: usize) -> TransactionOutcome {
         return TransactionOutcome::Changed;
     }
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    TransactionOutcome::Rejected(match details.is_string() {
-        true => format!("{} ({})", text(details), text(tag)),
-        false => text(tag),
+    TransactionOutcome::Rejected(if details.is_string() {
+        format!("{} ({})", text(details), text(tag))
+    } else {
+        text(tag)
     })
 }
 

@@ -43,9 +43,10 @@ impl LoadHistory {
             self.values.pop_back();
         }
         // Minutes without a report, as after the machine was suspended, have no load.
-        let missing = match self.values.is_empty() {
-            true => 0,
-            false => minute.saturating_sub(self.minute.saturating_add(1)),
+        let missing = if self.values.is_empty() {
+            0
+        } else {
+            minute.saturating_sub(self.minute.saturating_add(1))
         };
         for _ in 0..missing.min(MAX_VALUES as u64) {
             self.values.push_back([0.0; SERIES.len()]);

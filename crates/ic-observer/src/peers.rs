@@ -76,9 +76,10 @@ impl Peers {
             // Whole seconds, as each report takes a different time to arrive.
             let difference = difference / 1000 * 1000;
             let convert = |time: &mut Timestamp| {
-                *time = match is_ahead {
-                    true => time.saturating_sub(difference),
-                    false => time.saturating_add(difference),
+                *time = if is_ahead {
+                    time.saturating_sub(difference)
+                } else {
+                    time.saturating_add(difference)
                 }
             };
             for sighting in &mut peer.sightings {

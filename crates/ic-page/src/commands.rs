@@ -16,9 +16,10 @@ pub fn command(at: &str, line: &str) -> Markup {
 
 /// Returns code within a sentence. Only a command of this program has a button: other code is a key or a setting.
 pub fn code(text: &str) -> Markup {
-    match text.starts_with("ovn-ic-db ") {
-        true => html! { span { (words(text)) (button()) } },
-        false => words(text),
+    if text.starts_with("ovn-ic-db ") {
+        html! { span { (words(text)) (button()) } }
+    } else {
+        words(text)
     }
 }
 

@@ -18,9 +18,10 @@ const WHOLE_NAME: usize = 300;
 /// Returns a text as one line, in which invisible characters are visible.
 pub fn visible(text: &str) -> Cow<'_, str> {
     // Most texts are short and plain, and there are thousands of them.
-    match text.len() <= WHOLE_NAME && text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
-        true => Cow::Borrowed(text),
-        false => ovsdb_util::text::line(text),
+    if text.len() <= WHOLE_NAME && text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
+        Cow::Borrowed(text)
+    } else {
+        ovsdb_util::text::line(text)
     }
 }
 
@@ -171,17 +172,19 @@ pub fn age(view: &View, since: Timestamp) -> Markup {
 
 /// Returns how long ago something was, as part of a sentence: `5 h ago`, or `now`.
 pub fn ago(view: &View, since: Timestamp) -> Markup {
-    match view.time.saturating_sub(since) < 1000 {
-        true => time(since, "now"),
-        false => html! { (age(view, since)) " ago" },
+    if view.time.saturating_sub(since) < 1000 {
+        time(since, "now")
+    } else {
+        html! { (age(view, since)) " ago" }
     }
 }
 
 /// Returns a time of the day, with the date if it is another day than the view's.
 pub fn day_time(view: &View, at: Timestamp) -> Markup {
-    let format = match utc(view.time, "%F") == utc(at, "%F") {
-        true => "%H:%M:%S",
-        false => "%-d %b %H:%M",
+    let format = if utc(view.time, "%F") == utc(at, "%F") {
+        "%H:%M:%S"
+    } else {
+        "%-d %b %H:%M"
     };
     time(at, utc(at, format))
 }

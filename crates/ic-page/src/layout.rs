@@ -46,9 +46,10 @@ impl Layout {
 pub fn arrange(groups: &SwitchGroups) -> Layout {
     let zones: usize = groups.groups.values().map(Vec::len).sum();
     let has_cards = zones <= MAX_CARDS;
-    let mut places = match has_cards {
-        true => cards(groups),
-        false => boxes(groups),
+    let mut places = if has_cards {
+        cards(groups)
+    } else {
+        boxes(groups)
     };
     let in_one_row = if has_cards { MAX_IN_ONE_ROW } else { 1 };
     if places.len() > in_one_row {

@@ -81,9 +81,10 @@ impl<'a> Page<'a> {
                 marked: html! { b { (elements::name(&zone.name)) } (marks::marks(findings)) },
             })
         });
-        let flagged = match view.zones.len() <= MAX_DETAILED_ZONES {
-            true => flagged.collect(),
-            false => Vec::new(),
+        let flagged = if view.zones.len() <= MAX_DETAILED_ZONES {
+            flagged.collect()
+        } else {
+            Vec::new()
         };
         Page {
             totals: totals.collect(),

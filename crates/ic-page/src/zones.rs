@@ -62,9 +62,10 @@ impl Render for ZoneTable<'_> {
 /// Returns a zone's place in the page.
 pub fn anchor(zone: &Zone) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-';
-    let name = match zone.name.len() <= 64 && zone.name.chars().all(is_plain) {
-        true => zone.name.as_str(),
-        false => zone.id.get(..8).unwrap_or(&zone.id),
+    let name = if zone.name.len() <= 64 && zone.name.chars().all(is_plain) {
+        zone.name.as_str()
+    } else {
+        zone.id.get(..8).unwrap_or(&zone.id)
     };
     format!("zone-{name}")
 }

@@ -73,10 +73,10 @@ impl Analysis {
                 })
         };
         let survey = &self.survey;
-        match survey.strays.is_empty() && !survey.is_partitioned && self.zones.keys().all(is_sound)
-        {
-            true => Reach::Neighbors,
-            false => Reach::Unproven,
+        if survey.strays.is_empty() && !survey.is_partitioned && self.zones.keys().all(is_sound) {
+            Reach::Neighbors
+        } else {
+            Reach::Unproven
         }
     }
 

@@ -80,16 +80,17 @@ impl Mark {
             seq: self.number as u16,
         };
         let payload = self.payload(MARK);
-        let header = match is_ipv4 {
-            true => etherparse::Icmpv4Header::with_checksum(
+        let header = if is_ipv4 {
+            etherparse::Icmpv4Header::with_checksum(
                 etherparse::Icmpv4Type::EchoRequest(echo),
                 &payload,
             )
             .to_bytes()
-            .to_vec(),
-            false => etherparse::Icmpv6Header::new(etherparse::Icmpv6Type::EchoRequest(echo))
+            .to_vec()
+        } else {
+            etherparse::Icmpv6Header::new(etherparse::Icmpv6Type::EchoRequest(echo))
                 .to_bytes()
-                .to_vec(),
+                .to_vec()
         };
         [header, payload].concat()
     }

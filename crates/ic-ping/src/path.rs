@@ -162,13 +162,16 @@ fn keys(
         Encapsulation::Geneve => (0xff_ffff, 0x7fff),
         Encapsulation::Vxlan => (0xfff, 0x7ff),
     };
-    let key = |key: i64, max: i64| match (1..=max).contains(&key) {
-        true => Ok(key as u32),
-        false => Err(Obstacle::Broken(text!(
-            "the tunnel key {} does not fit {}",
-            key,
-            encapsulation.name()
-        ))),
+    let key = |key: i64, max: i64| {
+        if (1..=max).contains(&key) {
+            Ok(key as u32)
+        } else {
+            Err(Obstacle::Broken(text!(
+                "the tunnel key {} does not fit {}",
+                key,
+                encapsulation.name()
+            )))
+        }
     };
     let switch_key = key(
         all.switch_keys.get(&own.switch).copied().unwrap_or(0),

@@ -84,9 +84,10 @@ fn vswitch(line: Line, own: IpAddr) -> Result<Vswitch, String> {
     if line.has("no-vswitch") {
         return Err("db.sock: no such file".into());
     }
-    let remotes = match line.has("flow-based") {
-        true => vec!["flow"],
-        false => vec!["192.168.2.1", "192.168.2.2"],
+    let remotes = if line.has("flow-based") {
+        vec!["flow"]
+    } else {
+        vec!["192.168.2.1", "192.168.2.2"]
     };
     let tunnels = remotes
         .iter()
@@ -171,12 +172,13 @@ fn ping(line: Line) -> String {
         size,
         line.has("dpdk").then_some("DPDK"),
     );
-    let output = match line.has("json") {
-        true => format!("{:#}", json!(report)["results"]),
-        false => report
+    let output = if line.has("json") {
+        format!("{:#}", json!(report)["results"])
+    } else {
+        report
             .screen()
             .replace("\x1b[2m", "")
-            .replace("\x1b[0m", ""),
+            .replace("\x1b[0m", "")
     };
     let parts = output
         .split("\n\n")

@@ -102,9 +102,10 @@ impl Config {
 
     /// Reads the file of this machine's node. Returns `None` if none has a setting.
     fn of_node() -> anyhow::Result<Option<Config>> {
-        let paths = match Path::new(PACKAGE_MARKER).exists() {
-            true => &[PACKAGE_FILE][..],
-            false => &[DOCKER_FILE, PACKAGE_FILE],
+        let paths = if Path::new(PACKAGE_MARKER).exists() {
+            &[PACKAGE_FILE][..]
+        } else {
+            &[DOCKER_FILE, PACKAGE_FILE]
         };
         let path = paths
             .iter()

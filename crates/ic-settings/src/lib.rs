@@ -324,9 +324,10 @@ fn http_names(sources: &Sources<'_>) -> Result<Vec<String>, SettingError> {
         let mut letters = name.chars();
         letters.all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
     };
-    match names.iter().all(is_name) {
-        true => Ok(names),
-        false => Err(given.reject("must be host names without ports, separated by commas")),
+    if names.iter().all(is_name) {
+        Ok(names)
+    } else {
+        Err(given.reject("must be host names without ports, separated by commas"))
     }
 }
 

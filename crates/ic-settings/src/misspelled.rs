@@ -73,14 +73,11 @@ fn intended(name: &str) -> Option<&'static str> {
             return Some(0);
         }
         let typos = strsim::damerau_levenshtein(known, name);
-        let is_near = match has_prefix {
-            true => typos <= MAX_TYPOS && typos * 3 <= known.len(),
+        let is_near = if has_prefix {
+            typos <= MAX_TYPOS && typos * 3 <= known.len()
+        } else {
             // One other letter is often another word, as in `ENABLE_SSH` and `OVS_RUNDIR`.
-            false => {
-                typos == 1
-                    && known.len() >= MIN_TYPO_LENGTH
-                    && strsim::hamming(known, name) != Ok(1)
-            }
+            typos == 1 && known.len() >= MIN_TYPO_LENGTH && strsim::hamming(known, name) != Ok(1)
         };
         is_near.then_some(typos)
     };

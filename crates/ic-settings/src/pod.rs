@@ -70,9 +70,10 @@ fn name(given: Given, max_length: usize, also_allowed: &str) -> Result<String, S
             .value
             .split('.')
             .all(|part| !part.is_empty() && !part.starts_with('-') && !part.ends_with('-'));
-    match is_valid {
-        true => Ok(given.value),
-        false => Err(given.reject("is not a valid Kubernetes name")),
+    if is_valid {
+        Ok(given.value)
+    } else {
+        Err(given.reject("is not a valid Kubernetes name"))
     }
 }
 
@@ -89,9 +90,10 @@ fn api(sources: &Sources<'_>) -> Result<Option<String>, SettingError> {
         return Ok(Some(format!("[{}]:{port}", host.value)));
     }
     let is_valid = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
-    match host.value.chars().all(is_valid) {
-        true => Ok(Some(format!("{}:{port}", host.value))),
-        false => Err(host.reject("is neither an IP address nor a host name")),
+    if host.value.chars().all(is_valid) {
+        Ok(Some(format!("{}:{port}", host.value)))
+    } else {
+        Err(host.reject("is neither an IP address nor a host name"))
     }
 }
 

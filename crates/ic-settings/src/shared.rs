@@ -29,12 +29,13 @@ impl Settings {
             add("OVN_IC_DB_RAFT_TLS", &tls.cluster);
         }
         let is_numbered = matches!(self.transit_switches, DesiredSwitches::Number { .. });
-        match given
+        if given
             .iter()
             .any(|it| it.name == "TS_NUM" && it.source.is_some())
         {
-            true => add("ENABLE_OVN_LEADER_CHECK", &is_numbered),
-            false => add("TS_NUM", &"unset"),
+            add("ENABLE_OVN_LEADER_CHECK", &is_numbered)
+        } else {
+            add("TS_NUM", &"unset")
         }
         match &self.transit_switches {
             DesiredSwitches::Number { count, families } => {

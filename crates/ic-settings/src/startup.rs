@@ -85,9 +85,10 @@ impl StartupSettings {
     pub fn log(&self) {
         let assignment = |it: &Setting| Some(format!("{}={}", it.source.as_ref()?, it.value));
         let given = Vec::from_iter(self.settings.iter().filter_map(assignment));
-        match given.is_empty() {
-            true => tracing::info!("{LOG_PREFIX}only defaults"),
-            false => tracing::info!("{LOG_PREFIX}{}", given.join(" ")),
+        if given.is_empty() {
+            tracing::info!("{LOG_PREFIX}only defaults")
+        } else {
+            tracing::info!("{LOG_PREFIX}{}", given.join(" "))
         }
         for warning in &self.warnings {
             tracing::warn!("{warning}");

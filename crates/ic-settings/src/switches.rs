@@ -76,9 +76,10 @@ fn subnets(given: &Given) -> Result<String, SettingError> {
             return Err(given.reject("has two subnets of one family"));
         }
     }
-    match parts.is_empty() {
-        true => Err(given.reject("has no subnet")),
-        false => Ok(parts.join(",")),
+    if parts.is_empty() {
+        Err(given.reject("has no subnet"))
+    } else {
+        Ok(parts.join(","))
     }
 }
 

@@ -92,9 +92,10 @@ impl TlsSettings {
         }
         Ok(Some(TlsSettings {
             files: files(&flags.keys, sources.environment)?,
-            plaintext: match refuses_plaintext {
-                true => Plaintext::Refuse,
-                false => Plaintext::Allow,
+            plaintext: if refuses_plaintext {
+                Plaintext::Refuse
+            } else {
+                Plaintext::Allow
             },
             cluster: in_cluster.unwrap_or(true),
             is_cluster_set: in_cluster.is_some(),

@@ -19,12 +19,13 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
         0 => String::new(),
         count => format!(" {count} accepted."),
     };
-    let summary = match is_complete {
-        true => summary(view),
-        false => format!(
+    let summary = if is_complete {
+        summary(view)
+    } else {
+        format!(
             "The state of the zones is unknown, because a check inside them failed. The other checks show {}",
             summary(view).replacen("No ", "no ", 1)
-        ),
+        )
     };
     write_paragraph(&mut out, &(summary + &accepted), BOLD);
     write_findings(&mut out, &Vec::from_iter(&view.findings), view.time, true);

@@ -92,9 +92,10 @@ fn rules(guard: &GuardView) -> Table {
             Some(rule) => {
                 let switches: Vec<String> = rule.switches.iter().map(|it| name(it)).collect();
                 row.push(hosts(&rule.hosts));
-                row.push(match rule.prefixes.is_empty() {
-                    true => Cell::new("all but other zones'"),
-                    false => Cell::list(rule.prefixes.clone(), 0),
+                row.push(if rule.prefixes.is_empty() {
+                    Cell::new("all but other zones'")
+                } else {
+                    Cell::list(rule.prefixes.clone(), 0)
                 });
                 row.push(Cell::new(switches.join(", ")));
                 if let Some(limit) = rule.max_prefixes {

@@ -68,9 +68,10 @@ fn replace(text: &str, names: &[(String, String)]) -> String {
 
 /// Encloses a text with right-to-left letters in marks that keep it from moving the text around it.
 fn isolate(text: &str) -> String {
-    match text.contains(is_right_to_left) {
-        true => format!("{BEGIN}{text}{END}"),
-        false => text.to_owned(),
+    if text.contains(is_right_to_left) {
+        format!("{BEGIN}{text}{END}")
+    } else {
+        text.to_owned()
     }
 }
 

@@ -36,9 +36,10 @@ pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> 
         (false, Connection::Gone { .. }) if !zone.may_be_running() => "It would be removed",
         (false, _) => "--force would remove it",
     };
-    let mut out = match rows.is_empty() {
-        true => paragraph(&format!("{state}. {removal}. Nothing belongs to it.")),
-        false => paragraph(&format!("{state}. {removal}, with")),
+    let mut out = if rows.is_empty() {
+        paragraph(&format!("{state}. {removal}. Nothing belongs to it."))
+    } else {
+        paragraph(&format!("{state}. {removal}, with"))
     };
     Table::of(&["", ""], rows.into_iter()).write(&mut out);
     let mut end = String::new();
@@ -94,9 +95,10 @@ pub fn zone_removal_refusal(view: &View, zone: &str) -> String {
         Platform::Incus | Platform::Ovn => "",
     };
     // With twins, that setting would delete the rows of both clusters.
-    let how = match found.is_some_and(|zone| zone.writers.len() > 1) {
-        true => " (several clusters have this name: see ovn-ic-db doctor)",
-        false => how,
+    let how = if found.is_some_and(|zone| zone.writers.len() > 1) {
+        " (several clusters have this name: see ovn-ic-db doctor)"
+    } else {
+        how
     };
     paragraph(&format!(
         "{state}: stop its ovn-ic first{how}, or add --force. Nothing has been changed."

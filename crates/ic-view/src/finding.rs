@@ -131,9 +131,10 @@ pub fn fingerprint(issue: &Issue) -> Vec<String> {
     }
     hashes.extend(issue.details.iter().map(|detail| hash(["detail", detail])));
     let hashes: Vec<String> = hashes.iter().map(|hash| format!("{hash:08x}")).collect();
-    match hashes.len() <= MAX_HASHES {
-        true => hashes,
-        false => vec![format!("{:08x}", hash([hashes.concat().as_str()]))],
+    if hashes.len() <= MAX_HASHES {
+        hashes
+    } else {
+        vec![format!("{:08x}", hash([hashes.concat().as_str()]))]
     }
 }
 

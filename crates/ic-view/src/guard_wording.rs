@@ -46,13 +46,14 @@ pub fn names(zones: &[String]) -> Text {
 
 /// Returns why a route of a zone is withheld, and which zones learn it nevertheless.
 pub fn reason_in(zone: &GuardedZone, route: &WithheldRoute) -> Text {
-    match zone.seen_by.is_empty() {
-        true => reason(route),
-        false => text!(
+    if zone.seen_by.is_empty() {
+        reason(route)
+    } else {
+        text!(
             "{}; not withheld from {}",
             reason(route),
             names(&zone.seen_by)
-        ),
+        )
     }
 }
 
@@ -77,9 +78,10 @@ pub fn unnamed(zone: &GuardedZone) -> Option<String> {
     } else {
         " more"
     };
-    let why = match unnamed <= zone.above_limit {
-        true => " above its limit",
-        false => "",
+    let why = if unnamed <= zone.above_limit {
+        " above its limit"
+    } else {
+        ""
     };
     (unnamed > 0).then(|| format!("{}{more}{why}", count(unnamed as u64)))
 }

@@ -21,9 +21,12 @@ pub fn learned<'a>(view: &'a View, zone: &Zone) -> Vec<Learned<'a>> {
         .filter_map(|from| {
             let is_learned = |subnet: &&Subnet| {
                 let mut switches = subnet.switches.iter();
-                switches.any(|switch| match subnet.network.contains(':') {
-                    true => has_ipv6_on(zone, switch) && has_ipv6_on(from, switch),
-                    false => zone.ports.iter().any(|port| port.switch == *switch),
+                switches.any(|switch| {
+                    if subnet.network.contains(':') {
+                        has_ipv6_on(zone, switch) && has_ipv6_on(from, switch)
+                    } else {
+                        zone.ports.iter().any(|port| port.switch == *switch)
+                    }
                 })
             };
             let subnets = from.subnets.iter();

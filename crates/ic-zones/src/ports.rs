@@ -28,9 +28,10 @@ impl Evidence {
         if let Some(port) = all.ports_of(zone).next() {
             return self.gateway_of(port).err().map(|it| *it);
         }
-        let what = match all.gateways.iter().any(|it| it.zone == zone) {
-            true => "no router has a port on a transit switch",
-            false => "no node is a gateway",
+        let what = if all.gateways.iter().any(|it| it.zone == zone) {
+            "no router has a port on a transit switch"
+        } else {
+            "no node is a gateway"
         };
         let remedy = text!("Run `ovn-ic-db doctor` for the commands that connect the zone.");
         Some(Fault::new(Kind::NoGateway, zone, what.into(), remedy))

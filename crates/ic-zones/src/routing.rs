@@ -78,9 +78,10 @@ impl Router {
     fn lookup(&self, table: &str, source: Option<IpAddr>, target: IpNet) -> Option<Vec<&Route>> {
         let routes = self.routes.iter().filter(|it| {
             (it.table == table || (it.is_learned && it.table.is_empty()))
-                && match it.is_by_source {
-                    true => source.is_some_and(|source| it.prefix.contains(&source)),
-                    false => it.prefix.contains(&target),
+                && if it.is_by_source {
+                    source.is_some_and(|source| it.prefix.contains(&source))
+                } else {
+                    it.prefix.contains(&target)
                 }
         });
         let rank = |it: &Route| {

@@ -233,9 +233,10 @@ fn conclude_path(trace: &mut Trace, probe: &Probe, journey: &Journey, are_zones:
             .journeys
             .iter()
             .all(|it| family(it) == family(journey));
-    let limit = match is_one_of_two {
-        true => text!(", for {} only", family(journey)),
-        false => Text::new(),
+    let limit = if is_one_of_two {
+        text!(", for {} only", family(journey))
+    } else {
+        Text::new()
     };
     trace.conclude(
         Answer::Path,

@@ -102,11 +102,10 @@ impl<'t> Runs<'t> {
                     || why.contains("expecting port group name")
             });
         if let Some((flow, why)) = unread.into_iter().min() {
-            let cause = match why.starts_with("actions") {
-                true => "it may be from a different OVN release than the zone runs",
-                false => {
-                    "an ACL or a policy has an invalid match, or ovn-trace is older than the zone's OVN"
-                }
+            let cause = if why.starts_with("actions") {
+                "it may be from a different OVN release than the zone runs"
+            } else {
+                "an ACL or a policy has an invalid match, or ovn-trace is older than the zone's OVN"
             };
             return Err(io::Error::other(format!(
                 "{flow:.200}: parsing {why:.200}; {cause}"

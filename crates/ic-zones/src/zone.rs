@@ -217,9 +217,10 @@ impl Zone {
 
     /// Returns what manages the zone.
     pub(crate) fn platform(&self) -> Platform {
-        match self.routers.iter().any(|it| it.is_of_kube_ovn) {
-            true => Platform::KubeOvn,
-            false => Platform::Ovn,
+        if self.routers.iter().any(|it| it.is_of_kube_ovn) {
+            Platform::KubeOvn
+        } else {
+            Platform::Ovn
         }
     }
 

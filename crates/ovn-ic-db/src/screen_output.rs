@@ -10,9 +10,10 @@ use serde::Serialize;
 /// Prints a text. Removes its colours unless the output is a terminal and `NO_COLOR` is not set
 /// (<https://no-color.org>).
 pub fn print_screen(text: &str) -> ExitCode {
-    let choice = match has_colours() {
-        true => anstream::ColorChoice::Always,
-        false => anstream::ColorChoice::Never,
+    let choice = if has_colours() {
+        anstream::ColorChoice::Always
+    } else {
+        anstream::ColorChoice::Never
     };
     let mut out = anstream::AutoStream::new(std::io::stdout(), choice);
     program::printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))

@@ -93,9 +93,10 @@ impl Configurator {
         if !matches!(self.source, ConfigSource::File(_)) {
             return Err("Configuration file was not specified on command line".to_owned());
         }
-        match self.configure(Configuration::default()).await {
-            true => Ok(()),
-            false => Err("Configuration failed.  See the log file for details.".to_owned()),
+        if self.configure(Configuration::default()).await {
+            Ok(())
+        } else {
+            Err("Configuration failed.  See the log file for details.".to_owned())
         }
     }
 
@@ -364,9 +365,10 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     let file = std::fs::File::open(path)?;
     let mut text = Vec::new();
     file.take(MAX_SIZE as u64 + 1).read_to_end(&mut text)?;
-    match text.len() > MAX_SIZE {
-        true => Err(io::Error::from(io::ErrorKind::FileTooLarge)),
-        false => Ok(text),
+    if text.len() > MAX_SIZE {
+        Err(io::Error::from(io::ErrorKind::FileTooLarge))
+    } else {
+        Ok(text)
     }
 }
 

@@ -91,9 +91,10 @@ fn start(
     if let (ProcessRole::Called, Some(role)) = (options.process_role, next)
         && options.detach
     {
-        return Ok(match background::start_detached(&arguments, role)? {
-            true => ExitCode::SUCCESS,
-            false => ExitCode::FAILURE,
+        return Ok(if background::start_detached(&arguments, role)? {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::FAILURE
         });
     }
     // A worker with a monitor stays in the session of the monitor.
@@ -242,9 +243,12 @@ fn open_resources(
     paths: &Paths,
     keys: SharedTls,
 ) -> anyhow::Result<ServerResources> {
-    let create = |path: &PathBuf| match options.overwrite_pid_file {
-        true => PidFile::overwrite(path),
-        false => PidFile::create(path),
+    let create = |path: &PathBuf| {
+        if options.overwrite_pid_file {
+            PidFile::overwrite(path)
+        } else {
+            PidFile::create(path)
+        }
     };
     let pid_file = paths.pid_file.as_ref().map(create).transpose()?;
     let unix = |path: &PathBuf| Listener::open(&Remote::Unix(path.clone()));

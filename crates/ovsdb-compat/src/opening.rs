@@ -205,9 +205,10 @@ impl Opener {
     /// If the configuration of a backup is incomplete.
     pub fn set_standby(&self, name: &str, config: &DatabaseConfig) -> Result<(), String> {
         let wanted = (config.model == Some(ServiceModel::ActiveBackup)).then(|| {
-            let role = match config.backup {
-                true => BackupRole::Backup,
-                false => BackupRole::Active,
+            let role = if config.backup {
+                BackupRole::Backup
+            } else {
+                BackupRole::Active
             };
             let source = config.source.as_ref().map(|source| ActiveServer {
                 settings: self.settings(source),
@@ -290,9 +291,10 @@ fn torn_message(given: &str, torn: &TornRecord, path: &Path) -> String {
     let message = format!("syntax error: {given}: parse error at offset {offset} in header line");
     let line = start.split(|byte| *byte == b'\n').next().unwrap_or(&[]);
     let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !b"\"\\".contains(byte);
-    match (1..=MAX_QUOTED_LINE).contains(&line.len()) && line.iter().all(is_plain) {
-        true => format!("{message} \"{}\"", String::from_utf8_lossy(line)),
-        false => message,
+    if (1..=MAX_QUOTED_LINE).contains(&line.len()) && line.iter().all(is_plain) {
+        format!("{message} \"{}\"", String::from_utf8_lossy(line))
+    } else {
+        message
     }
 }
 
@@ -307,11 +309,12 @@ fn read_start(path: &Path, offset: u64) -> io::Result<Vec<u8>> {
 }
 
 fn check_name(name: &str) -> Result<(), String> {
-    match name.starts_with('_') {
-        true => Err(format!(
+    if name.starts_with('_') {
+        Err(format!(
             "ovsdb error: {name}: names beginning with \"_\" are reserved"
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

@@ -104,9 +104,10 @@ impl PidFile {
         if !std::fs::symlink_metadata(&temporary).is_ok_and(|found| id_of(&found) == id) {
             return Err(starting());
         }
-        let free = match overwrite {
-            true => Ok(()),
-            false => remove_stale(path, &held),
+        let free = if overwrite {
+            Ok(())
+        } else {
+            remove_stale(path, &held)
         };
         let written = free.and_then(|()| {
             file.set_len(0).map_err(failed("truncate"))?;

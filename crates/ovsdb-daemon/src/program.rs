@@ -41,9 +41,10 @@ pub fn printed(written: std::io::Result<()>) -> ExitCode {
 /// Returns the program's exit status: a failure if some output could not be written, otherwise `status`.
 pub fn end(status: ExitCode) -> ExitCode {
     crate::logging::flush();
-    match OUTPUT_FAILED.load(Ordering::Relaxed) && status == ExitCode::SUCCESS {
-        true => ExitCode::FAILURE,
-        false => status,
+    if OUTPUT_FAILED.load(Ordering::Relaxed) && status == ExitCode::SUCCESS {
+        ExitCode::FAILURE
+    } else {
+        status
     }
 }
 

@@ -150,9 +150,10 @@ impl RemoteReconciler {
             }
             state.logged_errors.clone_from(&errors);
         }
-        match errors.is_empty() {
-            true => Ok(()),
-            false => Err(errors.join("\n")),
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(errors.join("\n"))
         }
     }
 
@@ -222,9 +223,10 @@ impl RemoteReconciler {
             change.as_mut().enable();
             // The errors are in the log.
             let _ = self.reconcile().await;
-            match self.has_failed() {
-                true => drop(tokio::time::timeout(RETRY_INTERVAL, change).await),
-                false => change.await,
+            if self.has_failed() {
+                drop(tokio::time::timeout(RETRY_INTERVAL, change).await)
+            } else {
+                change.await
             }
             tokio::time::sleep(MIN_RECONCILE_INTERVAL).await;
         }

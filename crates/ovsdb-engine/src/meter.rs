@@ -106,9 +106,10 @@ impl<'a> Meter<'a> {
 /// Returns the length of a large value as JSON, and 0 for others. A single value can be as large as a message.
 #[inline]
 pub(crate) fn large_text_size(value: &Datum) -> usize {
-    match value.heap_size() >= LARGE_VALUE {
-        true => value.text_size(),
-        false => 0,
+    if value.heap_size() >= LARGE_VALUE {
+        value.text_size()
+    } else {
+        0
     }
 }
 

@@ -123,9 +123,10 @@ impl RbacRole {
     }
 
     fn require(&self, allowed: bool, what: impl FnOnce() -> String) -> Result<(), Error> {
-        match allowed {
-            true => Ok(()),
-            false => Err(self.error(&what())),
+        if allowed {
+            Ok(())
+        } else {
+            Err(self.error(&what()))
         }
     }
 

@@ -193,9 +193,10 @@ impl Table {
     }
 
     pub(crate) fn set_weak_reference(&mut self, reference: WeakReference, exists: bool) {
-        match exists {
-            true => self.weak.insert(reference),
-            false => self.weak.remove(&reference),
+        if exists {
+            self.weak.insert(reference)
+        } else {
+            self.weak.remove(&reference)
         };
     }
 }

@@ -49,9 +49,10 @@ impl Transaction {
 
     /// Returns an upper bound of the number of [`awaited_rows`](Self::awaited_rows) that a blocked execution needs.
     pub fn awaited_count(&self) -> usize {
-        match self.may_block() {
-            true => self.operations_to_last_wait().len() + self.schema.tables.len(),
-            false => 0,
+        if self.may_block() {
+            self.operations_to_last_wait().len() + self.schema.tables.len()
+        } else {
+            0
         }
     }
 

@@ -81,9 +81,10 @@ impl RecordWriter {
                 let began = Instant::now();
                 self.file.sync_data().map_err(failed)?;
                 self.synced = self.written;
-                self.sync_size = match began.elapsed() < SLOW_SYNC {
-                    true => SYNC_SIZE,
-                    false => SMALL_SYNC_SIZE,
+                self.sync_size = if began.elapsed() < SLOW_SYNC {
+                    SYNC_SIZE
+                } else {
+                    SMALL_SYNC_SIZE
                 };
             }
             bytes = rest;

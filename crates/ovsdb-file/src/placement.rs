@@ -79,12 +79,11 @@ impl Placement {
             if (has_lock || name != path) && !fs.exists(&name).map_err(failed)? {
                 return Ok((name, Replace::No));
             }
-            name = match name == path && self.name != path {
-                true => self.name.clone(),
-                false => {
-                    number += 1;
-                    with_suffix(path, &format!(".displaced-{number}"))
-                }
+            name = if name == path && self.name != path {
+                self.name.clone()
+            } else {
+                number += 1;
+                with_suffix(path, &format!(".displaced-{number}"))
             };
         }
     }

@@ -162,9 +162,10 @@ impl RecordBuffer {
     }
 
     fn finish_record(&mut self) {
-        match self.is_acknowledged_early || (self.follows_sync && self.records == 0) {
-            true => self.text.extend_from_slice(MARK),
-            false => self.text.push(b'\n'),
+        if self.is_acknowledged_early || (self.follows_sync && self.records == 0) {
+            self.text.extend_from_slice(MARK)
+        } else {
+            self.text.push(b'\n')
         }
         self.push_header();
         if self.text.len() > self.output.len().max(MAX_RETAINED_CAPACITY) {

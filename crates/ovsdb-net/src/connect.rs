@@ -100,9 +100,12 @@ pub async fn connect_from(
             port,
         } => (transport, host, port),
     };
-    let timed_out = |_| match names::addresses(host).is_empty() {
-        true => names::unresolved(host),
-        false => io::ErrorKind::TimedOut.into(),
+    let timed_out = |_| {
+        if names::addresses(host).is_empty() {
+            names::unresolved(host)
+        } else {
+            io::ErrorKind::TimedOut.into()
+        }
     };
     let stream = timeout(timeouts.connect, connect_tcp(source, host, *port));
     let stream = stream.await.map_err(timed_out)??;

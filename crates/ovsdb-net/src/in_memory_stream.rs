@@ -112,9 +112,10 @@ impl InMemoryStream {
                 outgoing.writer = Some(context.waker().clone());
             }
         }
-        match ready.is_empty() {
-            true => Poll::Pending,
-            false => Poll::Ready(ready),
+        if ready.is_empty() {
+            Poll::Pending
+        } else {
+            Poll::Ready(ready)
         }
     }
 

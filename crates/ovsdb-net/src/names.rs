@@ -103,14 +103,16 @@ pub async fn resolve(host: &Host) -> io::Result<Vec<IpAddr>> {
     let mut entry = refresh(name, MAX_AGE_TO_CONNECT).ok_or_else(|| unresolved(host))?;
     let is_known = !entry.borrow().addresses.is_empty();
     let looked_up = async { drop(entry.wait_for(|answer| !answer.is_pending).await) };
-    match is_known {
-        true => drop(tokio::time::timeout(MAX_REFRESH_WAIT, looked_up).await),
-        false => looked_up.await,
+    if is_known {
+        drop(tokio::time::timeout(MAX_REFRESH_WAIT, looked_up).await)
+    } else {
+        looked_up.await
     }
     let addresses = entry.borrow().addresses.clone();
-    match addresses.is_empty() {
-        true => Err(unresolved(host)),
-        false => Ok(addresses),
+    if addresses.is_empty() {
+        Err(unresolved(host))
+    } else {
+        Ok(addresses)
     }
 }
 

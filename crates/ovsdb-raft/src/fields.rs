@@ -51,9 +51,10 @@ pub(crate) fn required_uuid(members: &Members<'_>, name: &'static str) -> Uuid {
 fn to_uuid(members: &Members<'_>, name: &'static str, json: Json<'_>) -> Option<Uuid> {
     let uuid = json.string().and_then(|text| atom::parse_uuid(&text));
     if uuid.is_none() {
-        members.fail(match members.quotes_values() {
-            true => format!("{name} is not a valid UUID"),
-            false => format!("'{name}' is not a UUID"),
+        members.fail(if members.quotes_values() {
+            format!("{name} is not a valid UUID")
+        } else {
+            format!("'{name}' is not a UUID")
         });
     }
     uuid
@@ -141,9 +142,10 @@ fn parse_servers(members: &Members<'_>, json: Json<'_>) -> Result<Servers, Error
     for (name, address) in json.members() {
         let name = name.string().unwrap_or_default();
         let Some(server) = atom::parse_uuid(&name) else {
-            let subject = match members.quotes_values() {
-                true => &*name,
-                false => "a server's id",
+            let subject = if members.quotes_values() {
+                &*name
+            } else {
+                "a server's id"
             };
             return Err(members.error_in(json, format!("{subject} is not a UUID")));
         };

@@ -143,9 +143,10 @@ impl Database {
             head: version.clone(),
             epoch: 0,
             blocked: Blocked::default(),
-            site: match commit_log.is_replicated() {
-                true => ExecutionSite::Unknown,
-                false => ExecutionSite::Local,
+            site: if commit_log.is_replicated() {
+                ExecutionSite::Unknown
+            } else {
+                ExecutionSite::Local
             },
             term: 0,
             converting: false,

@@ -231,9 +231,10 @@ impl Mailbox {
     pub(crate) fn woken(&self) -> impl Future<Output = ()> {
         std::future::poll_fn(|context| {
             self.waiter.register(context.waker());
-            match self.has_flags() {
-                true => Poll::Ready(()),
-                false => Poll::Pending,
+            if self.has_flags() {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
             }
         })
     }

@@ -89,9 +89,12 @@ impl RowStats {
 
 fn atoms(schema: &TableSchema, row: &Row) -> usize {
     let columns = schema.columns.iter().zip(row.columns());
-    let numbers = columns.map(|(column, value)| match column.column_type.is_map() {
-        true => 2 * value.len(),
-        false => value.len(),
+    let numbers = columns.map(|(column, value)| {
+        if column.column_type.is_map() {
+            2 * value.len()
+        } else {
+            value.len()
+        }
     });
     numbers.sum()
 }

@@ -151,9 +151,10 @@ impl Outbox {
     /// Returns a copy of the bytes that were appended since the last call, if recording was on. `on` is whether
     /// to record from now on.
     pub fn record_appended(&mut self, on: bool) -> Vec<u8> {
-        match on {
-            true => self.recorded.replace(Vec::new()).unwrap_or_default(),
-            false => self.recorded.take().unwrap_or_default(),
+        if on {
+            self.recorded.replace(Vec::new()).unwrap_or_default()
+        } else {
+            self.recorded.take().unwrap_or_default()
         }
     }
 

@@ -37,9 +37,10 @@ impl Default for TableLog {
 impl TableLog {
     pub fn set(&self, table: &str, logged: bool) {
         let mut tables = self.tables.lock();
-        match logged {
-            true => tables.insert(table.to_owned()),
-            false => tables.remove(table),
+        if logged {
+            tables.insert(table.to_owned())
+        } else {
+            tables.remove(table)
         };
         self.any.store(!tables.is_empty(), Ordering::Relaxed);
     }

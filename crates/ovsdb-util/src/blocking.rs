@@ -37,9 +37,10 @@ impl TimeSlice {
 
 /// Does work on `bytes` bytes. If that is long, other tasks continue meanwhile.
 pub fn block_if_large<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    match bytes >= MIN_BLOCKING_BYTES {
-        true => run_blocking(work),
-        false => work(),
+    if bytes >= MIN_BLOCKING_BYTES {
+        run_blocking(work)
+    } else {
+        work()
     }
 }
 

@@ -149,9 +149,10 @@ fn between(before: &str, text: &Option<String>, after: &str) -> String {
 
 /// Returns the first [`MAX_TEXT`] bytes of a longer text, and any other text as it is.
 pub(crate) fn shortened(text: String) -> String {
-    match text.len() > MAX_TEXT {
-        true => format!("{}...", &text[..text.floor_char_boundary(MAX_TEXT)]),
-        false => text,
+    if text.len() > MAX_TEXT {
+        format!("{}...", &text[..text.floor_char_boundary(MAX_TEXT)])
+    } else {
+        text
     }
 }
 

@@ -137,9 +137,10 @@ impl<'a> Members<'a> {
 
     /// Returns a syntax error about the object or a value in it, without recording it.
     pub fn error_in(&self, json: Json<'_>, details: impl Into<String>) -> Error {
-        match self.quotes_values() {
-            true => Error::syntax(json, details),
-            false => Error::new(Tag::SyntaxError, details),
+        if self.quotes_values() {
+            Error::syntax(json, details)
+        } else {
+            Error::new(Tag::SyntaxError, details)
         }
     }
 

@@ -90,9 +90,10 @@ impl State {
             self.servers
                 .insert(pod.name().to_owned(), pod.start(plane)?);
         }
-        let phase = match self.servers.contains_key(pod.name()) {
-            true => "Running",
-            false => "Pending",
+        let phase = if self.servers.contains_key(pod.name()) {
+            "Running"
+        } else {
+            "Pending"
         };
         if ready != pod.is_ready() || pod.0["status"]["phase"] != phase {
             let ready = json!({"type": "Ready", "status": if ready { "True" } else { "False" }});

@@ -100,9 +100,10 @@ pub fn short_probes(run: &mut Run<'_>) -> Result<()> {
             }
             let connections = zones as f64 + (fleet.ended - before) as f64;
             Ok(
-                match fleet.run_until_current(Instant::now() + trial.deadline)? {
-                    true => Measurement::new(connections),
-                    false => Measurement::unfinished(),
+                if fleet.run_until_current(Instant::now() + trial.deadline)? {
+                    Measurement::new(connections)
+                } else {
+                    Measurement::unfinished()
                 },
             )
         })?;
@@ -162,9 +163,10 @@ impl Trial {
         for zone in 0..self.zones.min(ROUTES_IN_OUTAGE) {
             self.fleet.advertise(zone)?;
         }
-        Ok(match self.fleet.run_until_current(begun + self.deadline)? {
-            true => self.with_back_off(begun.elapsed()),
-            false => Measurement::unfinished(),
+        Ok(if self.fleet.run_until_current(begun + self.deadline)? {
+            self.with_back_off(begun.elapsed())
+        } else {
+            Measurement::unfinished()
         })
     }
 

@@ -201,9 +201,10 @@ impl Fleet {
         }
         // Silence is judged at a time before the poll, so that this program's own delays do not count as a server's.
         let now = Instant::now();
-        let wait = match self.readable.is_empty() {
-            true => wake.saturating_duration_since(now),
-            false => Duration::ZERO,
+        let wait = if self.readable.is_empty() {
+            wake.saturating_duration_since(now)
+        } else {
+            Duration::ZERO
         };
         match self.poll.poll(&mut self.events, Some(wait)) {
             Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),

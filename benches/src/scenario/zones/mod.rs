@@ -68,18 +68,20 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
         trial = Trial::start(run, zones, nodes)?;
         is_current = trial.gentle_start(ROUTES_PER_ZONE)?;
     }
-    let new_route = match is_current {
-        true => trial.new_routes(run.zones.new_routes)?,
-        false => Measurement::unfinished().remark("not even a gentle start made all zones current"),
+    let new_route = if is_current {
+        trial.new_routes(run.zones.new_routes)?
+    } else {
+        Measurement::unfinished().remark("not even a gentle start made all zones current")
     };
     let beside_twin = match run.programs.compares_guard && zones > 1 {
         true if new_route.is_finished() => Some(trial.beside_twin(run.zones.new_routes)?),
         true => Some(Measurement::unfinished()),
         false => None,
     };
-    let (recovery, bytes) = match beside_twin.as_ref().unwrap_or(&new_route).is_finished() {
-        true => trial.death()?,
-        false => (Measurement::unfinished(), Measurement::unfinished()),
+    let (recovery, bytes) = if beside_twin.as_ref().unwrap_or(&new_route).is_finished() {
+        trial.death()?
+    } else {
+        (Measurement::unfinished(), Measurement::unfinished())
     };
     trial.note_peaks()?;
     let mut memory = Measurement::new(trial.peaks.iter().sum::<u64>() as f64 / MIB);
@@ -125,9 +127,10 @@ fn synced_routes(run: &Run<'_>, zones: usize) -> Result<Measurement> {
     let cluster = Cluster::start(run.programs, role, &run.dir, 1, 1, run.unix)?;
     let mut trial = Trial::new(cluster, zones, run.zones.deadline, false)?;
     trial.fleet.asks_for_sync = !is_ovn_ic_db;
-    match trial.gentle_start(ROUTES_PER_ZONE)? {
-        true => trial.new_routes(run.zones.new_routes),
-        false => Ok(Measurement::unfinished()),
+    if trial.gentle_start(ROUTES_PER_ZONE)? {
+        trial.new_routes(run.zones.new_routes)
+    } else {
+        Ok(Measurement::unfinished())
     }
 }
 
@@ -259,9 +262,10 @@ impl Trial {
         let twin = guard::Twin::start(&self.cluster.endpoint(self.cluster.leader()?))?;
         let measured = self.new_routes(count)?;
         let refused = twin.stop()?;
-        Ok(match measured.is_finished() {
-            true => measured.remark(format!("the twin was refused {refused} times")),
-            false => measured,
+        Ok(if measured.is_finished() {
+            measured.remark(format!("the twin was refused {refused} times"))
+        } else {
+            measured
         })
     }
 
@@ -288,9 +292,10 @@ impl Trial {
                 "{at_leader} of {zones} zones were connected to the leader's own port"
             ));
         }
-        let bytes = match time.is_finished() {
-            true => Measurement::new((self.fleet.received - before) as f64 / MIB),
-            false => Measurement::unfinished(),
+        let bytes = if time.is_finished() {
+            Measurement::new((self.fleet.received - before) as f64 / MIB)
+        } else {
+            Measurement::unfinished()
         };
         Ok((time, bytes))
     }

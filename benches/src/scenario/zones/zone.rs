@@ -102,9 +102,10 @@ impl Zone {
             self.last_transaction = transaction;
         } else if contains(text, "\"update2\"") {
             if self.is_deposed(text)? {
-                return Ok(Some(match self.monitoring {
-                    true => End::Deposed,
-                    false => End::Unsuitable,
+                return Ok(Some(if self.monitoring {
+                    End::Deposed
+                } else {
+                    End::Unsuitable
                 }));
             }
         } else if contains(text, "\"monitor_canceled\"") {

@@ -94,9 +94,10 @@ impl fmt::Display for NoReply {
                 .filter(|it| is_closed(it))
                 .map(|it| &it.server),
         );
-        match closed.is_empty() {
-            true => out.write_str("."),
-            false => write!(out, ". {}", closing_hint(closed)),
+        if closed.is_empty() {
+            out.write_str(".")
+        } else {
+            write!(out, ". {}", closing_hint(closed))
         }
     }
 }

@@ -65,9 +65,10 @@ fn read_reply(json: &[u8]) -> Option<(TraceReply, bool)> {
     let has_answer = value.get("answer").is_some();
     match serde_json::from_value(value).ok()? {
         TraceReply::Trace(mut trace) if !has_answer => {
-            trace.answer = match trace.has_path {
-                true => Answer::Path,
-                false => Answer::NoPath,
+            trace.answer = if trace.has_path {
+                Answer::Path
+            } else {
+                Answer::NoPath
             };
             let is_final = !trace.has_path && trace.finding.is_some();
             Some((TraceReply::Trace(trace), is_final))

@@ -40,14 +40,15 @@ pub fn dropped_entries(file: &Path, recovered: &Recovered) -> Option<String> {
 
 /// Returns what to do about a file with readable records, if its server cannot ask other members.
 pub fn advice(file: &Path) -> String {
-    match is_clustered(file) {
-        false => format!("`{}` {EFFECT}", command_for(file)),
+    if is_clustered(file) {
         // The readable part does not tell: the entries that add other members may be among the lost ones.
-        true => format!(
+        format!(
             "if its cluster has other members, start it with NODE_IPS and LOCAL_IP, and it gets the data from them; if it \
              is the only one, `ovn-ic-db cluster recover --yes {}` {EFFECT}",
             shell_word(file)
-        ),
+        )
+    } else {
+        format!("`{}` {EFFECT}", command_for(file))
     }
 }
 

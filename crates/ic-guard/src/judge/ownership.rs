@@ -134,9 +134,10 @@ impl<'a> Rights<'a> {
             }
             // A table from a later OVN release, whose rows identify their zone by reference or by name.
             _ if before.schema().table(table).find(ZONE).is_some() => {
-                match states().any(|it| !it.text(ZONE).is_empty()) {
-                    true => check_names(ZONE),
-                    false => check_zones(),
+                if states().any(|it| !it.text(ZONE).is_empty()) {
+                    check_names(ZONE)
+                } else {
+                    check_zones()
                 }
             }
             _ => Err(None),
@@ -144,9 +145,10 @@ impl<'a> Rights<'a> {
     }
 
     fn check_zone(&self, zone: Owner<'a>) -> Result<(), Owner<'a>> {
-        match zone.is_some_and(|zone| self.zones.contains(zone)) {
-            true => Ok(()),
-            false => Err(zone),
+        if zone.is_some_and(|zone| self.zones.contains(zone)) {
+            Ok(())
+        } else {
+            Err(zone)
         }
     }
 

@@ -76,9 +76,10 @@ impl Guard {
             {
                 judge.forget();
             }
-            match leads && !rules.stored().is_empty() {
-                true => self.check_marks(&service, &mut check).await,
-                false => check = None,
+            if leads && !rules.stored().is_empty() {
+                self.check_marks(&service, &mut check).await
+            } else {
+                check = None
             }
             known = rules;
         }

@@ -34,10 +34,7 @@ fn hint_text(
 ) -> String {
     let name = path.display();
     let chown = format!("`chown -R {user}:{group} {}`", directory.display());
-    let required_mode = match path == directory {
-        true => 0o700,
-        false => 0o600,
-    };
+    let required_mode = if path == directory { 0o700 } else { 0o600 };
     // Owner and mode do not restrict root.
     if user == 0 || owner == user && mode & required_mode == required_mode {
         return format!(
@@ -47,18 +44,19 @@ fn hint_text(
             directory = shell_word(directory)
         );
     }
-    match owner == user {
-        true => format!(
+    if owner == user {
+        format!(
             "{name} belongs to this user ({user}), but its mode {mode:04o} denies access: run `chmod u+rwX {name}`"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "{name} belongs to user {owner}{} and has mode {mode:04o}, but this server runs as user {user}: change \
-             the owner of all files there with {chown}, or run the server as user {owner}",
+         the owner of all files there with {chown}, or run the server as user {owner}",
             match owner {
                 0 => " (root)",
                 _ => "",
             }
-        ),
+        )
     }
 }
 

@@ -70,9 +70,10 @@ pub fn check_database(database: IcDatabase, server: &ObservedServer) -> Readines
 /// Returns whether a database is ready, and its state as text. `member` is `None` for a standalone database.
 fn describe(served: bool, accepts: bool, member: Option<&MemberStatus>) -> (bool, String) {
     let Some(member) = member else {
-        return match served && accepts {
-            true => (true, "serving".to_owned()),
-            false => (false, "loading".to_owned()),
+        return if served && accepts {
+            (true, "serving".to_owned())
+        } else {
+            (false, "loading".to_owned())
         };
     };
     if member.leader.is_some() && served && accepts {

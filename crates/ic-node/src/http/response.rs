@@ -116,9 +116,10 @@ async fn page(
 
 /// Returns one line for each database. The status is 503 if one of them is not ready.
 fn probe_response(databases: Vec<readiness::Readiness>) -> Response<Body> {
-    let status = match databases.iter().all(|database| database.ready) {
-        true => StatusCode::OK,
-        false => StatusCode::SERVICE_UNAVAILABLE,
+    let status = if databases.iter().all(|database| database.ready) {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
     };
     let lines = databases.iter().map(|database| {
         // The text may contain newlines from other servers, which are escaped.

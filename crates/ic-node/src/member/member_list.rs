@@ -75,9 +75,10 @@ impl MemberList {
             .filter(|host| !members.contains(host))
             .cloned()
             .collect();
-        let since = match absent.is_empty() {
-            true => None,
-            false => Some(self.absent_since.unwrap_or(now)),
+        let since = if absent.is_empty() {
+            None
+        } else {
+            Some(self.absent_since.unwrap_or(now))
         };
         self.absent_since = since;
         let is_overdue =

@@ -168,9 +168,10 @@ impl ClusterMember {
     ) -> anyhow::Result<impl Future<Output = anyhow::Error> + Send> {
         self.adopt_transport(&local_file)?;
         // Name resolution can take arbitrarily long, and must not delay the other database's startup.
-        let phase = match self.has_names(&local_file) {
-            true => Err(local_file),
-            false => Ok(self.first_phase(local_file).await?),
+        let phase = if self.has_names(&local_file) {
+            Err(local_file)
+        } else {
+            Ok(self.first_phase(local_file).await?)
         };
         Ok(async move {
             let Err(error) = async {

@@ -85,15 +85,17 @@ pub fn describe(version: &Version) -> String {
             ""
         };
         names.truncate(MAX_LISTED_SWITCHES);
-        match names.is_empty() {
-            true => format!("{name} {count}"),
-            false => format!("{name} {count} ({}{more})", names.join(", ")),
+        if names.is_empty() {
+            format!("{name} {count}")
+        } else {
+            format!("{name} {count} ({}{more})", names.join(", "))
         }
     });
     let tables: Vec<String> = tables.collect();
-    match tables.is_empty() {
-        true => "no rows".to_owned(),
-        false => format!("rows: {}", tables.join(", ")),
+    if tables.is_empty() {
+        "no rows".to_owned()
+    } else {
+        format!("rows: {}", tables.join(", "))
     }
 }
 
@@ -157,9 +159,10 @@ mod tests {
             let plan = plan(&wanted, &[], 0);
             let schema = Arc::clone(with(IcDatabase::Northbound, &[]).schema());
             let empty = empty_mark::new_database(schema, true).expect("a database");
-            let version = match plan.operations.is_empty() {
-                true => empty,
-                false => after(&empty, plan.params()),
+            let version = if plan.operations.is_empty() {
+                empty
+            } else {
+                after(&empty, plan.params())
             };
             assert_eq!(version.row_count(), plan.log_lines.len() + 1);
             assert_eq!(
@@ -168,9 +171,10 @@ mod tests {
             );
             // Numbered switches are recognized with any `TS_NUM`, but a configured name is only known where it is set.
             let others = cluster_data(&version, &number(9, Families::V6));
-            let expected = match wanted == one() {
-                true => ClusterData::Other,
-                false => ClusterData::GeneratedSwitches,
+            let expected = if wanted == one() {
+                ClusterData::Other
+            } else {
+                ClusterData::GeneratedSwitches
             };
             assert_eq!(others, expected, "{wanted:?}");
         }

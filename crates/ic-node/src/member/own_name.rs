@@ -74,11 +74,12 @@ impl ClusterMember {
 
 /// Checks that a host name resolves to this machine. An IP address needs no check, because binding to it would fail.
 fn check_local(host: &Host) -> Result<(), String> {
-    match host.is_name() {
-        true => names::local_addresses(host)
+    if host.is_name() {
+        names::local_addresses(host)
             .map(drop)
-            .map_err(|error| error.to_string()),
-        false => Ok(()),
+            .map_err(|error| error.to_string())
+    } else {
+        Ok(())
     }
 }
 

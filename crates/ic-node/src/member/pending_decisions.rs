@@ -48,9 +48,10 @@ impl Decisions {
 
     /// Returns the two commands for the administrator: to keep the data of this node, and to discard it.
     pub fn commands(&self, database: IcDatabase, run_directory: &Path) -> [String; 2] {
-        let option = match run_directory == Path::new("/var/run/ovn") {
-            true => String::new(),
-            false => format!(" --run-dir={}", run_directory.display()),
+        let option = if run_directory == Path::new("/var/run/ovn") {
+            String::new()
+        } else {
+            format!(" --run-dir={}", run_directory.display())
         };
         let only = database.short();
         ["keep-this", "join-other"]

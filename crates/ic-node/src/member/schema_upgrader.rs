@@ -67,9 +67,10 @@ impl SchemaUpgrader<'_> {
                 (successes, checks_until_retry) = (0, 0);
                 continue;
             };
-            successes = match self.all_members_agree() {
-                true => successes + 1,
-                false => 0,
+            successes = if self.all_members_agree() {
+                successes + 1
+            } else {
+                0
             };
             checks_until_retry = u32::saturating_sub(checks_until_retry, 1);
             if successes >= REQUIRED_CHECKS && checks_until_retry == 0 {

@@ -127,9 +127,10 @@ impl StartScreen {
 
 impl fmt::Display for StartScreen {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let role = match self.is_clustered {
-            true => "runs as a node of a cluster. Zones are served once it has a leader",
-            false => "serves both databases as a standalone server",
+        let role = if self.is_clustered {
+            "runs as a node of a cluster. Zones are served once it has a leader"
+        } else {
+            "serves both databases as a standalone server"
         };
         writeln!(out, "ovn-ic-db {role}.\n")?;
         self.write_addresses(out)?;

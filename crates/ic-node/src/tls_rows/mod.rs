@@ -112,9 +112,10 @@ impl TlsRows {
             warning: Once::new(),
         });
         if let Some(version) = version {
-            let without_keys = match is_member {
-                true => WithoutKeys::ClosePort,
-                false => WithoutKeys::Exit,
+            let without_keys = if is_member {
+                WithoutKeys::ClosePort
+            } else {
+                WithoutKeys::Exit
             };
             rows.examine(version, without_keys).await?;
         }
@@ -206,9 +207,10 @@ impl TlsRows {
                     tracing::warn!(db, "{path}: cannot be written: {error}");
                 }
             }
-            match is_decided {
-                true => ticks::pause(KEY_LIST_INTERVAL).await,
-                false => drop(decision.changed().await),
+            if is_decided {
+                ticks::pause(KEY_LIST_INTERVAL).await
+            } else {
+                drop(decision.changed().await)
             }
         }
     }

@@ -48,9 +48,10 @@ pub fn step(known: ClockStep) -> ClockStep {
 fn step_between(known: ClockStep, readings: [Timestamp; 3]) -> ClockStep {
     let [before, of_day, after] = readings.map(|time| i64::try_from(time).unwrap_or(i64::MAX));
     let (least, most) = (of_day - after, of_day - before);
-    match (least - TOLERANCE..=most.saturating_add(TOLERANCE)).contains(&known.0) {
-        true => known,
-        false => ClockStep(most),
+    if (least - TOLERANCE..=most.saturating_add(TOLERANCE)).contains(&known.0) {
+        known
+    } else {
+        ClockStep(most)
     }
 }
 

@@ -96,25 +96,24 @@ impl DatabaseFollower {
         now: Timestamp,
     ) -> (Seen, Vec<Commit>) {
         let (reader, old) = (old.reader, old.version);
-        let commits = match old.sequence() == version.sequence() {
-            true => Vec::new(),
-            false => {
-                let (is_complete, mut recent): (bool, Vec<PastCommit>) =
-                    database.with_history(|history| match history.after_sequence(old.sequence()) {
-                        Some(commits) => (true, commits.cloned().collect()),
-                        None => (false, history.iter().cloned().collect()),
-                    });
-                recent.retain(|past| past.sequence <= version.sequence());
-                let mut commits = Vec::new();
-                if !is_complete {
-                    // Jump straight to the latest rows. The recent commits are then replayed on top: they end in the
-                    // same state, and reveal which clients made them.
-                    let rows = changed_rows(&reader, &old.changes_to(version));
-                    commits.extend(commit(now, None, rows));
-                }
-                commits.extend(self.past_commits(&reader, &recent, now));
-                commits
+        let commits = if old.sequence() == version.sequence() {
+            Vec::new()
+        } else {
+            let (is_complete, mut recent): (bool, Vec<PastCommit>) =
+                database.with_history(|history| match history.after_sequence(old.sequence()) {
+                    Some(commits) => (true, commits.cloned().collect()),
+                    None => (false, history.iter().cloned().collect()),
+                });
+            recent.retain(|past| past.sequence <= version.sequence());
+            let mut commits = Vec::new();
+            if !is_complete {
+                // Jump straight to the latest rows. The recent commits are then replayed on top: they end in the
+                // same state, and reveal which clients made them.
+                let rows = changed_rows(&reader, &old.changes_to(version));
+                commits.extend(commit(now, None, rows));
             }
+            commits.extend(self.past_commits(&reader, &recent, now));
+            commits
         };
         let version = version.clone();
         (Seen { version, reader }, commits)

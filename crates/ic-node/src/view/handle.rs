@@ -63,9 +63,10 @@ impl InterconnectionHandle {
     pub fn check_current(&self) -> Result<(), String> {
         let current = self.0.current.lock();
         let age = current.made.elapsed();
-        match age < MAX_AGE || is_starting(&current.view.databases) {
-            true => Ok(()),
-            false => Err(format!("{STOPPED} {} s ago; see the log", age.as_secs())),
+        if age < MAX_AGE || is_starting(&current.view.databases) {
+            Ok(())
+        } else {
+            Err(format!("{STOPPED} {} s ago; see the log", age.as_secs()))
         }
     }
 

@@ -135,9 +135,12 @@ pub fn json(value: &impl Serialize) -> MethodResult {
 
 /// Returns a handler that answers [`SETTINGS`], and passes other calls on.
 pub fn with_settings(settings: StartupSettings, others: MethodHandler) -> MethodHandler {
-    Arc::new(move |call| match call.method == SETTINGS {
-        true => json(&settings),
-        false => others(call),
+    Arc::new(move |call| {
+        if call.method == SETTINGS {
+            json(&settings)
+        } else {
+            others(call)
+        }
     })
 }
 

@@ -246,9 +246,10 @@ fn uses_node_script() -> bool {
 fn host_name() -> String {
     let name = fs::read_to_string("/proc/sys/kernel/hostname");
     let name = name.unwrap_or_default().trim().to_owned();
-    match name.is_empty() {
-        true => "localhost".to_owned(),
-        false => name,
+    if name.is_empty() {
+        "localhost".to_owned()
+    } else {
+        name
     }
 }
 

@@ -79,9 +79,10 @@ impl Peers {
     pub fn set_hosts(&mut self, hosts: &BTreeSet<String>, expected: &BTreeSet<String>) {
         // If this server uses ephemeral ports, the other members' ports are unknown.
         let is_known = !self.ports.contains(&0);
-        let wanted: BTreeSet<&String> = match is_known {
-            true => hosts.iter().take(MAX_PEERS).collect(),
-            false => BTreeSet::new(),
+        let wanted: BTreeSet<&String> = if is_known {
+            hosts.iter().take(MAX_PEERS).collect()
+        } else {
+            BTreeSet::new()
         };
         let states = &self.states;
         self.running.retain(|host, task| {
@@ -158,9 +159,10 @@ async fn ask_always(host: String, ports: [u16; 2], states: PeerStates) {
 
 /// Returns `HOST:PORT`, with brackets around an IPv6 address.
 pub fn with_port(host: &str, port: impl std::fmt::Display) -> String {
-    match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
+    if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
     }
 }
 

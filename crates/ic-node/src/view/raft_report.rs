@@ -45,9 +45,10 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
         members.push(RaftMember {
             host,
             votes: has_vote(server),
-            matched: match is_own {
-                true => Some(last_index),
-                false => server.progress.map(|progress| progress.matched),
+            matched: if is_own {
+                Some(last_index)
+            } else {
+                server.progress.map(|progress| progress.matched)
             },
             last_message: server.last_message,
             disconnected: !is_own && !is_connected(member, server),

@@ -109,9 +109,10 @@ impl EventLog {
         if time_of_day <= self.inherited && self.events.iter().any(is_same) {
             return false;
         }
-        let key = match self.limits.len() < MAX_SUBJECTS || self.limits.contains_key(subject) {
-            true => subject,
-            false => "",
+        let key = if self.limits.len() < MAX_SUBJECTS || self.limits.contains_key(subject) {
+            subject
+        } else {
+            ""
         };
         let limit = self.limits.entry(key.to_owned()).or_insert(Limit {
             began: now,

@@ -93,9 +93,10 @@ impl MemberEvents {
         }
         for (host, member) in &now.members {
             let Some(former) = before.members.get(host) else {
-                let what = match member.votes {
-                    true => "member of the cluster",
-                    false => "joins the cluster",
+                let what = if member.votes {
+                    "member of the cluster"
+                } else {
+                    "joins the cluster"
                 };
                 add(host, Text::from(what));
                 continue;
@@ -125,9 +126,10 @@ impl MemberEvents {
                 }
                 _ => {}
             }
-            let consequence = match is_clustered {
-                true => "no space left on its disk; stops replicating",
-                false => "no space left on its disk; changes are not saved",
+            let consequence = if is_clustered {
+                "no space left on its disk; stops replicating"
+            } else {
+                "no space left on its disk; changes are not saved"
             };
             if !former.is_disk_full && member.is_disk_full {
                 add(host, Text::from(consequence));

@@ -108,17 +108,16 @@ fn silent(late: &[String], zones: &ZoneList) -> Issue {
     issue.effect = Text::from("Route changes no longer propagate to or from this zone.");
     let writers = zones.named(late).flat_map(|zone| &zone.writers);
     let hosts = Vec::from_iter(writers.filter(|it| it.connected).map(|it| it.host.clone()));
-    issue.evidence = match hosts.len() == late.len() {
-        true => text!(
+    issue.evidence = if hosts.len() == late.len() {
+        text!(
             "The ovn-ic at {} is connected and monitors nb_ic_cfg, so its version supports roll calls.",
             listed(&hosts, |host| text!("{:address}", host), "and")
-        ),
-        false => {
-            text!(
-                "The zone's OVN version supports roll calls: every ovn-ic that could belong to \
-                 the zone monitors nb_ic_cfg."
-            )
-        }
+        )
+    } else {
+        text!(
+            "The zone's OVN version supports roll calls: every ovn-ic that could belong to \
+             the zone monitors nb_ic_cfg."
+        )
     };
     for zone in zones.named(late).take(MAX_LOGS) {
         issue.commands.extend(zone.platform.ovn_ic_log(&zone.name));

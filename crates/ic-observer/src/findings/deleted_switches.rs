@@ -178,9 +178,12 @@ impl DeletedSwitches {
             let mut lost = Vec::new();
             switch.ports.retain_mut(|port| {
                 // If the switch was not recreated, assume that the deletion was intended, unless it cut the zone off.
-                let zone = zones.get(port.zone.as_str()).filter(|zone| match exists {
-                    true => zone.ports.iter().all(|it| it.switch != switch.name),
-                    false => zone.ports.is_empty(),
+                let zone = zones.get(port.zone.as_str()).filter(|zone| {
+                    if exists {
+                        zone.ports.iter().all(|it| it.switch != switch.name)
+                    } else {
+                        zone.ports.is_empty()
+                    }
                 });
                 lost.extend(zone.map(|zone| (*zone, port.clone())));
                 port.since = match (zone, port.since) {
@@ -256,13 +259,14 @@ impl DeletedSwitch {
                 names
             ),
         };
-        let remedy = match exists {
-            true => text!(
+        let remedy = if exists {
+            text!(
                 "The switch has been recreated. In each zone, reconnect the switch to the existing router port."
-            ),
-            false => text!(
+            )
+        } else {
+            text!(
                 "The switch is missing from the northbound database. Recreate it. Then, in each zone, reconnect it to the existing router port."
-            ),
+            )
         };
         let (kind, key) = (FindingKind::SwitchDeleted, key_of("deleted", &self.name));
         let mut issue = Issue::critical(kind, key, what, remedy);
@@ -301,9 +305,10 @@ impl DeletedSwitch {
     /// has these addresses.
     fn reconnection(&self, exists: bool, zone: &Zone, port: &LostPort) -> Vec<Command> {
         let (switch, name) = (shell_word(&self.name), shell_word(&port.name));
-        let wait = match exists {
-            true => String::new(),
-            false => format!(" --timeout=60 -- wait-until Logical_Switch {switch}"),
+        let wait = if exists {
+            String::new()
+        } else {
+            format!(" --timeout=60 -- wait-until Logical_Switch {switch}")
         };
         let mac = column_argument("mac", &port.mac);
         let network = shell_word(format!("networks{{>=}}\"{}\"", port.network));

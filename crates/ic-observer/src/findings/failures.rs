@@ -181,13 +181,14 @@ fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
             reason
         ),
     };
-    match is_at_raft_port(failure) {
-        true => text!(
+    if is_at_raft_port(failure) {
+        text!(
             "{} Use the client ports instead, by default 6645 and 6646: set ovn-ic's \
-             `--ic-nb-db` and `--ic-sb-db`, or Kube-OVN's `ic-nb-port` and `ic-sb-port`.",
+         `--ic-nb-db` and `--ic-sb-db`, or Kube-OVN's `ic-nb-port` and `ic-sb-port`.",
             seen
-        ),
-        false => seen,
+        )
+    } else {
+        seen
     }
 }
 

@@ -40,9 +40,10 @@ pub fn of_cluster(clients: Text, databases: &str, zones: &[&Zone], hosts: usize)
          from the database. Then restart each `ovn-ic` that logs this message.",
         issue.remedy
     );
-    let places = match (hosts..=MAX_NAMED).contains(&zones.len()) {
-        true => zones.iter().map(|it| (&*it.name, it.platform)).collect(),
-        false => vec![("each zone", platform)],
+    let places = if (hosts..=MAX_NAMED).contains(&zones.len()) {
+        zones.iter().map(|it| (&*it.name, it.platform)).collect()
+    } else {
+        vec![("each zone", platform)]
     };
     for (at, platform) in places {
         let plain = Command::new(at, "systemctl restart ovn-ic");

@@ -95,9 +95,12 @@ impl Visits {
             let database = databases.iter().find(|it| side.is_named(&it.name));
             let database = database.filter(|database| database.served);
             // A standalone server serves every client, as a leader does.
-            let leader = database.and_then(|database| match database.clustered {
-                true => database.leader.as_deref(),
-                false => Some(own),
+            let leader = database.and_then(|database| {
+                if database.clustered {
+                    database.leader.as_deref()
+                } else {
+                    Some(own)
+                }
             });
             if self.leaders.get(&side).map(|(leader, _)| leader.as_str()) != leader {
                 self.hosts.retain(|(other, ..), _| *other != side);
@@ -158,9 +161,10 @@ impl Visits {
             visits.departures = visits.departures.saturating_sub(1);
             return;
         }
-        let count = match visit.is_other_client {
-            true => &mut visits.role_checks,
-            false => &mut visits.departures,
+        let count = if visit.is_other_client {
+            &mut visits.role_checks
+        } else {
+            &mut visits.departures
         };
         if *count == 0 || visit.time.since(visits.last) > memory {
             (*count, visits.first) = (0, visit.time);

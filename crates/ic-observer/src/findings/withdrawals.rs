@@ -202,24 +202,23 @@ impl Withdrawals {
             REACTION_TIME.as_secs()
         );
         let show = |nbctl: &str| format!("{nbctl} get NB_Global . options");
-        issue.commands = match is_curable {
-            true => {
-                let entries = rivals.flat_map(|it| [it.prefix, it.prefix.trunc()]);
-                let entries = BTreeSet::from_iter(entries.chain(own.iter().map(|it| it.subnet)));
-                let kube_ovn =
-                    kube_ovn::while_stopped(&zone.name, [kube_ovn::allow(&zone.name, entries)]);
-                let remove = |name: &String| {
-                    Command::new(
-                        "",
-                        format!("ovn-ic-db zone remove {}", shell_argument(name)),
-                    )
-                };
-                let own = zone
-                    .platform
-                    .commands(kube_ovn, [Command::new(&zone.name, show("ovn-nbctl"))]);
-                blocking.iter().map(remove).chain(own).collect()
-            }
-            false => zone.platform.nbctl(&zone.name, show),
+        issue.commands = if is_curable {
+            let entries = rivals.flat_map(|it| [it.prefix, it.prefix.trunc()]);
+            let entries = BTreeSet::from_iter(entries.chain(own.iter().map(|it| it.subnet)));
+            let kube_ovn =
+                kube_ovn::while_stopped(&zone.name, [kube_ovn::allow(&zone.name, entries)]);
+            let remove = |name: &String| {
+                Command::new(
+                    "",
+                    format!("ovn-ic-db zone remove {}", shell_argument(name)),
+                )
+            };
+            let own = zone
+                .platform
+                .commands(kube_ovn, [Command::new(&zone.name, show("ovn-nbctl"))]);
+            blocking.iter().map(remove).chain(own).collect()
+        } else {
+            zone.platform.nbctl(&zone.name, show)
         };
         issue
             .subjects

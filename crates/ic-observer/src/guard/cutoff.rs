@@ -64,11 +64,12 @@ pub fn cutoff(
             ));
         }
         if rules.rule_of(name).is_none() {
-            match is_gone {
-                true => cutoff.warnings.push(format!(
+            if is_gone {
+                cutoff.warnings.push(format!(
                     "zone {shown}, which is not connected, has no rule: its routes are withheld"
-                )),
-                false => cutoff.obstacles.push(format!("zone {shown} has no rule")),
+                ))
+            } else {
+                cutoff.obstacles.push(format!("zone {shown} has no rule"))
             }
             continue;
         }
@@ -81,9 +82,10 @@ pub fn cutoff(
         };
         let (allowed, refused): (Vec<&str>, Vec<&str>) = hosts.into_iter().partition(may_write);
         // If several clusters share a name and the rule allows one of them, refusing the others is only a warning.
-        let list = match allowed.is_empty() {
-            true => &mut cutoff.obstacles,
-            false => &mut cutoff.warnings,
+        let list = if allowed.is_empty() {
+            &mut cutoff.obstacles
+        } else {
+            &mut cutoff.warnings
         };
         list.extend(refused.iter().map(|host| {
             format!("zone {shown} is connected from {host}, which its rule does not allow")

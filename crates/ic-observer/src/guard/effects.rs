@@ -82,9 +82,10 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
         let gone = Vec::from_iter(was.published.difference(&is.published));
         let withheld = Vec::from_iter(gone.iter().filter(|it| is.withheld.contains(it)));
         if !withheld.is_empty() {
-            let routes = match is.published.is_empty() {
-                true => "all routes".to_owned(),
-                false => counted(withheld.len(), "route"),
+            let routes = if is.published.is_empty() {
+                "all routes".to_owned()
+            } else {
+                counted(withheld.len(), "route")
             };
             effects.harms.push(format!(
                 "this withholds {routes} of {name}: {}",

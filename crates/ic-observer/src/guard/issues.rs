@@ -53,9 +53,10 @@ pub fn withheld(
     } else {
         text!("Advertise fewer routes from the zone, or raise `--max-prefixes` in its rule.")
     };
-    let severity = match is_enforced && zone.routes == 0 {
-        true => Severity::Critical,
-        false => Severity::Warning,
+    let severity = if is_enforced && zone.routes == 0 {
+        Severity::Critical
+    } else {
+        Severity::Warning
     };
     let (kind, key) = (FindingKind::RoutesWithheld, key_of("withheld", &zone.name));
     let mut issue = Issue::new(
@@ -65,11 +66,10 @@ pub fn withheld(
         text!("{}{:name}", what, zone.name),
         remedy,
     );
-    issue.effect = Text::from(match is_enforced {
-        true => "The other zones do not learn these routes, so they send no traffic over them.",
-        false => {
-            "The other zones still learn these routes, because the guard is not enforcing yet."
-        }
+    issue.effect = Text::from(if is_enforced {
+        "The other zones do not learn these routes, so they send no traffic over them."
+    } else {
+        "The other zones still learn these routes, because the guard is not enforcing yet."
     });
     if !zone.seen_by.is_empty() {
         issue.effect = text!(

@@ -26,9 +26,10 @@ pub struct PrivilegedHosts(BTreeMap<String, (GuardClient, Role)>);
 
 /// Returns the role that lets a client see withheld routes, or `None` if it has none.
 pub fn role_of(rules: &Rules, client: &GuardClient) -> Option<Role> {
-    match client.is_operator(rules) {
-        true => Some(Role::Operator),
-        false => client.grant(rules)?.sees_all().then_some(Role::Reader),
+    if client.is_operator(rules) {
+        Some(Role::Operator)
+    } else {
+        client.grant(rules)?.sees_all().then_some(Role::Reader)
     }
 }
 

@@ -98,9 +98,10 @@ pub fn inserted_switch(refusal: &Refusal) -> Option<&str> {
 /// Returns whether a refusal is recent and the client's rights are unchanged. A rule that fixes the problem ends the
 /// finding.
 fn is_current(refusal: &Refusal, now: Timestamp, rules: &Rules) -> bool {
-    let mode = match refusal.enforced {
-        true => Mode::Enforce,
-        false => Mode::Report,
+    let mode = if refusal.enforced {
+        Mode::Enforce
+    } else {
+        Mode::Report
     };
     let grant = rules.identify(address_of(&refusal.host), refusal.certificate.as_deref());
     let is_same_client = match (refusal.kind, grant) {

@@ -19,9 +19,10 @@ pub fn command(line: impl Into<String>) -> Command {
 
 /// Returns `guard zone` with flags. A name that looks like a flag has to follow them.
 pub fn zone_command(zone: &str, flags: &str) -> Command {
-    command(match zone.starts_with('-') {
-        true => format!("guard zone {flags} {}", shell_argument(zone)),
-        false => format!("guard zone {} {flags}", shell_argument(zone)),
+    command(if zone.starts_with('-') {
+        format!("guard zone {flags} {}", shell_argument(zone))
+    } else {
+        format!("guard zone {} {flags}", shell_argument(zone))
     })
 }
 

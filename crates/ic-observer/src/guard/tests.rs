@@ -271,9 +271,10 @@ fn connected(lines: &[&str]) -> (View, Vec<GuardClient>) {
         view.zones.extend((name != "-").then(|| {
             Arc::new(Zone {
                 name,
-                connection: match own.is_empty() {
-                    true => Connection::Unknown,
-                    false => Connection::Connected { since: 0 },
+                connection: if own.is_empty() {
+                    Connection::Unknown
+                } else {
+                    Connection::Connected { since: 0 }
                 },
                 writers: own.iter().map(writer).collect(),
                 ..Zone::default()

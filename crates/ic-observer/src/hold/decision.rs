@@ -55,9 +55,10 @@ impl HoldEvidence {
         let has_seen_all = self.duration >= RECONNECT_TIME;
         // The rows of a silent release either predate the loss, or belong to a new zone that has not reconnected yet.
         let has_rows = |host: &HostEvidence| {
-            let is_registered = match has_seen_all {
-                true => host.zones > host.served || self.has_only_older_rows,
-                false => host.zones > host.served && !host.is_silent,
+            let is_registered = if has_seen_all {
+                host.zones > host.served || self.has_only_older_rows
+            } else {
+                host.zones > host.served && !host.is_silent
             };
             host.is_connected() && is_registered
         };

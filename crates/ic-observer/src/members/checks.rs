@@ -27,9 +27,10 @@ pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
     let reports = members.fresh_reports(now);
     let reports: Vec<&MemberReport> = reports.filter(|it| !it.ports.is_empty()).collect();
     let hosts = members.members(now).len();
-    let scope = match reports.len() < hosts {
-        true => format!(", on {} of {hosts} members", reports.len()),
-        false => String::new(),
+    let scope = if reports.len() < hosts {
+        format!(", on {} of {hosts} members", reports.len())
+    } else {
+        String::new()
     };
     let is_whole_cluster = hosts > 1 && reports.len() == hosts;
     let checks = [

@@ -34,9 +34,10 @@ pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
     let mut issue = Issue::warning(FindingKind::MixedVersions, key, what, remedy);
     for report in members.fresh_reports(now) {
         let host = report.host.clone();
-        issue.evidence = match issue.evidence.is_empty() {
-            true => issue.evidence,
-            false => text!("{}, ", issue.evidence),
+        issue.evidence = if issue.evidence.is_empty() {
+            issue.evidence
+        } else {
+            text!("{}, ", issue.evidence)
         };
         issue.evidence = text!("{}{:address}: {}", issue.evidence, host, report.program);
         issue.subjects.push(Subject::Member(host));

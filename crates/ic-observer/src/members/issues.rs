@@ -122,19 +122,18 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     } else {
         let verb = if gone.len() == 1 { "does" } else { "do" };
         let what = format!("{} of {} members {verb} not answer", gone.len(), list.len());
-        let remedy = match gone.len() <= lacking {
-            true => text!(
+        let remedy = if gone.len() <= lacking {
+            text!(
                 "{}.",
                 addresses(Text::from("Start ovn-ic-db on "), &gone, "and")
-            ),
-            false => {
-                let count = match lacking {
-                    1 => "one of them is enough for a quorum".to_owned(),
-                    _ => format!("{lacking} of them are enough for a quorum"),
-                };
-                let hosts = addresses(Text::from("Start ovn-ic-db on "), &gone, "or");
-                text!("{}; {}.", hosts, count)
-            }
+            )
+        } else {
+            let count = match lacking {
+                1 => "one of them is enough for a quorum".to_owned(),
+                _ => format!("{lacking} of them are enough for a quorum"),
+            };
+            let hosts = addresses(Text::from("Start ovn-ic-db on "), &gone, "or");
+            text!("{}; {}.", hosts, count)
         };
         (
             Text::from(what),
@@ -198,9 +197,12 @@ fn disk(
     let host = &member.host;
     let report = members.fresh(now, host)?;
     let is_clustered = databases.iter().any(|database| database.clustered);
-    let of_member = |text: &str| match is_clustered {
-        true => text!("{} of member {:address}", text, host),
-        false => Text::from(text),
+    let of_member = |text: &str| {
+        if is_clustered {
+            text!("{} of member {:address}", text, host)
+        } else {
+            Text::from(text)
+        }
     };
     let has_failed = report.disk_failure.is_some();
     let (what, remedy) = match (&report.disk_failure, report.disk_free) {
@@ -211,11 +213,10 @@ fn disk(
         ),
         (Some(_), _) if is_disk_full(report) => (
             text!("{} is full", of_member("The disk")),
-            match is_clustered {
-                true => "Free up disk space. The member then catches up automatically.",
-                false => {
-                    "Free up disk space. The server then resumes saving changes automatically."
-                }
+            if is_clustered {
+                "Free up disk space. The member then catches up automatically."
+            } else {
+                "Free up disk space. The server then resumes saving changes automatically."
             },
         ),
         (Some(_), _) => (
@@ -232,22 +233,23 @@ fn disk(
         ),
         _ => return None,
     };
-    let severity = match has_failed && !is_clustered {
-        true => Severity::Critical,
-        false => Severity::Warning,
+    let severity = if has_failed && !is_clustered {
+        Severity::Critical
+    } else {
+        Severity::Warning
     };
-    let remedy = match has_failed {
-        true => with_margin(remedy, databases),
-        false => Text::from(remedy),
+    let remedy = if has_failed {
+        with_margin(remedy, databases)
+    } else {
+        Text::from(remedy)
     };
     let mut issue = issue(FindingKind::DiskFull, severity, "disk", host, what, remedy);
     if has_failed {
         issue.details = vec!["writes fail".to_owned()];
-        issue.effect = match is_clustered {
-            true => what_is_left(databases),
-            false => {
-                Text::from("Traffic continues. New subnets, gateways and zones are not propagated.")
-            }
+        issue.effect = if is_clustered {
+            what_is_left(databases)
+        } else {
+            Text::from("Traffic continues. New subnets, gateways and zones are not propagated.")
         };
     }
     let mut evidence = Text::new();
@@ -262,10 +264,11 @@ fn disk(
         );
     }
     issue.evidence = evidence;
-    issue.commands = vec![match report.is_disk_stalled {
+    issue.commands = vec![if report.is_disk_stalled {
         // `df` would hang, too.
-        true => Command::new(host, "dmesg | tail"),
-        false => with_path(host, "df -h", &report.directory, "/etc/ovn"),
+        Command::new(host, "dmesg | tail")
+    } else {
+        with_path(host, "df -h", &report.directory, "/etc/ovn")
     }];
     Some(issue)
 }

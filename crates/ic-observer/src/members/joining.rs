@@ -14,9 +14,10 @@ impl Members {
     /// Returns the verdict if this node waits to join. It then knows nothing about the quorum of its cluster.
     pub fn joining_verdict(&self) -> Option<Text> {
         let wait = wait_of(self.own_report()?)?;
-        let state = match wait.lacks_address {
-            true => "is waiting for its own address",
-            false => "has not joined its cluster yet",
+        let state = if wait.lacks_address {
+            "is waiting for its own address"
+        } else {
+            "has not joined its cluster yet"
         };
         Some(text!("This node {}: {}.", state, wait.reason))
     }

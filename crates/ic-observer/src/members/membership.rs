@@ -78,9 +78,10 @@ pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) ->
     let missing = missing(members, now, databases);
     // A node that is still receiving its data is not missing, and must stay in the lists.
     let is_adding = (members.joining.keys()).any(|host| !hosts.contains(host));
-    match have_changed || (missing.is_empty() && !is_adding) {
-        true => outdated(members, &reports, &hosts).into_iter().collect(),
-        false => missing,
+    if have_changed || (missing.is_empty() && !is_adding) {
+        outdated(members, &reports, &hosts).into_iter().collect()
+    } else {
+        missing
     }
 }
 
@@ -93,9 +94,10 @@ fn common_hosts(members: &Members) -> BTreeSet<&String> {
         BTreeSet::from_iter(members.map(|member| &member.host))
     });
     let first = clusters.next().unwrap_or_default();
-    match clusters.all(|other| other == first) {
-        true => first,
-        false => BTreeSet::new(),
+    if clusters.all(|other| other == first) {
+        first
+    } else {
+        BTreeSet::new()
     }
 }
 

@@ -288,10 +288,13 @@ impl Members {
             .min();
         let note = match report {
             Some(report) if report.is_disk_stalled => Member::DISK_STALLED,
-            Some(report) if report.disk_failure.is_some() => match is_disk_full(report) {
-                true => Member::DISK_FULL,
-                false => Member::DISK_FAILURE,
-            },
+            Some(report) if report.disk_failure.is_some() => {
+                if is_disk_full(report) {
+                    Member::DISK_FULL
+                } else {
+                    Member::DISK_FAILURE
+                }
+            }
             _ if !votes && northbound.is_some() => "no vote yet",
             _ => match (impairment, failure) {
                 (None | Some(Impairment::Absent), Some(failure)) => failure,

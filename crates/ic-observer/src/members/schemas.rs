@@ -35,9 +35,10 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
     let mut databases = report.databases.iter();
     let database =
         databases.find(|it| it.name == failure.database && it.schema_version == *from)?;
-    let (key, side) = match database.name.ends_with("Northbound") {
-        true => ("conversion-nb", "northbound"),
-        false => ("conversion-sb", "southbound"),
+    let (key, side) = if database.name.ends_with("Northbound") {
+        ("conversion-nb", "northbound")
+    } else {
+        ("conversion-sb", "southbound")
     };
     let mut reason = failure.reason.clone();
     wording::shorten(&mut reason, MAX_REASON);
@@ -81,9 +82,10 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
     }
     let each = settings.iter().map(|(host, flags)| {
         let text = text!("{:address} has ", host);
-        match flags.is_empty() {
-            true => text!("{}none", text),
-            false => text!("{}{:code}", text, flags),
+        if flags.is_empty() {
+            text!("{}none", text)
+        } else {
+            text!("{}{:code}", text, flags)
         }
     });
     let what = wording::list(Text::from("Schema settings differ: "), each, "and");

@@ -86,9 +86,10 @@ impl Members {
         // The index can drop when a new leader has not asked the member yet.
         let unchanged = before.filter(|before| index <= before.index && is_busy != Some(true));
         let since = unchanged.map_or(time, |before| before.since);
-        let limit = match is_busy.is_some() || is_leaderless {
-            true => STALL_TIME,
-            false => UNOBSERVED_STALL_TIME,
+        let limit = if is_busy.is_some() || is_leaderless {
+            STALL_TIME
+        } else {
+            UNOBSERVED_STALL_TIME
         };
         Some(Backlog {
             index,

@@ -162,9 +162,10 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
         .flat_map(|(_, it)| &it.tls_hosts);
     let at_risk = Vec::from_iter(BTreeSet::from_iter(plain.chain(secure).cloned()));
     let is_open = matches!(mismatch, OpenBySetting | OpenWithoutKeys | OpenUntilRestart);
-    let severity = match is_open || !at_risk.is_empty() {
-        true => Severity::Critical,
-        false => Severity::Warning,
+    let severity = if is_open || !at_risk.is_empty() {
+        Severity::Critical
+    } else {
+        Severity::Warning
     };
     if !at_risk.is_empty() {
         // A session does not show which row admits it, and that row may stay in force.

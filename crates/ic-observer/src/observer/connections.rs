@@ -113,9 +113,10 @@ impl Observer {
         }
         let known = known_zones(zones, &self.presence);
         let census = locate(now, &known, sightings);
-        let unreached = match self.sees_clients(now, Side::Northbound) {
-            true => unreached(&known, &census, sightings, &self.northbound_sessions()),
-            false => Unreached::default(),
+        let unreached = if self.sees_clients(now, Side::Northbound) {
+            unreached(&known, &census, sightings, &self.northbound_sessions())
+        } else {
+            Unreached::default()
         };
         self.shortages = shortages(now, &known, &census, &unreached, &former);
         let worsened = worsened(&known, &census, &former, &self.shortages);

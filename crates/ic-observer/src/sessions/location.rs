@@ -34,9 +34,10 @@ pub fn locate<'a>(now: Timestamp, zones: &[KnownZone], sightings: &'a [Sighting]
         let origin = (session.host.as_str(), session.rule_zones.as_slice());
         by_origin.entry(origin).or_default().push(session);
     }
-    let owners = match by_origin.is_empty() {
-        true => HashMap::new(),
-        false => owners(zones, &indexes, sightings),
+    let owners = if by_origin.is_empty() {
+        HashMap::new()
+    } else {
+        owners(zones, &indexes, sightings)
     };
 
     let mut unnamed = Unnamed::default();

@@ -42,9 +42,10 @@ impl ZoneList {
             .map(|zone| (zone.rows.id.clone(), zone))
             .collect();
         for rows in zones {
-            let subnets = match zones.len() <= MAX_FULL_ZONES {
-                true => rows.subnets.len(),
-                false => rows.subnets.len().min(BRIEF_SUBNETS),
+            let subnets = if zones.len() <= MAX_FULL_ZONES {
+                rows.subnets.len()
+            } else {
+                rows.subnets.len().min(BRIEF_SUBNETS)
             };
             let presence = presence.get(&rows.name);
             let connection = presence.map(ZonePresence::shown_connection);

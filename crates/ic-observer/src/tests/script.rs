@@ -404,9 +404,10 @@ fn show(view: &View) -> String {
             _ => state,
         };
         let writers: Vec<&str> = zone.writers.iter().map(|writer| &*writer.host).collect();
-        let writers = match writers.is_empty() {
-            true => "no known host".to_owned(),
-            false => writers.join(" and "),
+        let writers = if writers.is_empty() {
+            "no known host".to_owned()
+        } else {
+            writers.join(" and ")
         };
         writeln!(out, "  {}: {state}, ovn-ic at {writers}", zone.name).expect("a line");
     }

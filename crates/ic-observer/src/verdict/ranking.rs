@@ -33,10 +33,11 @@ pub fn rank(findings: &mut [Finding], unaffected: impl Fn(&Finding) -> usize) ->
     let size = |it: &Finding| sizes.get(&(it.severity, it.kind)).copied().unwrap_or(0);
     findings.sort_by_cached_key(|finding| {
         let own = zones(finding).collect::<HashSet<_>>().len();
-        let counts = match OF_ALL_ZONES.contains(&finding.kind) {
-            true => [usize::MAX; 2],
+        let counts = if OF_ALL_ZONES.contains(&finding.kind) {
+            [usize::MAX; 2]
+        } else {
             // A finding about a member or a switch weighs as much as one about a single zone.
-            false => [size(finding), own.saturating_sub(unaffected(finding))].map(|it| it.max(1)),
+            [size(finding), own.saturating_sub(unaffected(finding))].map(|it| it.max(1))
         };
         let key = finding.key.clone();
         (finding.severity, Reverse(counts), finding.since, key)

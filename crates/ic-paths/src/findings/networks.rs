@@ -99,14 +99,15 @@ fn issue(analysis: &Analysis, zone: &NamedZone, stray: &Stray) -> Issue {
         ),
     };
     let has_address = port.addresses.ips().next().is_some();
-    let remedy = match has_address {
-        true => text!(
+    let remedy = if has_address {
+        text!(
             "Give the zone's router port an address in {:address}.",
             network
-        ),
-        false => text!(
+        )
+    } else {
+        text!(
             "Check that the zone's router is enabled and has the port named in `options:router-port`."
-        ),
+        )
     };
     let mut issue = zone.critical(
         FindingKind::NoPath,

@@ -49,9 +49,10 @@ pub fn unknown_next_hops(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<I
             .iter()
             .filter(|(fault, _)| *fault == HopFault::LinkLocal);
         let switches: BTreeSet<&str> = link_local.map(|(_, it)| it.switch.as_str()).collect();
-        Some(match switches.is_empty() {
-            true => unknown(analysis, zone, faults.iter().map(|(_, entrance)| *entrance)),
-            false => without_ipv6(analysis, zone, &switches, &mut added),
+        Some(if switches.is_empty() {
+            unknown(analysis, zone, faults.iter().map(|(_, entrance)| *entrance))
+        } else {
+            without_ipv6(analysis, zone, &switches, &mut added)
         })
     });
     issues.collect()

@@ -168,13 +168,16 @@ impl UnusedNetworks {
     }
 
     fn draw(&mut self, is_ipv6: bool) -> Option<IpNet> {
-        let mut networks = self.numbers.by_ref().map(|number| match is_ipv6 {
-            false => IpNet::from(Ipv4Net::new_assert(Ipv4Addr::new(169, 254, number, 0), 24)),
-            true => Ipv6Net::new_assert(
-                Ipv6Addr::new(0xfd1c, 0xa9fe, number.into(), 0, 0, 0, 0, 0),
-                64,
-            )
-            .into(),
+        let mut networks = self.numbers.by_ref().map(|number| {
+            if !is_ipv6 {
+                IpNet::from(Ipv4Net::new_assert(Ipv4Addr::new(169, 254, number, 0), 24))
+            } else {
+                Ipv6Net::new_assert(
+                    Ipv6Addr::new(0xfd1c, 0xa9fe, number.into(), 0, 0, 0, 0, 0),
+                    64,
+                )
+                .into()
+            }
         });
         networks.find(|new| {
             !self

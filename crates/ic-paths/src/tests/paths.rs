@@ -23,13 +23,14 @@ fn output(analysis: &mut Analysis, line: &str) -> String {
                 let screen = anstream::adapter::strip_str(&ic_terminal::trace(&trace)).to_string();
                 let screen = format!("{:?}: {screen}", trace.answer);
                 // The checks are alike in most traces.
-                match line.contains("10.16.0.2 10.17.0.2") {
-                    true => screen,
-                    false => screen
+                if line.contains("10.16.0.2 10.17.0.2") {
+                    screen
+                } else {
+                    screen
                         .split("\nIf packets are lost")
                         .next()
                         .unwrap_or_default()
-                        .to_owned(),
+                        .to_owned()
                 }
             }
             Err(why) => format!("invalid: {why}"),

@@ -46,9 +46,10 @@ impl Analysis {
             "\"{:name}\" is not an address, a subnet or the name of a zone",
             text
         );
-        Err(match why.ends_with("prefix length") {
-            true => text!("{}: its prefix length is not valid.", text),
-            false => text!("{}.", text),
+        Err(if why.ends_with("prefix length") {
+            text!("{}: its prefix length is not valid.", text)
+        } else {
+            text!("{}.", text)
         })
     }
 }

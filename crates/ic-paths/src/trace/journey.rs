@@ -322,9 +322,10 @@ impl Analysis {
                 .filter_map(|port| Some((port, port.addresses.ips().next()?.into())));
             let mut unrouted = direction(None, self.walk_to_ports(start, ports));
             let mut steps = unrouted.walk.steps.iter();
-            unrouted.outcome = match steps.any(|step| self.may_be_routed_by_hand(step, to)) {
-                true => Outcome::Unknown,
-                false => unrouted.outcome.max(Outcome::Broken),
+            unrouted.outcome = if steps.any(|step| self.may_be_routed_by_hand(step, to)) {
+                Outcome::Unknown
+            } else {
+                unrouted.outcome.max(Outcome::Broken)
             };
             return unrouted;
         };
@@ -350,9 +351,10 @@ impl Analysis {
             .clone()
             .filter(|(origin, _)| *origin == Origin::Connected);
         let connected: BTreeSet<IpNet> = connected.map(|(_, it)| it).take(MAX_SUBNETS).collect();
-        match connected.is_empty() {
-            true => routes.map(|(_, it)| it).take(MAX_SUBNETS).collect(),
-            false => connected,
+        if connected.is_empty() {
+            routes.map(|(_, it)| it).take(MAX_SUBNETS).collect()
+        } else {
+            connected
         }
     }
 

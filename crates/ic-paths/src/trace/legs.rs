@@ -145,14 +145,15 @@ impl Analysis {
                     .iter()
                     .map(ToString::to_string)
                     .collect();
-                let line = match own.is_empty() {
-                    true => text!("{} has no address", port(step.from)),
-                    false => text!(
+                let line = if own.is_empty() {
+                    text!("{} has no address", port(step.from))
+                } else {
+                    text!(
                         "{} has {:address}, and {} is outside that port's networks",
                         port(step.from),
                         own.join(", "),
                         hop()
-                    ),
+                    )
                 };
                 (
                     text!("their ports on {} are in different networks", switch()),

@@ -57,12 +57,13 @@ fn port_address(number: u32, addresses: &str) -> String {
     let mac = (0xc1a7_0000 ^ number)
         .to_be_bytes()
         .map(|byte| format!("{byte:02x}"));
-    let addresses = addresses
-        .split(',')
-        .map(|address| match address.contains('/') {
-            true => address.to_owned(),
-            false => format!("{address}/24"),
-        });
+    let addresses = addresses.split(',').map(|address| {
+        if address.contains('/') {
+            address.to_owned()
+        } else {
+            format!("{address}/24")
+        }
+    });
     let addresses: Vec<String> = addresses.collect();
     format!("0a:58:{} {}", mac.join(":"), addresses.join(" "))
 }

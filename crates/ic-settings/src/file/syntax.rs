@@ -96,9 +96,10 @@ fn value(text: &str) -> Result<String, Fault> {
         Some((rest, close)) => until_quote(rest, close)?,
         None => until_comment(text)?,
     };
-    match value.contains(['\0', char::REPLACEMENT_CHARACTER]) {
-        true => Err(Fault::NotText),
-        false => Ok(trim(&value).to_owned()),
+    if value.contains(['\0', char::REPLACEMENT_CHARACTER]) {
+        Err(Fault::NotText)
+    } else {
+        Ok(trim(&value).to_owned())
     }
 }
 
@@ -131,19 +132,21 @@ fn until_comment(text: &str) -> Result<String, Fault> {
     if names.any(|(name, _)| variables::find(name).is_some()) {
         return Err(Fault::SecondAssignment);
     }
-    match text.ends_with('\\') {
-        true => Err(Fault::Backslash),
-        false => Ok(text.replace("\\ ", " ")),
+    if text.ends_with('\\') {
+        Err(Fault::Backslash)
+    } else {
+        Ok(text.replace("\\ ", " "))
     }
 }
 
 /// Returns the line of an assignment. It has quotation marks only if it needs them, as Docker would keep them.
 pub fn assignment(name: &str, text: &str) -> String {
-    match value(text).as_deref() == Ok(text) {
-        true => format!("{name}={text}"),
-        false => format!(
+    if value(text).as_deref() == Ok(text) {
+        format!("{name}={text}")
+    } else {
+        format!(
             "{name}=\"{}\"",
             text.replace('\\', r"\\").replace('"', "\\\"")
-        ),
+        )
     }
 }

@@ -50,9 +50,10 @@ impl TlsConfig {
 
     /// Loads the keys that the row `SSL` names. Blocks.
     pub fn load_keys(&self) -> Result<Arc<Tls>, String> {
-        let why = match self.has_ssl_row {
-            true => "private_key, certificate or ca_cert is empty in the row SSL",
-            false => "there is no row SSL",
+        let why = if self.has_ssl_row {
+            "private_key, certificate or ca_cert is empty in the row SSL"
+        } else {
+            "there is no row SSL"
         };
         self.sources
             .load(&self.resolved)?

@@ -69,14 +69,15 @@ impl Cell {
 
     /// Returns a cell with a list, followed by the number of items that are left out. An empty list is a dash.
     pub fn list(items: Vec<String>, hidden: usize) -> Cell {
-        match items.is_empty() {
-            true => Cell::new("-"),
-            false => Cell {
+        if items.is_empty() {
+            Cell::new("-")
+        } else {
+            Cell {
                 items,
                 hidden,
                 style: PLAIN,
                 is_name: false,
-            },
+            }
         }
     }
 

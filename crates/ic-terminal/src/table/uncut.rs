@@ -37,9 +37,10 @@ impl Table {
         for (heading, cell) in cells.filter(|(_, cell)| !cell.is_blank()) {
             let (text, label) = (cell.text(usize::MAX), heading.width() + 1);
             let next = indent.max(line.used + GAP);
-            let start = match next + label + text.width() <= screen_width() {
-                true => next,
-                false => indent,
+            let start = if next + label + text.width() <= screen_width() {
+                next
+            } else {
+                indent
             };
             line.put(start, heading, DIM);
             // Only one space follows the heading, which is less than the gap that `put` keeps.

@@ -77,9 +77,10 @@ impl ZoneFacts<'_> {
         let switches: Vec<String> = ["ts", "ts1"].map(str::to_owned).into();
         let switches = switches.get(..self.switches).unwrap_or_default();
         // Names of hosts are plain, whatever the zone's name contains.
-        let host = match name.starts_with("az") && name.len() < 8 {
-            true => (*name).to_owned(),
-            false => format!("node{}", network.saturating_sub(70)),
+        let host = if name.starts_with("az") && name.len() < 8 {
+            (*name).to_owned()
+        } else {
+            format!("node{}", network.saturating_sub(70))
         };
         let subnets = self.subnets.split_whitespace().map(|network| Subnet {
             network: network.to_owned(),

@@ -40,9 +40,12 @@ pub fn many() -> View {
         checks: checks()
             .into_iter()
             .filter(|check| !check.to_string().contains("certificate"))
-            .map(|check| match check.to_string().starts_with("Free disk") {
-                true => text("Free disk: at least 37 GiB."),
-                false => check,
+            .map(|check| {
+                if check.to_string().starts_with("Free disk") {
+                    text("Free disk: at least 37 GiB.")
+                } else {
+                    check
+                }
             })
             .collect(),
         events: events(&[

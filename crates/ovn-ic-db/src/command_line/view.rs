@@ -105,9 +105,10 @@ pub struct TraceFlags {
 
 /// Rejects an empty end of a trace. Only a server can tell whether any other text is the name of a zone.
 fn parse_end(text: &str) -> Result<String, String> {
-    match text.trim().is_empty() {
-        true => Err("must be an address, a subnet or the name of a zone".to_owned()),
-        false => Ok(text.to_owned()),
+    if text.trim().is_empty() {
+        Err("must be an address, a subnet or the name of a zone".to_owned())
+    } else {
+        Ok(text.to_owned())
     }
 }
 

@@ -156,9 +156,10 @@ impl Preview {
         }
         // Running zones may have written the routes into a lost database already, but no operator has decided that.
         let is_lost = has_never_had_rules(before);
-        let known = match is_lost {
-            true => Rows::new(),
-            false => rows(before, &Amendments::new()),
+        let known = if is_lost {
+            Rows::new()
+        } else {
+            rows(before, &Amendments::new())
         };
         let restored = rows(after, &all_marks(before, after, &new));
         let harms = &mut self.effects.harms;

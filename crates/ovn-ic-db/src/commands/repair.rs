@@ -36,9 +36,10 @@ fn repair(path: &Path) -> anyhow::Result<String> {
         let directory = ovsdb_util::text::shell_word(path);
         bail!("is a directory; name the files that \"ovn-ic-db check {directory}\" finds damaged");
     }
-    match is_clustered(path) {
-        true => request_repair(path),
-        false => repair_standalone(path),
+    if is_clustered(path) {
+        request_repair(path)
+    } else {
+        repair_standalone(path)
     }
 }
 

@@ -128,9 +128,10 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
             .into_iter();
         files.any(|file| is_clustered(&file))
     };
-    let threads = match settings.cluster.is_some() || has_member() {
-        true => Threads::of_member(),
-        false => Threads::of_server(),
+    let threads = if settings.cluster.is_some() || has_member() {
+        Threads::of_member()
+    } else {
+        Threads::of_server()
     };
     let threads = threads.map_err(|error| program::fail_logged(&logging, &error.into()))?;
     let overflow_runtime = threads.overflow_runtime();

@@ -71,9 +71,10 @@ fn report_contains_process_rows_file_and_sessions() -> Result<()> {
             .client("sb")?
             .call("ovn_ic_db.status", params.clone());
         let refused = refused.expect_err("refused").to_string();
-        let wanted = match params[0].is_string() {
-            true => "unknown database",
-            false => "must begin with <db-name>",
+        let wanted = if params[0].is_string() {
+            "unknown database"
+        } else {
+            "must begin with <db-name>"
         };
         assert!(refused.contains(wanted), "{refused}");
     }

@@ -74,9 +74,10 @@ fn start(
     if let Some(output) = child.stdout.take() {
         output.take(READY.len() as u64).read_to_end(&mut message)?;
     }
-    match message == READY {
-        true => Ok(StartResult::Ready(child)),
-        false => Ok(StartResult::Exited(child.wait()?)),
+    if message == READY {
+        Ok(StartResult::Ready(child))
+    } else {
+        Ok(StartResult::Exited(child.wait()?))
     }
 }
 

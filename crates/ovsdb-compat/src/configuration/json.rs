@@ -177,9 +177,10 @@ fn parse_database(
     if let Some(model @ (ServiceModel::ActiveBackup | ServiceModel::Relay)) = config.model {
         // An active database needs no source: it replicates nothing.
         let needed = model == ServiceModel::Relay || config.backup;
-        let source = match needed {
-            true => members.required("source", Kinds::OBJECT),
-            false => members.optional("source", Kinds::OBJECT),
+        let source = if needed {
+            members.required("source", Kinds::OBJECT)
+        } else {
+            members.optional("source", Kinds::OBJECT)
         };
         if let Some(source) = source {
             config.source = parse_source(source, model, &members, warnings);

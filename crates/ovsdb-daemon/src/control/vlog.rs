@@ -70,9 +70,10 @@ fn limit_rates(log: &dyn LogControl, names: &[String], limited: bool) -> Command
 fn list(log: &dyn LogControl) -> String {
     let line = |levels: ModuleLevels| {
         let [console, syslog, file] = [levels.console, levels.syslog, levels.file].map(Level::name);
-        let unlimited = match levels.limited {
-            true => "",
-            false => "    (rate limiting disabled)",
+        let unlimited = if levels.limited {
+            ""
+        } else {
+            "    (rate limiting disabled)"
         };
         let module = levels.module;
         format!("{module:<16}  {console:>4}       {syslog:>4}       {file:>4}{unlimited}\n")

@@ -17,9 +17,10 @@ const MAX_DEBUG_LENGTH: usize = 65536;
 
 /// Returns the maximum length of a message at a level, in characters.
 pub(crate) fn max_length(level: Level) -> usize {
-    match level > Level::INFO {
-        true => MAX_DEBUG_LENGTH,
-        false => MAX_LENGTH,
+    if level > Level::INFO {
+        MAX_DEBUG_LENGTH
+    } else {
+        MAX_LENGTH
     }
 }
 

@@ -132,9 +132,10 @@ impl Logging {
         let _ = GLOBAL.set(logging.clone());
         let print = std::panic::take_hook();
         // The process may end with the panic. To print it to a console that hangs would block the thread for good.
-        std::panic::set_hook(Box::new(move |panic| match flush() {
-            true => print(panic),
-            false => {
+        std::panic::set_hook(Box::new(move |panic| {
+            if flush() {
+                print(panic)
+            } else {
                 tracing::error!("{panic}");
                 flush();
             }
@@ -245,9 +246,10 @@ impl LineLayer {
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
     // `tracing` calls this once for each call site, and again when levels have changed.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        match self.is_enabled(metadata) {
-            true => Interest::always(),
-            false => Interest::never(),
+        if self.is_enabled(metadata) {
+            Interest::always()
+        } else {
+            Interest::never()
         }
     }
 

@@ -99,9 +99,10 @@ pub(crate) fn module_of(metadata: &Metadata<'_>, default: usize) -> usize {
 /// Returns the index of the module for events without a counterpart in `ovsdb-server`. It depends on whether the
 /// process replaces `ovsdb-server`.
 pub(crate) fn default_module(replaces_ovsdb_server: bool) -> usize {
-    let name = match replaces_ovsdb_server {
-        true => SERVER_MODULE,
-        false => DEFAULT_MODULE,
+    let name = if replaces_ovsdb_server {
+        SERVER_MODULE
+    } else {
+        DEFAULT_MODULE
     };
     index_of(name).unwrap_or(0)
 }

@@ -203,9 +203,10 @@ impl Sinks {
                 );
             }),
         };
-        let (program, syslog) = match per_database {
-            true => ("ovn-ic-db", LevelFilter::OFF),
-            false => ("ovsdb-server", console),
+        let (program, syslog) = if per_database {
+            ("ovn-ic-db", LevelFilter::OFF)
+        } else {
+            ("ovsdb-server", console)
         };
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
         Sinks {
@@ -342,9 +343,10 @@ impl Sinks {
             let mut line = match &*format.read() {
                 LineFormat::Json => parts.json_line(metadata.target(), level),
                 LineFormat::Pattern(pattern) => {
-                    let text = match named {
-                        true => parts.named_text(max_length(level)),
-                        false => parts.text(max_length(level)),
+                    let text = if named {
+                        parts.named_text(max_length(level))
+                    } else {
+                        parts.text(max_length(level))
                     };
                     pattern.line(details, &text)
                 }

@@ -33,11 +33,11 @@ impl SettingError {
 impl fmt::Display for SettingError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let value = ovsdb_util::text::value(&self.value);
-        let reason = match ovsdb_util::text::is_pem_content(&self.value) {
+        let reason = if ovsdb_util::text::is_pem_content(&self.value) {
             // The reason may quote the value, which must not be printed.
-            true => "is the content of a key or certificate file; set the name of the file instead"
-                .into(),
-            false => ovsdb_util::text::line(&self.reason),
+            "is the content of a key or certificate file; set the name of the file instead".into()
+        } else {
+            ovsdb_util::text::line(&self.reason)
         };
         write!(out, "{}={value}: {reason}", self.source)
     }
@@ -90,9 +90,10 @@ impl Given {
         let text = &self.value;
         let bare = text.rsplit_once(':').and_then(|(address, port)| {
             // This is the only name that means the same on all machines, and needs no resolver.
-            let address: IpAddr = match address.eq_ignore_ascii_case("localhost") {
-                true => Ipv4Addr::LOCALHOST.into(),
-                false => address.parse().ok()?,
+            let address: IpAddr = if address.eq_ignore_ascii_case("localhost") {
+                Ipv4Addr::LOCALHOST.into()
+            } else {
+                address.parse().ok()?
             };
             Some(SocketAddr::new(address, port.parse().ok()?))
         });

@@ -43,9 +43,10 @@ impl Appender {
     /// Fails if an append would go to a deleted file, or to one that another program has overwritten.
     pub(super) fn check_before_append(&mut self) -> Result<(), LogError> {
         self.detect_overwrite(false);
-        match self.is_lost || self.is_overwritten() {
-            true => self.check_placement(),
-            false => Ok(()),
+        if self.is_lost || self.is_overwritten() {
+            self.check_placement()
+        } else {
+            Ok(())
         }
     }
 

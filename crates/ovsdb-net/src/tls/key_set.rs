@@ -306,23 +306,25 @@ fn read(path: &Path, role: PemFileRole) -> Result<Vec<u8>, LoadError> {
     let bytes = std::fs::File::open(path).and_then(|file| {
         let mut bytes = Vec::new();
         file.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
-        match bytes.len() as u64 > MAX_FILE_SIZE {
-            true => Err(io::Error::other(format!(
+        if bytes.len() as u64 > MAX_FILE_SIZE {
+            Err(io::Error::other(format!(
                 "longer than {MAX_FILE_SIZE} bytes"
-            ))),
-            false => Ok(bytes),
+            )))
+        } else {
+            Ok(bytes)
         }
     });
-    bytes.map_err(
-        |error| match ovsdb_util::text::is_pem_content(&path.to_string_lossy()) {
-            true => LoadError::ContentAsPath { role },
-            false => LoadError::Read {
+    bytes.map_err(|error| {
+        if ovsdb_util::text::is_pem_content(&path.to_string_lossy()) {
+            LoadError::ContentAsPath { role }
+        } else {
+            LoadError::Read {
                 path: path.to_owned(),
                 role,
                 error,
-            },
-        },
-    )
+            }
+        }
+    })
 }
 
 fn invalid_content(path: &Path, role: PemFileRole, why: &str) -> LoadError {
@@ -385,8 +387,9 @@ fn certificates(path: &Path, role: PemFileRole) -> Result<Vec<Certificate>, Load
         .filter(|section| section.label == "CERTIFICATE");
     let all = ders.map(|section| Certificate::parse(CertificateDer::from(section.der)));
     let all: Vec<Certificate> = all.collect::<Result<_, _>>().map_err(|why| invalid(&why))?;
-    match all.is_empty() {
-        true => Err(invalid(why)),
-        false => Ok(all),
+    if all.is_empty() {
+        Err(invalid(why))
+    } else {
+        Ok(all)
     }
 }

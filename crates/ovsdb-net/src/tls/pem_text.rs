@@ -42,9 +42,10 @@ pub(crate) fn sections(bytes: &[u8]) -> Result<Vec<Section>, &'static str> {
         sections.push(section);
         rest = after;
     }
-    match sections.is_empty() {
-        true => Err(describe_format(bytes, &text)),
-        false => Ok(sections),
+    if sections.is_empty() {
+        Err(describe_format(bytes, &text))
+    } else {
+        Ok(sections)
     }
 }
 
@@ -77,13 +78,14 @@ fn section(text: &str) -> Result<(Section, &str), &'static str> {
     }
     let encrypted = body.contains("Proc-Type:") && body.contains("ENCRYPTED");
     let is_base64 = |c: &char| !c.is_whitespace() && *c != '\u{feff}';
-    let der = match encrypted {
-        true => Vec::new(),
-        false => STANDARD
+    let der = if encrypted {
+        Vec::new()
+    } else {
+        STANDARD
             .decode(body.chars().filter(is_base64).collect::<String>())
             .map_err(
                 |_| "the text between its first and last line is not base64: the file is damaged",
-            )?,
+            )?
     };
     let label = label.to_owned();
     let section = Section {

@@ -116,9 +116,10 @@ impl PeerCheck {
                 .verify_signature(&certificate.key, message, signature.signature())
                 .is_ok()
         });
-        match is_valid {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(Error::InvalidCertificate(CertificateError::BadSignature)),
+        if is_valid {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(Error::InvalidCertificate(CertificateError::BadSignature))
         }
     }
 

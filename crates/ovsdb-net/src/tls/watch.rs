@@ -92,12 +92,12 @@ impl Tls {
                 Failure::new(error)
             });
         } else if let Some(mut failure) = state.failure.take() {
-            state.failure = match failure.is_due() {
-                true => self
-                    .reload(true)
+            state.failure = if failure.is_due() {
+                self.reload(true)
                     .err()
-                    .map(|error| failure.retry_failed(error)),
-                false => Some(failure),
+                    .map(|error| failure.retry_failed(error))
+            } else {
+                Some(failure)
             };
         }
         if state.since_warnings == 0 {
@@ -182,9 +182,10 @@ impl Failure {
 
     /// Records another failed attempt, and logs it if that is due.
     fn retry_failed(self, error: String) -> Failure {
-        let min_checks = match error == self.logged {
-            true => CHECKS_PER_REMINDER,
-            false => MIN_CHECKS_PER_ERROR,
+        let min_checks = if error == self.logged {
+            CHECKS_PER_REMINDER
+        } else {
+            MIN_CHECKS_PER_ERROR
         };
         if self.since >= min_checks {
             tracing::error!("TLS: {error}");

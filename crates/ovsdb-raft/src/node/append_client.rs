@@ -72,9 +72,10 @@ impl AppendClient {
     /// them. Overtaking is safe: a heartbeat refers to an entry that the peer has confirmed.
     pub(super) async fn heartbeat(&self, request: Request) -> Result<Response, RpcFailure> {
         let wire = &self.wire;
-        let link = match wire.replies.has_entries_in_flight(self.target) {
-            true => wire.peers.spare_link_to(self.target),
-            false => None,
+        let link = if wire.replies.has_entries_in_flight(self.target) {
+            wire.peers.spare_link_to(self.target)
+        } else {
+            None
         };
         let mut pending = self.send_on(link, request)?;
         // Limit the wait: openraft sends the next heartbeat only after this one completes, and the peer needs timely

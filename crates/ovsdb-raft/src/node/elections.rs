@@ -126,9 +126,10 @@ impl RunningMember {
         let Some(response) = instance.request_vote(candidate, last_log_id(request)).await else {
             return;
         };
-        let votes = match response.vote_granted {
-            true => &self.counters.votes_granted,
-            false => &self.counters.votes_refused,
+        let votes = if response.vote_granted {
+            &self.counters.votes_granted
+        } else {
+            &self.counters.votes_refused
         };
         votes.increment();
         if response.vote_granted {

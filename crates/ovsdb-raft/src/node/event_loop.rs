@@ -365,9 +365,10 @@ impl RunningMember {
                         at: Instant::now(),
                     });
                 }
-                let subject = match self.wire.peers.is_target(address) {
-                    true => address,
-                    false => without_port(address),
+                let subject = if self.wire.peers.is_target(address) {
+                    address
+                } else {
+                    without_port(address)
                 };
                 self.report_issue(subject, format!("{address}: {refusal}"));
             }
@@ -412,9 +413,10 @@ impl RunningMember {
     pub(super) fn dial_members(&self, instance: &RaftInstance) {
         let members = instance.members();
         let is_member = self.core.lock().is_in_configuration(&members);
-        let mut others = match is_member {
-            true => Vec::new(),
-            false => self.report.lock().remotes.clone(),
+        let mut others = if is_member {
+            Vec::new()
+        } else {
+            self.report.lock().remotes.clone()
         };
         others.extend(self.additional_addresses.lock().iter().cloned());
         self.wire.peers.set_members(&members, &others);

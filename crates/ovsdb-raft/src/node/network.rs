@@ -115,9 +115,10 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     {
         let client = &self.replication.client;
         let heartbeat = move |request| async move { Ok(client.heartbeat(request).await?) };
-        let responses = match self.sends_heartbeats {
-            true => requests.then(heartbeat).boxed(),
-            false => self.replication.responses(requests),
+        let responses = if self.sends_heartbeats {
+            requests.then(heartbeat).boxed()
+        } else {
+            self.replication.responses(requests)
         };
         Box::pin(std::future::ready(Ok(responses)))
     }
@@ -233,9 +234,10 @@ impl PeerNetwork {
 
     /// Fails if a failure test suppresses vote requests.
     fn check_vote_requests_enabled(&self) -> Result<(), RpcFailure> {
-        match self.wire.failing.is(FailureTest::DontSendVoteRequest) {
-            true => Err(RpcFailure::NotConnected),
-            false => Ok(()),
+        if self.wire.failing.is(FailureTest::DontSendVoteRequest) {
+            Err(RpcFailure::NotConnected)
+        } else {
+            Ok(())
         }
     }
 

@@ -126,9 +126,10 @@ impl Node {
     /// Returns the time since a member last started an election, or `None` if this server knows of none.
     pub fn since_campaign(&self, server: ServerId) -> Option<Duration> {
         let core = self.member.core.lock();
-        let started = match server == self.member.identity.server_id {
-            true => core.election.as_ref().map(|election| election.started),
-            false => core.last_campaigns.last(server),
+        let started = if server == self.member.identity.server_id {
+            core.election.as_ref().map(|election| election.started)
+        } else {
+            core.last_campaigns.last(server)
         };
         started.map(|at| at.elapsed())
     }
@@ -153,9 +154,10 @@ impl Node {
         }
         let progress = peers.progress(server);
         // An `ovsdb-server` sends no receipts.
-        let last = match peers.has_extensions(server) {
-            true => progress.receipt,
-            false => progress.by_kernel,
+        let last = if peers.has_extensions(server) {
+            progress.receipt
+        } else {
+            progress.by_kernel
         };
         member.instance()?.is_leader().then(|| is_recent(last))
     }

@@ -41,9 +41,10 @@ impl RunningMember {
             all_committed,
         }) = notice
         {
-            let kind = match instance.is_leader() {
-                true => NO_MEMBER,
-                false => NO_MEMBER_BY_FOLLOWER,
+            let kind = if instance.is_leader() {
+                NO_MEMBER
+            } else {
+                NO_MEMBER_BY_FOLLOWER
             };
             let notice = Body::Extension(ExtensionMessage {
                 kind: kind.to_owned(),

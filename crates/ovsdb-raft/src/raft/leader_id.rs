@@ -47,9 +47,10 @@ impl PartialOrd<Term> for LeaderId {
 
 impl fmt::Display for LeaderId {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.server.is_nil() {
-            true => write!(out, "term {}", self.term),
-            false => write!(out, "term {} of {}", self.term, self.server),
+        if self.server.is_nil() {
+            write!(out, "term {}", self.term)
+        } else {
+            write!(out, "term {} of {}", self.term, self.server)
         }
     }
 }

@@ -108,9 +108,10 @@ impl MemberStatus {
             } = connection;
             let name = short_name(address, server.unwrap_or(Uuid::nil()));
             let arrow = if connection.dialled { "->" } else { "<-" };
-            match connection.connected {
-                true => write!(f, " {arrow}{name}")?,
-                false => write!(f, " ({arrow}{name})")?,
+            if connection.connected {
+                write!(f, " {arrow}{name}")?
+            } else {
+                write!(f, " ({arrow}{name})")?
             }
         }
         writeln!(f)?;

@@ -205,9 +205,12 @@ impl ClusteredDatabase {
             kind: ANSWERS.to_owned(),
             data: block_if_large(reply.length(), || reply.write()),
         });
-        let sent = self.node.get().map(|node| match reply.all.is_empty() {
-            true => node.send(to, &message),
-            false => self.send_reply(node, to, &message),
+        let sent = self.node.get().map(|node| {
+            if reply.all.is_empty() {
+                node.send(to, &message)
+            } else {
+                self.send_reply(node, to, &message)
+            }
         });
         // After a lost connection, the follower resends its request. It cannot detect a full queue, so retry here.
         if matches!(sent, Some(Err(SendError::QueueFull))) && self.core().requests.pause(to, reply)

@@ -113,10 +113,11 @@ impl Database {
             database
                 .is_continuation_scheduled
                 .swap(false, atomic::Ordering::AcqRel);
-            match database.is_replicated() {
+            if database.is_replicated() {
                 // All tasks of a cluster member share one thread, which must not be blocked.
-                true => blocking::run_blocking(|| database.run_queue()),
-                false => database.run_queue(),
+                blocking::run_blocking(|| database.run_queue())
+            } else {
+                database.run_queue()
             }
         };
         match Handle::try_current() {

@@ -177,9 +177,10 @@ impl Database {
                 return done(CommitOutcome::Wrong(error));
             }
         };
-        let version = match changes.is_empty() {
-            true => version.with_sequence(writer.head.sequence() + 1),
-            false => version,
+        let version = if changes.is_empty() {
+            version.with_sequence(writer.head.sequence() + 1)
+        } else {
+            version
         };
         let commit = writer.advance(version, changes);
         let finish = Arc::new(parking_lot::Mutex::new(Some(done)));

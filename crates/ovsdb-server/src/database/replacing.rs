@@ -57,9 +57,10 @@ impl Database {
         match converted {
             Ok(version) => {
                 let version = version.with_sequence(writer.head.sequence() + 1);
-                let version = match self.is_replicated() || has_ids(&writer.head) {
-                    true => version.with_id(Uuid::new_v4()),
-                    false => version,
+                let version = if self.is_replicated() || has_ids(&writer.head) {
+                    version.with_id(Uuid::new_v4())
+                } else {
+                    version
                 };
                 self.replace(writer, version, done);
             }
@@ -77,9 +78,10 @@ impl Database {
         abandonment: Option<AbandonmentCheck>,
         done: CommitCallback,
     ) {
-        match self.commit_log.is_replicated() {
-            true => self.commit_log.have_converted(schema, abandonment, done),
-            false => self.convert(schema, done),
+        if self.commit_log.is_replicated() {
+            self.commit_log.have_converted(schema, abandonment, done)
+        } else {
+            self.convert(schema, done)
         }
     }
 

@@ -88,9 +88,10 @@ impl<'a> Pipe<'a> {
         if count == 0 {
             return Ok(true);
         }
-        let state = match count < buffer.len() {
-            true => ReadState::Drained,
-            false => ReadState::Partial,
+        let state = if count < buffer.len() {
+            ReadState::Drained
+        } else {
+            ReadState::Partial
         };
         may_send(state, &buffer[..count])?;
         let sent = match self.to.try_write(&buffer[..count]) {

@@ -68,8 +68,9 @@ impl Requests<'_> {
 }
 
 fn fail_if(is_abandoned: bool) -> io::Result<()> {
-    match is_abandoned {
-        true => Err(io::ErrorKind::ConnectionReset.into()),
-        false => Ok(()),
+    if is_abandoned {
+        Err(io::ErrorKind::ConnectionReset.into())
+    } else {
+        Ok(())
     }
 }

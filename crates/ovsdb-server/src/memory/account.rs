@@ -244,9 +244,10 @@ impl Reservation {
     fn change(&mut self, bytes: usize) -> Result<(), Limit> {
         let grows = bytes > self.bytes;
         self.set(bytes);
-        match grows {
-            true => self.account.memory.admit(&self.account, bytes),
-            false => Ok(()),
+        if grows {
+            self.account.memory.admit(&self.account, bytes)
+        } else {
+            Ok(())
         }
     }
 }

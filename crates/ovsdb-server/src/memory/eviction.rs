@@ -64,9 +64,10 @@ impl ClientMemory {
         self.evict_greediest(total, Some(account).filter(|_| may_give_way))?;
         // Small requests have more room, so that they succeed while a large one is refused.
         let excess = if is_small { total / 8 } else { total / 16 };
-        match self.used().saturating_sub(total) <= excess {
-            true => Ok(()),
-            false => Err(Limit::Total),
+        if self.used().saturating_sub(total) <= excess {
+            Ok(())
+        } else {
+            Err(Limit::Total)
         }
     }
 

@@ -60,9 +60,10 @@ impl Reservation {
             let copy = demand.copy.min(max_results / 4 * 3);
             let needed = base + demand.data + results + copy + demand.record * record_copies;
             let ahead = MAX_AHEAD.min(needed / 8);
-            match (needed..=needed + ahead).contains(&self.bytes()) {
-                true => Ok(()),
-                false => self.try_resize(needed + ahead),
+            if (needed..=needed + ahead).contains(&self.bytes()) {
+                Ok(())
+            } else {
+                self.try_resize(needed + ahead)
             }
         };
         work(&mut Meter::new(&mut grant))
@@ -101,10 +102,11 @@ impl JobMemory {
         let mut transaction = reservation.meter(0, site, parse);
         let mut parsed = JOB_SIZE + transaction.size() + transaction.awaited_count() * AWAITED_SIZE;
         if site == ExecutedFor::Member {
-            match transaction.is_read_only() {
-                true => site = ExecutedFor::Standalone,
+            if transaction.is_read_only() {
+                site = ExecutedFor::Standalone;
+            } else {
                 // The text is kept for forwarding.
-                false => parsed += transaction.length(),
+                parsed += transaction.length();
             }
         }
         if let Err(error) = reservation.try_resize(parsed) {

@@ -318,9 +318,10 @@ impl SharedMonitor {
     /// Returns the size in bytes of the monitored tables, or 0 if the schema has changed.
     fn initial_size(&self, database: &Database) -> usize {
         let version = &database.committed().version;
-        match self.fits(version.schema()) {
-            true => self.monitor.initial_size(version),
-            false => 0,
+        if self.fits(version.schema()) {
+            self.monitor.initial_size(version)
+        } else {
+            0
         }
     }
 

@@ -48,9 +48,10 @@ impl Sight {
     /// A client resumes from its last ID, but its cached rows are valid only for the sight that it had then. With any
     /// other sight, no member recognizes the ID, so the client downloads the whole contents.
     pub(crate) fn translate(&self, id: Uuid) -> Uuid {
-        match id.is_nil() {
-            true => id,
-            false => Uuid::from_u128(id.as_u128() ^ self.tag),
+        if id.is_nil() {
+            id
+        } else {
+            Uuid::from_u128(id.as_u128() ^ self.tag)
         }
     }
 }

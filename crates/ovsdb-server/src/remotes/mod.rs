@@ -64,13 +64,14 @@ impl DefaultOptions {
     /// Returns the default options of a remote.
     pub fn of(self, remote: &str) -> SessionOptions {
         let mut methods = ["tcp:", "ptcp:", "ssl:", "pssl:"].iter();
-        match methods.any(|method| remote.starts_with(method)) {
-            true => SessionOptions {
+        if methods.any(|method| remote.starts_with(method)) {
+            SessionOptions {
                 probe_interval: self.probe_interval,
                 watch_hosts: self.watch_hosts,
                 ..SessionOptions::default()
-            },
-            false => SessionOptions::default(),
+            }
+        } else {
+            SessionOptions::default()
         }
     }
 }

@@ -44,9 +44,10 @@ impl Rate {
         let slot = &self.seconds[usize::from(now as u8) % SECONDS];
         let add = |old: u64| {
             // The count of an old second is replaced. A count at the maximum stays there.
-            let count = match old >> 32 == now {
-                true => (old & u64::from(u32::MAX)).saturating_add(1),
-                false => 1,
+            let count = if old >> 32 == now {
+                (old & u64::from(u32::MAX)).saturating_add(1)
+            } else {
+                1
             };
             Some(now << 32 | count.min(u64::from(u32::MAX)))
         };

@@ -27,9 +27,12 @@ impl Service {
 
     /// Sets whether a database has no known leader.
     pub(crate) fn set_leaderless(&self, name: &str, leaderless: bool) {
-        self.leaderless.send_if_modified(|names| match leaderless {
-            true => names.insert(name.to_owned()),
-            false => names.remove(name),
+        self.leaderless.send_if_modified(|names| {
+            if leaderless {
+                names.insert(name.to_owned())
+            } else {
+                names.remove(name)
+            }
         });
     }
 

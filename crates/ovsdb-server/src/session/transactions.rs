@@ -68,9 +68,10 @@ impl Session {
         let arrived = Instant::now();
         let commit = served.database.committed();
         let schema = commit.version.schema();
-        let site = match served.database.is_replicated() {
-            true => ExecutedFor::Member,
-            false => ExecutedFor::Standalone,
+        let site = if served.database.is_replicated() {
+            ExecutedFor::Member
+        } else {
+            ExecutedFor::Standalone
         };
         let (transaction, memory) =
             JobMemory::parse(request.params, schema, Uuid::new_v4, self.account(), site);
@@ -111,9 +112,10 @@ impl Session {
             self.finish_with_error(number, error, true);
             return Handled::Yes;
         }
-        let text = match served.database.is_replicated() {
-            true => text_to_forward(request.params.source(), &transaction),
-            false => Bytes::new(),
+        let text = if served.database.is_replicated() {
+            text_to_forward(request.params.source(), &transaction)
+        } else {
+            Bytes::new()
         };
         let mailbox = self.mailbox.clone();
         let job = Job {
@@ -244,9 +246,10 @@ impl Session {
         };
         let schema = Schema::parse(schema)?;
         if schema.name == name {
-            return match served.reserved {
-                true => Err(read_only()),
-                false => Ok(schema),
+            return if served.reserved {
+                Err(read_only())
+            } else {
+                Ok(schema)
             };
         }
         let details = format!(

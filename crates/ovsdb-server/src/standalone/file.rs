@@ -192,9 +192,10 @@ impl DatabaseFile {
     /// Replaces all data by `version`, with its schema, before the file is served. On an error, the file and
     /// the data in memory are unchanged. Blocks.
     pub fn rewrite(&mut self, version: Version) -> Result<(), OpenError> {
-        let id = match transaction_id::has_ids(&self.version) {
-            true => Uuid::new_v4(),
-            false => Uuid::nil(),
+        let id = if transaction_id::has_ids(&self.version) {
+            Uuid::new_v4()
+        } else {
+            Uuid::nil()
         };
         let mut history = History::default();
         let snapshot = Snapshot::new(version.with_id(id), &mut history);

@@ -48,13 +48,12 @@ pub fn json(text: String) -> String {
     }
     let mut out = String::with_capacity(text.len() + 16);
     for c in text.chars() {
-        match needs_escape(c) {
-            false => out.push(c),
-            true => {
-                for unit in c.encode_utf16(&mut [0; 2]) {
-                    // Writing to a String cannot fail.
-                    let _ = write!(out, "\\u{unit:04x}");
-                }
+        if !needs_escape(c) {
+            out.push(c)
+        } else {
+            for unit in c.encode_utf16(&mut [0; 2]) {
+                // Writing to a String cannot fail.
+                let _ = write!(out, "\\u{unit:04x}");
             }
         }
     }
@@ -67,9 +66,10 @@ fn escape(text: Cow<'_, str>, needs_escape: impl Fn(char) -> bool) -> Cow<'_, st
     }
     let mut out = String::with_capacity(text.len() + 16);
     for c in text.chars() {
-        match needs_escape(c) {
-            true => out.extend(c.escape_default()),
-            false => out.push(c),
+        if needs_escape(c) {
+            out.extend(c.escape_default())
+        } else {
+            out.push(c)
         }
     }
     Cow::Owned(out)

@@ -56,9 +56,12 @@ fn after_section(text: &str) -> &str {
         let end = last.and_then(|last| Some(last + text[last..limit].find("-----")? + 5));
         return &text[end.unwrap_or(limit)..];
     }
-    let is_in_section = |c: char| match text.starts_with(BEGIN_AS_BYTES) {
-        true => c.is_ascii_digit() || "[, ]".contains(c),
-        false => is_base64(c) || c == '\n',
+    let is_in_section = |c: char| {
+        if text.starts_with(BEGIN_AS_BYTES) {
+            c.is_ascii_digit() || "[, ]".contains(c)
+        } else {
+            is_base64(c) || c == '\n'
+        }
     };
     text.trim_start_matches(is_in_section)
 }
@@ -108,9 +111,10 @@ fn has_pem_content(text: &str) -> bool {
 /// Returns a configured value as one line, or a placeholder if it is the content of a key or
 /// certificate file.
 pub fn value(text: &str) -> String {
-    match is_pem_content(text) {
-        true => PLACEHOLDER.to_owned(),
-        false => crate::text::line(text).into_owned(),
+    if is_pem_content(text) {
+        PLACEHOLDER.to_owned()
+    } else {
+        crate::text::line(text).into_owned()
     }
 }
 

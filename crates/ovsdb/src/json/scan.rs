@@ -134,9 +134,10 @@ impl Scanner {
             MAX_DEPTH => return fail(at, "input exceeds maximum nesting depth 1000"),
             _ => {}
         }
-        let (kind, state) = match is_object {
-            true => (JsonKind::Object, State::FirstName),
-            false => (JsonKind::Array, State::FirstElement),
+        let (kind, state) = if is_object {
+            (JsonKind::Object, State::FirstName)
+        } else {
+            (JsonKind::Array, State::FirstElement)
         };
         let index = self.tokens.len();
         self.push(kind, at, at);

@@ -140,9 +140,12 @@ impl<'a> Json<'a> {
     /// Returns the unescaped bytes of a string, or `None` for other kinds.
     #[inline]
     pub(crate) fn string_bytes(self) -> Option<Cow<'a, [u8]>> {
-        (self.kind() == JsonKind::String).then(|| match self.token().escaped {
-            true => Cow::Owned(string::unescape(self.raw())),
-            false => Cow::Borrowed(self.raw()),
+        (self.kind() == JsonKind::String).then(|| {
+            if self.token().escaped {
+                Cow::Owned(string::unescape(self.raw()))
+            } else {
+                Cow::Borrowed(self.raw())
+            }
         })
     }
 

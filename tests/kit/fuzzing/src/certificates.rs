@@ -29,9 +29,10 @@ impl SignatureVerificationAlgorithm for LastByte {
         _message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        match key.last() == signature.last() {
-            true => Ok(()),
-            false => Err(InvalidSignature),
+        if key.last() == signature.last() {
+            Ok(())
+        } else {
+            Err(InvalidSignature)
         }
     }
 

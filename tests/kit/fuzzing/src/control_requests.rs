@@ -62,9 +62,10 @@ fn parse_remotes(remotes: &[String]) -> CommandOutput {
             known.push(again);
         }
     }
-    match known.is_empty() {
-        true => Err("no remote".to_owned()),
-        false => Ok(known.join("\n")),
+    if known.is_empty() {
+        Err("no remote".to_owned())
+    } else {
+        Ok(known.join("\n"))
     }
 }
 

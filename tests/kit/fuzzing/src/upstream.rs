@@ -184,9 +184,12 @@ impl Harness {
             text.push(b'}');
             text
         };
-        let mut first = || match self.forwarded.is_empty() {
-            true => 0,
-            false => self.forwarded.remove(0),
+        let mut first = || {
+            if self.forwarded.is_empty() {
+                0
+            } else {
+                self.forwarded.remove(0)
+            }
         };
         let message = match kind {
             b'{' => line.to_vec(),

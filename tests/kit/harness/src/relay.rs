@@ -140,11 +140,13 @@ impl Plan {
             let (plan, drop_replies) = (Arc::clone(&self), Arc::clone(&drop_replies));
             let (from, to) = (far.try_clone()?, near.try_clone()?);
             std::thread::spawn(move || {
-                let forwarded =
-                    forward(&from, &to, |_| match drop_replies.load(Ordering::SeqCst) {
-                        true => plan.record_cut(),
-                        false => true,
-                    });
+                let forwarded = forward(&from, &to, |_| {
+                    if drop_replies.load(Ordering::SeqCst) {
+                        plan.record_cut()
+                    } else {
+                        true
+                    }
+                });
                 end(&[&from, &to]);
                 forwarded
             })

@@ -33,9 +33,10 @@ pub struct Request {
 pub fn request(subject: &str, extensions: &[&str]) -> Request {
     let lines = extensions.iter().filter(|line| !line.is_empty());
     Request {
-        subject: match subject.starts_with('/') {
-            true => subject.to_owned(),
-            false => format!("/CN={subject}"),
+        subject: if subject.starts_with('/') {
+            subject.to_owned()
+        } else {
+            format!("/CN={subject}")
         },
         extensions: lines.map(|line| format!("{line}\n")).collect(),
         key: None,

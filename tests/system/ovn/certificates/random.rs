@@ -58,9 +58,10 @@ fn authority() -> impl Strategy<Value = Vec<(Version, bool)>> {
 
 fn describe(level: usize, (extensions, has_expired): Version) -> Request {
     let request = request(&format!("/O=a/CN=level {level}"), extensions);
-    match has_expired {
-        true => request.expired(),
-        false => request,
+    if has_expired {
+        request.expired()
+    } else {
+        request
     }
 }
 

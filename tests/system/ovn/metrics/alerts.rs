@@ -75,9 +75,10 @@ fn selectors(expression: &str) -> Result<Vec<Selector>> {
                 let (label, value) = matcher.split_once('=').context("no value")?;
                 let alternatives = value.starts_with('~');
                 let value = value.trim_start_matches('~').trim_matches('"');
-                let values = match alternatives {
-                    true => value.split('|').map(str::to_owned).collect(),
-                    false => vec![value.to_owned()],
+                let values = if alternatives {
+                    value.split('|').map(str::to_owned).collect()
+                } else {
+                    vec![value.to_owned()]
                 };
                 labels.insert(label.trim().to_owned(), values);
             }
@@ -117,11 +118,12 @@ fn is_served(page: &str, (name, labels): &Selector) -> bool {
         && labels.iter().all(|(label, values)| {
             let label = label.as_str();
             PROMETHEUS_LABELS.contains(&label)
-                || match VARIABLE_LABELS.contains(&label) {
-                    true => has(&format!("{label}=\"")),
-                    false => values
+                || if VARIABLE_LABELS.contains(&label) {
+                    has(&format!("{label}=\""))
+                } else {
+                    values
                         .iter()
-                        .all(|value| has(&format!("{label}=\"{value}\""))),
+                        .all(|value| has(&format!("{label}=\"{value}\"")))
                 }
         })
 }

@@ -111,17 +111,16 @@ fn backup_is_a_valid_standalone_file() -> Result<()> {
 fn start_ovsdb_servers(directory: &Path, clustered: bool) -> Result<[Server; 2]> {
     let [nb, sb] = DATABASES.map(|(db, _)| {
         let schema = format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema");
-        let source = match clustered {
-            false => Source::Schema(schema.into()),
-            true => {
-                let file = directory.join(db);
-                let address = format!("tcp:127.0.0.1:{}", free_port()?);
-                tool(
-                    "ovsdb-tool",
-                    ["-voff", "create-cluster", utf8(&file)?, &schema, &address],
-                )?;
-                Source::File(file)
-            }
+        let source = if !clustered {
+            Source::Schema(schema.into())
+        } else {
+            let file = directory.join(db);
+            let address = format!("tcp:127.0.0.1:{}", free_port()?);
+            tool(
+                "ovsdb-tool",
+                ["-voff", "create-cluster", utf8(&file)?, &schema, &address],
+            )?;
+            Source::File(file)
         };
         Server::start(Program::OvsdbServer, &source, &Options::default())
     });

@@ -70,9 +70,10 @@ impl Joiner {
                     prev_log_index: request.prev_log_index,
                     prev_log_term: request.prev_log_term,
                     n_entries: request.log.len() as u64,
-                    result: match fits {
-                        true => AppendResult::Ok,
-                        false => AppendResult::Inconsistency,
+                    result: if fits {
+                        AppendResult::Ok
+                    } else {
+                        AppendResult::Inconsistency
                     },
                 };
                 send(Body::AppendReply(reply), "test");

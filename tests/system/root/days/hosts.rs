@@ -41,9 +41,10 @@ pub fn port(side: Side) -> u16 {
 /// Returns the remotes that the zones are given.
 pub fn remotes(setup: Setup, side: Side) -> String {
     let remote = |address| format!("{}:{address}:{}", setup.scheme(), port(side));
-    match setup.virtual_address {
-        true => remote(VIRTUAL_ADDRESS),
-        false => NODES.map(address).map(remote)[..setup.node_count()].join(","),
+    if setup.virtual_address {
+        remote(VIRTUAL_ADDRESS)
+    } else {
+        NODES.map(address).map(remote)[..setup.node_count()].join(",")
     }
 }
 

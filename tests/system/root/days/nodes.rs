@@ -96,9 +96,10 @@ impl Nodes {
 
     /// Returns a node as `NODE_IPS` spells it.
     pub fn host(&self, node: usize) -> String {
-        match self.setup.host_names {
-            true => hosts::name(node),
-            false => address(node).to_string(),
+        if self.setup.host_names {
+            hosts::name(node)
+        } else {
+            address(node).to_string()
         }
     }
 

@@ -204,9 +204,10 @@ impl Summary {
             self.served = usable;
         }
         if !usable {
-            let why = match self.servers.iter().any(ServerLine::is_known) {
-                true => "no leader",
-                false => "no server responds",
+            let why = if self.servers.iter().any(ServerLine::is_known) {
+                "no leader"
+            } else {
+                "no server responds"
             };
             self.issues.push(why.to_owned());
         }

@@ -198,9 +198,10 @@ impl ConflictContext {
             if let ConflictAction::Keep | ConflictAction::Outlive(_) = action {
                 file_data = None;
             }
-            let foreign = match reported.dials {
-                true => BTreeSet::new(),
-                false => conflicts.foreign_nodes(),
+            let foreign = if reported.dials {
+                BTreeSet::new()
+            } else {
+                conflicts.foreign_nodes()
             };
             if reported.avoided != foreign {
                 node.avoid(self.members_at(&foreign));

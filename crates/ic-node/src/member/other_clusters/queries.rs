@@ -129,10 +129,7 @@ impl ConflictContext {
     /// Returns the client address of the server on a node.
     pub fn server(&self, node: &Host, tls: bool) -> Address {
         Address::Network {
-            transport: match tls {
-                true => Transport::Ssl,
-                false => Transport::Tcp,
-            },
+            transport: if tls { Transport::Ssl } else { Transport::Tcp },
             host: node.clone(),
             port: self.client_port,
         }

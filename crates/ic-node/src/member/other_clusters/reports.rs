@@ -54,10 +54,11 @@ impl ConflictContext {
         let nodes = self.cluster.as_ref().map(|cluster| &cluster.nodes.all);
         let nodes = nodes.map(|nodes| nodes.iter().cloned().collect());
         let has_majority = are_majority(&own.connected, nodes.as_ref().unwrap_or(&own.members));
-        let data = match has_majority {
+        let data = if has_majority {
             // Older versions join the cluster that has data, and discard their own for it.
-            true => ClusterData::Other,
-            false => own.data,
+            ClusterData::Other
+        } else {
+            own.data
         };
         // Announce the hosts as spelled in the Raft addresses, which all members know whatever their settings.
         let connected = connected.iter().filter_map(|it| Host::of_address(it));
@@ -155,8 +156,8 @@ impl ConflictContext {
         node.set_decision(needs_administrator.then(|| text.clone()));
         node.report_issue(ISSUE_SUBJECT, text);
         reported.conflict = Some(conflict);
-        match needs_administrator && self.cluster.is_some() {
-            true => self.decisions.offer(
+        if needs_administrator && self.cluster.is_some() {
+            self.decisions.offer(
                 self.database,
                 PendingDecision {
                     file: self.path.clone(),
@@ -166,8 +167,9 @@ impl ConflictContext {
                         .collect(),
                     join: join_other.clone(),
                 },
-            ),
-            false => self.decisions.withdraw(self.database),
+            )
+        } else {
+            self.decisions.withdraw(self.database)
         }
     }
 }

@@ -77,9 +77,10 @@ impl SwitchPlan {
         // Derive the UUID from the name, so that a server that has lost its files recreates the same ones. A renamed
         // switch may still be using that UUID.
         let uuid = generated_uuid(name).to_string();
-        let uuid = match present.iter().any(|switch| switch.uuid == uuid) {
-            true => String::new(),
-            false => format!(r#""uuid":"{uuid}","#),
+        let uuid = if present.iter().any(|switch| switch.uuid == uuid) {
+            String::new()
+        } else {
+            format!(r#""uuid":"{uuid}","#)
         };
         let name = quoted(name);
         self.operations.push(format!(
@@ -209,9 +210,10 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch], kept: u32) -> S
                 .collect();
             extra.sort_by_key(|(number, _)| std::cmp::Reverse(*number));
             for (number, switch) in extra {
-                match number < kept {
-                    true => plan.keeps_extra = true,
-                    false => plan.delete(switch),
+                if number < kept {
+                    plan.keeps_extra = true
+                } else {
+                    plan.delete(switch)
                 }
             }
         }

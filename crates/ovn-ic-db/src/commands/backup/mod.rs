@@ -38,9 +38,10 @@ pub fn main(flags: &BackupFlags) -> Result<ExitCode, ExitCode> {
 }
 
 fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
-    let policy = match flags.overwrite {
-        true => OverwritePolicy::Replace,
-        false => OverwritePolicy::Keep,
+    let policy = if flags.overwrite {
+        OverwritePolicy::Replace
+    } else {
+        OverwritePolicy::Keep
     };
     let databases = DatabaseFilter::databases(flags.only);
     create_directory(&flags.directory)?;
@@ -56,9 +57,10 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
             );
         }
     }
-    let requirement = match flags.without_leader {
-        true => LeaderRequirement::Any,
-        false => LeaderRequirement::Leader,
+    let requirement = if flags.without_leader {
+        LeaderRequirement::Any
+    } else {
+        LeaderRequirement::Leader
     };
     let limit = Duration::from_secs(flags.timeout);
     let exports = program::block_on(async move {
@@ -78,9 +80,10 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
         let size = write_for_user(&path, &export.version, &source, policy);
         let size = size.with_context(|| written.describe())?;
         written.add(&path);
-        let stale = match export.is_current {
-            true => "",
-            false => ", which has no leader: the last writes may be missing",
+        let stale = if export.is_current {
+            ""
+        } else {
+            ", which has no leader: the last writes may be missing"
         };
         program::print(&format!(
             "{}: schema {}, {} rows, {size} bytes: {}, from {}{stale}\n",

@@ -21,9 +21,12 @@ const UNREADABLE: u8 = 2;
 /// Runs the command. Returns exit status 0 if all files are valid, 1 if a file is damaged, and 2 if a file cannot be
 /// read.
 pub fn main(flags: &CheckFlags) -> ExitCode {
-    let statuses = flags.files.iter().map(|path| match path.is_dir() {
-        true => check_directory(path),
-        false => check(path),
+    let statuses = flags.files.iter().map(|path| {
+        if path.is_dir() {
+            check_directory(path)
+        } else {
+            check(path)
+        }
     });
     ExitCode::from(statuses.max().unwrap_or(0))
 }

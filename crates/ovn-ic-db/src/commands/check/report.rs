@@ -23,15 +23,16 @@ pub fn recoverable(path: &Path, recovered: &Recovered) -> String {
         return String::new();
     };
     let servers = recovered.file.member.as_ref().and_then(Replayed::servers);
-    let how = match servers.is_some_and(|servers| servers.len() > 1) {
-        true => format!(
+    let how = if servers.is_some_and(|servers| servers.len() > 1) {
+        format!(
             "its server gets the data from the other members; if they have no quorum, `{}` {}{}",
             repair::command_for(path),
             repair::EFFECT,
             repair::dropped_entries(path, recovered)
                 .map_or_else(String::new, |it| format!("\n  {it}"))
-        ),
-        false => repair::advice(path),
+        )
+    } else {
+        repair::advice(path)
     };
     let (file, last) = (&recovered.file, recovered.file.last.date_text());
     let rows = file.version.as_ref().map_or(0, Version::row_count);

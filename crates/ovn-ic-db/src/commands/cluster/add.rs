@@ -18,14 +18,11 @@ use crate::command_line::AddNodeFlags;
 pub async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value> {
     let host = &flags.host;
     let all = local.all(flags.local.only).await;
-    let all = all.map_err(|error| match error.is::<Standalone>() {
-        true => anyhow!(
-            "this node is standalone, not in a cluster. Restart it with NODE_IPS (its own address first, then \
-             {host} and the other new nodes) and LOCAL_IP: it keeps its data, and those nodes join without this \
-             command. See docs/user/nodes.md"
-        ),
-        false => error,
-    })?;
+    let all = all.map_err(|error| if error.is::<Standalone>() { anyhow!(
+        "this node is standalone, not in a cluster. Restart it with NODE_IPS (its own address first, then \
+         {host} and the other new nodes) and LOCAL_IP: it keeps its data, and those nodes join without this \
+         command. See docs/user/nodes.md"
+    ) } else { error })?;
     // A member must not be listed twice, by its name and by its address.
     local.resolve(host, &all).await;
     let member = all.iter().find_map(|(_, it)| find_member(it, host).ok());
@@ -124,9 +121,10 @@ impl NewSettings {
     }
 
     fn text(&self, host: &str, is_member: bool) -> String {
-        let state = match is_member {
-            true => "is a member already. After a lost disk, start it with",
-            false => "may join. Start it with",
+        let state = if is_member {
+            "is a member already. After a lost disk, start it with"
+        } else {
+            "may join. Start it with"
         };
         let nodes = self.nodes.join(",");
         let mut text = format!("{host} {state}:\n    NODE_IPS={nodes} LOCAL_IP={host}\n");

@@ -17,8 +17,9 @@ pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
             &json!({"databases": view.databases, "members": view.members, "not_joined": view.not_joined}),
         ),
     };
-    Ok(match view.is_served() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    Ok(if view.is_served() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     })
 }

@@ -41,13 +41,14 @@ pub fn is_answering(status: &MemberStatus, reports: &[Member], server: &ServerSt
     if server.id == status.server_id {
         return true;
     }
-    let is_heard = match status.role == Role::Leader || Some(server.id) == status.leader {
-        true => server.last_message.is_some_and(|age| age < max_silence),
+    let is_heard = if status.role == Role::Leader || Some(server.id) == status.leader {
+        server.last_message.is_some_and(|age| age < max_silence)
+    } else {
         // Followers send each other nothing. The view has the leader's knowledge if it has the member's lag.
-        false => report
+        report
             .filter(|report| report.lag.is_some())
             .and_then(|report| report.last_message)
-            .is_none_or(|age| age < max_silence),
+            .is_none_or(|age| age < max_silence)
     };
     has_connected(status, server.id) && is_heard
 }

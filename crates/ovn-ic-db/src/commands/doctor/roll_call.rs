@@ -148,9 +148,10 @@ async fn call(query: &ViewQuery, patience: Duration) -> anyhow::Result<RollCall>
         for (name, counter) in now {
             // A zone that is far behind counts up one by one, and its first step is an answer.
             let has_answered = counter >= target || !zones.contains(&(name.clone(), counter));
-            match has_answered {
-                true => roll_call.answered.push(name),
-                false => roll_call.silent.push(name),
+            if has_answered {
+                roll_call.answered.push(name)
+            } else {
+                roll_call.silent.push(name)
             }
         }
         if roll_call.silent.is_empty() || Instant::now() >= deadline {

@@ -92,10 +92,7 @@ impl EventPrinter {
         let text = match format {
             OutputFormat::Text => {
                 let lines = self.0.lines(events);
-                match has_colours() {
-                    true => lines,
-                    false => plain(&lines),
-                }
+                if has_colours() { lines } else { plain(&lines) }
             }
             OutputFormat::Json => {
                 let lines = events.iter().map(serde_json::to_string);

@@ -227,18 +227,18 @@ impl<'a> Change<'a> {
         }
         let lines =
             |changes: &[RuleChange]| String::from_iter(changes.iter().map(|it| format!("{it}\n")));
-        let mut text = summary.unwrap_or_else(|| match changes.is_empty() {
-            true => "The rules are unchanged.\n".to_owned(),
-            false => lines(&changes),
+        let mut text = summary.unwrap_or_else(|| {
+            if changes.is_empty() {
+                "The rules are unchanged.\n".to_owned()
+            } else {
+                lines(&changes)
+            }
         });
         if is_repaired {
-            text += match dry_run {
-                true => {
-                    "The northbound database has other rules, and would get the southbound ones.\n"
-                }
-                false => {
-                    "The northbound database had other rules, and has the southbound ones now.\n"
-                }
+            text += if dry_run {
+                "The northbound database has other rules, and would get the southbound ones.\n"
+            } else {
+                "The northbound database had other rules, and has the southbound ones now.\n"
             };
             text += &lines(&replaced);
         }

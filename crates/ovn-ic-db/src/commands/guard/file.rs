@@ -29,11 +29,10 @@ pub async fn export(query: &ViewQuery, format: OutputFormat) -> anyhow::Result<E
 pub fn read(path: &Path) -> anyhow::Result<StoredRules> {
     let name = path.display();
     let mut bytes = Vec::new();
-    let read = match path == Path::new("-") {
-        true => std::io::stdin().take(MAX_SIZE + 1).read_to_end(&mut bytes),
-        false => {
-            std::fs::File::open(path).and_then(|it| it.take(MAX_SIZE + 1).read_to_end(&mut bytes))
-        }
+    let read = if path == Path::new("-") {
+        std::io::stdin().take(MAX_SIZE + 1).read_to_end(&mut bytes)
+    } else {
+        std::fs::File::open(path).and_then(|it| it.take(MAX_SIZE + 1).read_to_end(&mut bytes))
     };
     let size = read.with_context(|| format!("not changed: {name}"))?;
     ensure!(

@@ -114,12 +114,11 @@ impl Shell {
     }
 
     fn script(&self, suggestions: &[Suggestion]) -> String {
-        let mut script = String::from(match suggestions.iter().any(|it| it.zone.is_some()) {
-            true => {
-                "# Rules for the zones of today. Add the networks of all hosts that may run a zone's ovn-ic, and\n\
-                     # the prefixes that it will advertise. Then run these lines.\n"
-            }
-            false => "# No zone is registered yet.\n",
+        let mut script = String::from(if suggestions.iter().any(|it| it.zone.is_some()) {
+            "# Rules for the zones of today. Add the networks of all hosts that may run a zone's ovn-ic, and\n\
+                 # the prefixes that it will advertise. Then run these lines.\n"
+        } else {
+            "# No zone is registered yet.\n"
         });
         for suggestion in suggestions {
             let name = suggestion.zone.as_deref().map(short_name);
@@ -129,9 +128,10 @@ impl Shell {
                     name.as_deref().unwrap_or("operator")
                 ));
             }
-            script += &match self.is_runnable(suggestion) {
-                true => self.command(suggestion) + "\n",
-                false => comment(&self.command(suggestion)),
+            script += &if self.is_runnable(suggestion) {
+                self.command(suggestion) + "\n"
+            } else {
+                comment(&self.command(suggestion))
             };
         }
         for (when, mode) in [

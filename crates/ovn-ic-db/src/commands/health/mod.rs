@@ -42,8 +42,9 @@ pub fn main(flags: &HealthFlags) -> Result<ExitCode, ExitCode> {
         result.fail(&fault);
     }
     program::print(&format!("{}\n", result.line));
-    Ok(match result.healthy {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    Ok(if result.healthy {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     })
 }

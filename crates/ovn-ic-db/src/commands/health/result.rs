@@ -54,10 +54,7 @@ impl HealthResult {
         let results: Vec<(bool, String)> = results.collect();
         let healthy = results.iter().all(|(healthy, _)| *healthy);
         let texts: Vec<String> = results.into_iter().map(|(_, text)| text).collect();
-        let result = match healthy {
-            true => "healthy",
-            false => "unhealthy",
-        };
+        let result = if healthy { "healthy" } else { "unhealthy" };
         // Texts from servers may contain newlines, but probes expect one line.
         let line = format!("{result}: {}", texts.join("; ")).replace(['\n', '\r'], " ");
         HealthResult { healthy, line }

@@ -34,9 +34,10 @@ pub async fn read_tunnels(limit: Duration) -> Result<Vswitch, String> {
         let reply = client.call("transact", &Vswitch::request()).await;
         let vswitch = Vswitch::from_reply(&reply.map_err(|error| error.to_string())?)?;
         // A container can have the host's socket without the host's network.
-        match has_device(vswitch.bridge()) {
-            true => Ok(vswitch),
-            false => Err("its integration bridge is not in this network namespace".to_owned()),
+        if has_device(vswitch.bridge()) {
+            Ok(vswitch)
+        } else {
+            Err("its integration bridge is not in this network namespace".to_owned())
         }
     };
     let late = |_| format!("no answer within {} s", limit.as_secs());

@@ -50,9 +50,10 @@ fn run(flags: &PkiFlags) -> anyhow::Result<()> {
         ca.expiry > now,
         "the CA expired on {end}; nothing was changed; {extend}"
     );
-    let text = match renews {
-        true => renewal::renew(flags, &ca, expiry)?,
-        false => create(flags, &ca, expiry, is_new)?,
+    let text = if renews {
+        renewal::renew(flags, &ca, expiry)?
+    } else {
+        create(flags, &ca, expiry, is_new)?
     };
     program::print(&format!(
         "{text}\nThe certificates are valid until {}, the CA until {end}.\n\

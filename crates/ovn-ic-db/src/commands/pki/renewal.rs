@@ -63,8 +63,9 @@ fn all_certificates(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 fn certificate_of(directory: &Path, name: &str) -> PathBuf {
     let path = directory.join(format!("{name}.cert"));
-    match name == SERVER_NAME && !path.exists() {
-        true => directory.join("cert"),
-        false => path,
+    if name == SERVER_NAME && !path.exists() {
+        directory.join("cert")
+    } else {
+        path
     }
 }

@@ -13,9 +13,10 @@ pub fn safe_lines(lines: &[&str]) -> impl Iterator<Item = String> {
     let is_end = |line: &&str| line.contains("-----END ") && !line.contains("-----BEGIN ");
     lines.iter().enumerate().map(move |(index, line)| {
         // The last line of a key can be too short to be recognized by itself.
-        match lines.get(index + 1).is_some_and(is_end) {
-            true => PLACEHOLDER.to_owned(),
-            false => without_base64(&ovsdb_util::text::line(line)),
+        if lines.get(index + 1).is_some_and(is_end) {
+            PLACEHOLDER.to_owned()
+        } else {
+            without_base64(&ovsdb_util::text::line(line))
         }
     })
 }
@@ -28,9 +29,10 @@ fn without_base64(line: &str) -> String {
         // Hashes have one case, and paths have few capitals.
         let count = |is: fn(&u8) -> bool| word.bytes().filter(is).count();
         let is_mixed = count(u8::is_ascii_uppercase).min(count(u8::is_ascii_lowercase)) >= 5;
-        match word.len() >= MIN_BASE64_LENGTH && is_mixed {
-            true => out.extend([PLACEHOLDER, &part[word.len()..]]),
-            false => out.push_str(part),
+        if word.len() >= MIN_BASE64_LENGTH && is_mixed {
+            out.extend([PLACEHOLDER, &part[word.len()..]])
+        } else {
+            out.push_str(part)
         }
     }
     out

@@ -70,16 +70,17 @@ impl Difference {
             let changes = self.changes.iter();
             changes.filter(|(_, _, change)| matches(change)).count()
         };
-        let mut text = match self.is_empty() {
-            true => format!("{}: already identical to the backup\n", schema.name),
-            false => format!(
+        let mut text = if self.is_empty() {
+            format!("{}: already identical to the backup\n", schema.name)
+        } else {
+            format!(
                 "{}: {} rows {}inserted, {} deleted, {} changed\n",
                 schema.name,
                 count(|change| matches!(change, Change::Insert(_))),
                 if done { "" } else { "would be " },
                 count(|change| matches!(change, Change::Delete(_))),
                 count(|change| matches!(change, Change::Update { .. })),
-            ),
+            )
         };
         for (table, uuid, change) in &self.changes {
             let table = schema.table(*table);

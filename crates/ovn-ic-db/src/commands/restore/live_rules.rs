@@ -63,9 +63,10 @@ pub fn rules_of(version: &Version) -> Rules {
 pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Result<Version> {
     let (of_live, of_backup) = (rules_of(live), rules_of(&backup));
     let had_rules = !of_live.stored().is_empty();
-    let rules = match source.is_backup(&of_live, &of_backup) {
-        true => of_backup,
-        false => of_live,
+    let rules = if source.is_backup(&of_live, &of_backup) {
+        of_backup
+    } else {
+        of_live
     };
     let is_node = |key: &String| key.starts_with(added_nodes::KEY_PREFIX);
     let mut kept = (global(live).map(|row| row.pairs(EXTERNAL_IDS))).unwrap_or_default();

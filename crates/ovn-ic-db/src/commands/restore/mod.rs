@@ -52,9 +52,10 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
     }
     let limit = Duration::from_secs(flags.timeout);
     let (dry_run, may_ask) = (flags.dry_run, !flags.yes);
-    let rules = match flags.with_rules {
-        true => RulesSource::Backup,
-        false => RulesSource::Live,
+    let rules = if flags.with_rules {
+        RulesSource::Backup
+    } else {
+        RulesSource::Live
     };
     program::block_on(async move {
         let mut targets = Vec::new();
@@ -86,9 +87,10 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
         }
         let mut restored: Vec<&str> = Vec::new();
         for target in &mut targets {
-            let changes = match dry_run {
-                true => target.describe(false),
-                false => restore_one(target, &remotes, limit, |_| Ok(()))
+            let changes = if dry_run {
+                target.describe(false)
+            } else {
+                restore_one(target, &remotes, limit, |_| Ok(()))
                     .await
                     .with_context(|| {
                         let others = match restored.as_slice() {
@@ -96,7 +98,7 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
                             names => format!("{} was restored", names.join(", ")),
                         };
                         format!("{} ({others})", target.database_name())
-                    })?,
+                    })?
             };
             program::print(&changes);
             restored.push(target.database_name());

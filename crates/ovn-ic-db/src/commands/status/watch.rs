@@ -117,9 +117,10 @@ async fn watch(query: &ViewQuery) -> io::Result<String> {
             Some(Err(failure)) => failure.screen(),
             None => String::new(),
         };
-        let shown = match has_colours {
-            true => status.clone(),
-            false => plain(&status),
+        let shown = if has_colours {
+            status.clone()
+        } else {
+            plain(&status)
         };
         let filled = fill(&shown, usize::from(terminal.size().0));
         if filled != frame {
@@ -138,10 +139,7 @@ fn fill(text: &str, height: usize) -> String {
         lines.truncate(lines.len() - hidden);
         lines.push(format!("\x1b[Kand {hidden} more lines"));
     }
-    let end = match lines.len() < height {
-        true => "\n\x1b[J",
-        false => "",
-    };
+    let end = if lines.len() < height { "\n\x1b[J" } else { "" };
     format!("\x1b[H{}{end}", lines.join("\n"))
 }
 

@@ -94,9 +94,10 @@ impl RelaySync {
             return Ok(());
         }
         let version = version.with_id(transaction_id);
-        let version = match changes.is_empty() {
-            true => version.with_sequence(committed.version.sequence() + 1),
-            false => version,
+        let version = if changes.is_empty() {
+            version.with_sequence(committed.version.sequence() + 1)
+        } else {
+            version
         };
         database.apply_remote(version, changes, None);
         Ok(())

@@ -194,9 +194,12 @@ impl StandbySync {
         pending_writes.count.fetch_add(1, Ordering::AcqRel);
         // Checked while the database's writer is locked. `Replication::stop` locks it after the cancellation, so
         // nothing is replicated once it has returned.
-        let change = |version: &Version| match self.stop.is_cancelled() {
-            true => Err(Error::new(Tag::Canceled, "the replication was stopped")),
-            false => change(version),
+        let change = |version: &Version| {
+            if self.stop.is_cancelled() {
+                Err(Error::new(Tag::Canceled, "the replication was stopped"))
+            } else {
+                change(version)
+            }
         };
         let result = database.replicate(
             change,
@@ -208,9 +211,12 @@ impl StandbySync {
                 wake.notify_one();
             }),
         );
-        result.map_err(|error| match self.stop.is_cancelled() {
-            true => DisconnectAction::GiveUp,
-            false => self.fail(&error.to_string()),
+        result.map_err(|error| {
+            if self.stop.is_cancelled() {
+                DisconnectAction::GiveUp
+            } else {
+                self.fail(&error.to_string())
+            }
         })
     }
 
@@ -257,9 +263,10 @@ impl UpstreamProtocol for StandbySync {
                 }
             }
             Message::Notification { method, params } if *method == "update" => {
-                match self.state == State::Updates {
-                    true => self.handle_update(*params),
-                    false => Ok(()),
+                if self.state == State::Updates {
+                    self.handle_update(*params)
+                } else {
+                    Ok(())
                 }
             }
             _ => Ok(()),

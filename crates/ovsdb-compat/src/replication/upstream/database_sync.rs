@@ -273,9 +273,10 @@ impl<S: SyncHandler> DatabaseSync<S> {
         if !is_data_monitor && !is_monitor(monitor, server_rows::DATABASE) {
             return;
         }
-        let other = match is_data_monitor {
-            true => server_rows::DATABASE.to_owned(),
-            false => self.database.clone(),
+        let other = if is_data_monitor {
+            server_rows::DATABASE.to_owned()
+        } else {
+            self.database.clone()
         };
         let mut params = vec![b'['];
         write_monitor_id(&mut params, &other);

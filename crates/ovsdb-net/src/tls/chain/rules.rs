@@ -134,11 +134,12 @@ fn require(
     certificate: &Certificate,
     what: &'static str,
 ) -> Result<(), CertificateRejection> {
-    match is_met {
-        true => Ok(()),
-        false => Err(CertificateRejection::WrongPurpose {
+    if is_met {
+        Ok(())
+    } else {
+        Err(CertificateRejection::WrongPurpose {
             subject: certificate.subject.clone(),
             what,
-        }),
+        })
     }
 }

@@ -18,11 +18,12 @@ pub(super) fn check_key(
     let mut all = algorithms.all.iter();
     let is_supported = all.any(|one| one.public_key_alg_id().as_ref() == of.key_algorithm)
         && of.rsa_length.is_none_or(|n| RSA_LENGTHS.contains(&n));
-    match is_supported {
-        true => Ok(()),
-        false => Err(CertificateRejection::UnsupportedKey {
+    if is_supported {
+        Ok(())
+    } else {
+        Err(CertificateRejection::UnsupportedKey {
             subject: of.subject.clone(),
-        }),
+        })
     }
 }
 
@@ -47,11 +48,12 @@ pub(super) fn verify(
                 .verify_signature(&issuer.key, &of.signed, &of.signature)
                 .is_ok()
     });
-    match is_valid {
-        true => Ok(()),
-        false => Err(CertificateRejection::BadSignature {
+    if is_valid {
+        Ok(())
+    } else {
+        Err(CertificateRejection::BadSignature {
             subject,
             issuer: of.issuer.clone(),
-        }),
+        })
     }
 }

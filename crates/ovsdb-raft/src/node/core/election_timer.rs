@@ -126,9 +126,10 @@ impl ElectionTimer {
 
     /// Returns the additional wait before an election.
     fn delay(&self) -> Duration {
-        match self.delayed {
-            true => self.timer,
-            false => Duration::ZERO,
+        if self.delayed {
+            self.timer
+        } else {
+            Duration::ZERO
         }
     }
 

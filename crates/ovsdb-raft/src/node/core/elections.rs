@@ -58,9 +58,10 @@ pub(in crate::node) enum VoteDecision {
 impl MemberCore {
     /// Returns when [`on_deadline`](Self::on_deadline) is due.
     pub fn deadline(&self, is_leader: bool) -> Instant {
-        match is_leader {
-            true => self.next_heartbeat,
-            false => self.timer.deadline(),
+        if is_leader {
+            self.next_heartbeat
+        } else {
+            self.timer.deadline()
         }
     }
 
@@ -126,9 +127,10 @@ impl MemberCore {
 
     /// Returns whether there is a live leader, which may be this server.
     pub fn has_leader(&self, raft: &RaftState, now: Instant) -> bool {
-        match raft.is_leader {
-            true => self.has_replies_of_quorum(raft, now),
-            false => self.timer.has_leader(now) || self.may_have_unread_heartbeats(raft, now),
+        if raft.is_leader {
+            self.has_replies_of_quorum(raft, now)
+        } else {
+            self.timer.has_leader(now) || self.may_have_unread_heartbeats(raft, now)
         }
     }
 

@@ -81,9 +81,10 @@ impl FollowerLog {
     /// Records that the follower lacks the entry at `index`. `log_end` is the index after its last entry.
     pub(in crate::node) fn on_absent(&mut self, index: Index, log_end: Index) {
         let lacks = index.min(log_end).max(1);
-        self.conflicts = match index < log_end {
-            true => self.conflicts.saturating_add(1),
-            false => 0,
+        self.conflicts = if index < log_end {
+            self.conflicts.saturating_add(1)
+        } else {
+            0
         };
         self.lacks = Some(self.lacks.map_or(lacks, |known| known.min(lacks)));
         if self.has >= lacks {

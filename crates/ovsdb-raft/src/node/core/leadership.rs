@@ -70,18 +70,15 @@ impl MemberCore {
             election.won = Some(now);
             has_won = true;
         }
-        let has_quorum = match raft.is_leader {
+        let has_quorum = if raft.is_leader {
             // The followers of a new leader may not have replied yet.
-            true => {
-                self.has_replies_of_quorum(raft, now)
-                    || self.became_leader_within(quorum_timeout(self.timer.timer()), now)
-            }
+            self.has_replies_of_quorum(raft, now)
+                || self.became_leader_within(quorum_timeout(self.timer.timer()), now)
+        } else {
             // A follower with a stalled disk still receives heartbeats, but cannot apply new data.
-            false => {
-                self.timer.has_recent_quorum(now)
-                    && !self.leadership.leader_lost_quorum
-                    && !self.leadership.is_disk_hanging
-            }
+            self.timer.has_recent_quorum(now)
+                && !self.leadership.leader_lost_quorum
+                && !self.leadership.is_disk_hanging
         };
         if raft.is_leader && has_quorum {
             self.timer.quorum_confirmed(now);

@@ -123,12 +123,13 @@ pub(in crate::node) fn check_quorum(
     answers: impl Fn(ServerId) -> bool,
 ) -> Result<(), ReconfigureError> {
     let answering = remaining.keys().filter(|id| answers(**id)).count();
-    match answering * 2 > remaining.len() {
-        true => Ok(()),
-        false => Err(ReconfigureError::Failed(format!(
+    if answering * 2 > remaining.len() {
+        Ok(())
+    } else {
+        Err(ReconfigureError::Failed(format!(
             "no quorum to replace the member at its address: {answering} of the other {} members answer",
             remaining.len()
-        ))),
+        )))
     }
 }
 

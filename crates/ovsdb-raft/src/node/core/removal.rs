@@ -88,9 +88,10 @@ impl MemberCore {
             return NoticeAction::Ignore;
         }
         // Only a committed entry proves that this server was added.
-        let members = match notice.all_committed {
-            true => &raft.members,
-            false => &raft.applied_members,
+        let members = if notice.all_committed {
+            &raft.members
+        } else {
+            &raft.applied_members
         };
         let removal = &mut self.removal;
         if !members.contains_key(&self.own_id) && !removal.is_leaving {

@@ -232,9 +232,12 @@ impl Message {
         let members = members_of(object)?;
         let body = Body::parse(method, &members, text)?;
         let (needs_cluster, needs_receiver) = body.required_ids();
-        let id = |name, is_required| match is_required {
-            true => Some(fields::required_uuid(&members, name)),
-            false => fields::optional_uuid(&members, name),
+        let id = |name, is_required| {
+            if is_required {
+                Some(fields::required_uuid(&members, name))
+            } else {
+                fields::optional_uuid(&members, name)
+            }
         };
         let head = Head {
             from: fields::required_uuid(&members, "from"),

@@ -163,13 +163,15 @@ impl ConnectionTask {
     fn read_limits(&self) -> ReadLimits<'_> {
         let config = &self.shared.config;
         ReadLimits {
-            max_length: match self.identified.load(Ordering::Relaxed) {
-                true => config.max_message,
-                false => config.max_first_message,
+            max_length: if self.identified.load(Ordering::Relaxed) {
+                config.max_message
+            } else {
+                config.max_first_message
             },
-            budget: match self.uses_member_memory.load(Ordering::Relaxed) {
-                true => &self.shared.member_memory,
-                false => &self.shared.nonmember_memory,
+            budget: if self.uses_member_memory.load(Ordering::Relaxed) {
+                &self.shared.member_memory
+            } else {
+                &self.shared.nonmember_memory
             },
         }
     }
@@ -264,9 +266,10 @@ impl ConnectionTask {
             message,
             held,
         };
-        match self.shared.send_event(event).await {
-            true => Ok(()),
-            false => Err(CloseReason::NotNeeded),
+        if self.shared.send_event(event).await {
+            Ok(())
+        } else {
+            Err(CloseReason::NotNeeded)
         }
     }
 

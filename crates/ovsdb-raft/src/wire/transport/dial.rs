@@ -70,9 +70,10 @@ pub(super) async fn maintain_connection(shared: Arc<Shared>, target: Arc<DialTar
             }
             Err(failure) => {
                 let previous_error = last_error.replace(failure.error.kind());
-                let max_delay = match failure.no_tls {
-                    true => config.max_retry_delay_rejected,
-                    false => config.max_retry_delay,
+                let max_delay = if failure.no_tls {
+                    config.max_retry_delay_rejected
+                } else {
+                    config.max_retry_delay
                 };
                 // A single failure can be a server that is shutting down.
                 let no_tls = failure.no_tls && tls_failed_before;
@@ -93,9 +94,10 @@ fn count_attempt(shared: &Shared, target: &DialTarget, has_succeeded: bool) {
     let is_connected = |server| shared.state.lock().connections_with(server).count() > 0;
     let is_one_way = !has_succeeded && target.server().is_some_and(is_connected);
     let mut failures = target.one_way_failures.lock();
-    *failures = match is_one_way {
-        true => failures.saturating_add(1),
-        false => 0,
+    *failures = if is_one_way {
+        failures.saturating_add(1)
+    } else {
+        0
     };
 }
 
@@ -165,8 +167,8 @@ async fn run_connection(
         tracing::info!(db = shared.db(), "{address}: connected");
     }
     let task = ConnectionTask::new(shared.clone(), id, queue, true);
-    let reason = match shared.send_event(connected).await {
-        true => match connection {
+    let reason = if shared.send_event(connected).await {
+        match connection {
             DialedConnection::Socket(RawConnection::Plain(stream)) => {
                 let (read, write) = stream.into_split();
                 task.run(read, write, stop).await
@@ -183,8 +185,9 @@ async fn run_connection(
                 let (read, write) = tokio::io::split(stream);
                 task.run(read, write, stop).await
             }
-        },
-        false => CloseReason::NotNeeded,
+        }
+    } else {
+        CloseReason::NotNeeded
     };
     let rejected = matches!(reason, CloseReason::Refused(_));
     task.finish(address, reason).await;

@@ -239,9 +239,10 @@ impl PeerConnections {
         if frame.len() > self.shared.config.max_message {
             return Err(SendError::TooLong(frame.len()));
         }
-        match route.queue.push(OverflowPolicy::of(body), frame) {
-            true => Ok(()),
-            false => Err(SendError::QueueFull),
+        if route.queue.push(OverflowPolicy::of(body), frame) {
+            Ok(())
+        } else {
+            Err(SendError::QueueFull)
         }
     }
 

@@ -23,9 +23,10 @@ pub(super) fn log_sent(db: &str, address: &str, body: &Body, frame: &Frame) {
     }
     let text = String::from_utf8_lossy(&text);
     let (_, params) = text.split_once("\"params\":").unwrap_or(("", &text));
-    let params = match text.len() < frame.len() {
-        true => params,
-        false => params.strip_suffix('}').unwrap_or(params),
+    let params = if text.len() < frame.len() {
+        params
+    } else {
+        params.strip_suffix('}').unwrap_or(params)
     };
     tracing::debug!(
         db,

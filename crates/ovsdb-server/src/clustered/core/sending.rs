@@ -97,9 +97,10 @@ impl Core {
         if let Some(request) = self.legacy.next_message() {
             return SendStep::SendChanges(link, request);
         }
-        let must_wait = match leader.lacks_policy {
-            true => !self.forwarding.has_sent(),
-            false => self.legacy.is_busy(),
+        let must_wait = if leader.lacks_policy {
+            !self.forwarding.has_sent()
+        } else {
+            self.legacy.is_busy()
         };
         if leader.is_legacy || self.proposals.is_open_before(term) || must_wait {
             return SendStep::Wait;

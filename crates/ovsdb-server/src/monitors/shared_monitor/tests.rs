@@ -151,7 +151,8 @@ fn burst_is_kept_only_for_many_sessions_and_only_for_a_while() {
 #[test]
 fn burst_is_dropped_when_memory_is_short() {
     let mut it = Fixture::new(MANY_SUBSCRIBERS);
-    let memory = it.account.memory().clone();
+    let account = it.account.clone();
+    let memory = account.memory();
     let commits = it.burst(500);
     // A client that has stopped reading keeps the first block.
     let (_, block) = it.catch_up(&commits[0]).remove(0);

@@ -96,9 +96,10 @@ impl PowerCutTest {
     fn new(seed: u64, policy: SyncPolicy, any_order: bool) -> PowerCutTest {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.db");
-        let writeback = match any_order {
-            true => Writeback::AnyOrder,
-            false => Writeback::InOrder,
+        let writeback = if any_order {
+            Writeback::AnyOrder
+        } else {
+            Writeback::InOrder
         };
         let disk = SimulatedDisk::new(seed, writeback);
         let file = DatabaseFile::create_on(disk.mount(), &path, schema()).unwrap();

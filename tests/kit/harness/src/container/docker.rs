@@ -37,13 +37,14 @@ pub fn privileged() -> Result<Vec<&'static str>> {
     let last: u32 = fs::read_to_string("/proc/sys/kernel/cap_last_cap")?
         .trim()
         .parse()?;
-    Ok(match available.count_ones() == last + 1 {
-        true => vec!["--privileged"],
-        false => vec![
+    Ok(if available.count_ones() == last + 1 {
+        vec!["--privileged"]
+    } else {
+        vec![
             "--cap-add=SYS_ADMIN",
             "--cap-add=NET_ADMIN",
             "--security-opt=seccomp=unconfined",
-        ],
+        ]
     })
 }
 

@@ -76,18 +76,20 @@ fn more(stream: &mut impl Read, bytes: &mut Vec<u8>, stopped: impl Fn() -> bool)
             Ok(0) => return Ok(false),
             Ok(count) => bytes.extend_from_slice(&part[..count]),
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                match stopped() {
-                    true => return Ok(false),
-                    false => continue,
+                if stopped() {
+                    return Ok(false);
+                } else {
+                    continue;
                 }
             }
             // Clients may close a connection without a TLS `close_notify`.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(false),
             Err(error) => return Err(error.into()),
         }
-        match bytes.len() > MAX_REQUEST_SIZE {
-            true => bail!("the request is longer than {MAX_REQUEST_SIZE} bytes"),
-            false => return Ok(true),
+        if bytes.len() > MAX_REQUEST_SIZE {
+            bail!("the request is longer than {MAX_REQUEST_SIZE} bytes")
+        } else {
+            return Ok(true);
         }
     }
 }

@@ -131,9 +131,10 @@ impl ForwardQueue {
     /// This does not wait for the next leader. There may be none for a long time, and a client that gives up and
     /// connects to another server sends its transaction again.
     pub fn take_orphaned(&mut self, leader_term: Option<u64>) -> Vec<ForwardResolution> {
-        match leader_term == Some(self.sent_term) {
-            true => Vec::new(),
-            false => self.take_executed(),
+        if leader_term == Some(self.sent_term) {
+            Vec::new()
+        } else {
+            self.take_executed()
         }
     }
 

@@ -172,9 +172,10 @@ impl Session {
             }
             Request::Lock | Request::Steal => {
                 self.has_stolen = sent.request == Request::Steal;
-                self.lock = match result["locked"] == true {
-                    true => LockState::Owned,
-                    false => LockState::Waiting,
+                self.lock = if result["locked"] == true {
+                    LockState::Owned
+                } else {
+                    LockState::Waiting
                 };
                 result["locked"] == true || result["locked"] == false && !self.has_stolen
             }
