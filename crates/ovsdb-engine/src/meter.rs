@@ -134,9 +134,12 @@ mod tests {
     #[test]
     fn large_buffer_grows_only_after_its_copy_is_granted() {
         const LIMIT: usize = 3 << 20;
-        let mut grant = |demand: Demand| match demand.results + demand.copy <= LIMIT {
-            true => Ok(()),
-            false => Err(Error::new(ovsdb::Tag::ResourcesExhausted, "")),
+        let mut grant = |demand: Demand| {
+            if demand.results + demand.copy <= LIMIT {
+                Ok(())
+            } else {
+                Err(Error::new(ovsdb::Tag::ResourcesExhausted, ""))
+            }
         };
         let (mut meter, mut out) = (Meter::new(&mut grant), Vec::with_capacity(1 << 20));
         let demand = |out: &[u8]| Demand {

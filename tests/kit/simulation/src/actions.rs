@@ -173,9 +173,10 @@ impl Cluster {
             }
             Action::FailOnce { member, sync } => {
                 let mut faults = Faults::default();
-                match sync {
-                    true => faults.sync = 100,
-                    false => faults.write = 100,
+                if sync {
+                    faults.sync = 100
+                } else {
+                    faults.write = 100
                 }
                 let member = &self.members[member];
                 member.disk_delay.fail_once(member.disk.clone(), faults);
@@ -275,9 +276,10 @@ impl Cluster {
         let (clustered, trace) = (process.clustered.clone(), self.trace.clone());
         tokio::spawn(async move {
             let Some(node) = clustered.node() else { return };
-            let result = match member == by {
-                true => node.leave().await,
-                false => node.kick(server).await,
+            let result = if member == by {
+                node.leave().await
+            } else {
+                node.kick(server).await
             };
             trace.note(format_args!("{by} removes {member}: {result:?}"));
         });

@@ -82,9 +82,10 @@ pub fn new_cluster(
         comment: None,
     };
     let schema = Schema::from_text(schema("1.0.0", 0).as_bytes()).expect("a schema");
-    let version = match has_guard {
-        true => crate::guarded::first_version(),
-        false => Version::empty(Arc::new(schema)),
+    let version = if has_guard {
+        crate::guarded::first_version()
+    } else {
+        Version::empty(Arc::new(schema))
     };
     NewLogFile::new_cluster(spec, &version).expect("an address")
 }

@@ -151,9 +151,10 @@ impl Member {
             network: Some(network),
             ..transport::TransportConfig::default()
         };
-        let mut announcement = match self.has_guard {
-            true => guard::announcement(),
-            false => ClusteredDatabase::announcement(),
+        let mut announcement = if self.has_guard {
+            guard::announcement()
+        } else {
+            ClusteredDatabase::announcement()
         };
         announcement.features.insert(HAND_OVER.to_owned());
         let settings = NodeConfig {
@@ -230,9 +231,10 @@ impl Member {
                 return false;
             }
             lifetime.end(crash.power);
-            match crash.power {
-                true => self.disk.cut_power(),
-                false => self.disk.kill(),
+            if crash.power {
+                self.disk.cut_power()
+            } else {
+                self.disk.kill()
             }
         }
         self.start = Some(Instant::now() + crash.down);

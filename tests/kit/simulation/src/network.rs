@@ -424,9 +424,10 @@ impl MemberNetwork {
                 Ok(cut) = on_cut => cut,
                 _ = async { tokio::join!(there, back) } => return,
             };
-            let (closed, mut open) = match cut.at_opener {
-                true => (near, far),
-                false => (far, near),
+            let (closed, mut open) = if cut.at_opener {
+                (near, far)
+            } else {
+                (far, near)
             };
             drop(closed);
             let mut lost = tokio::io::sink();

@@ -45,9 +45,10 @@ pub fn play_here(story: Story, whole_trace: bool) -> Outcome {
                 print(panic);
                 panics.fault(panic.to_string());
             }));
-            match story.whole_nodes {
-                true => nodes::play(&story, trace.clone()).await,
-                false => cluster::play(&story, trace.clone()).await,
+            if story.whole_nodes {
+                nodes::play(&story, trace.clone()).await
+            } else {
+                cluster::play(&story, trace.clone()).await
             }
             trace.finish()
         });

@@ -86,9 +86,10 @@ pub(super) fn transact(zone: Option<u8>, operations: Vec<Value>, process: &Proce
     tokio::spawn(async move {
         if let Some(Incoming::Reply(_, Ok(results))) = session.next().await {
             trace.note(format_args!("results of {zone:?}: {results}"));
-            return trace.count(match results.to_string().contains("permission error") {
-                true => "transactions that the guard has refused",
-                false => "transactions that the guard has allowed",
+            return trace.count(if results.to_string().contains("permission error") {
+                "transactions that the guard has refused"
+            } else {
+                "transactions that the guard has allowed"
             });
         }
         // A follower that has lost the results with its leader must arrive at the same marks, or it cannot reply.
@@ -160,9 +161,10 @@ impl Watcher {
                 let mut received = received.lock();
                 let applied = match message {
                     Incoming::Reply(_, Ok(reply)) => {
-                        match reply[0] == true {
-                            true => trace.count("monitors of zones that have resumed"),
-                            false => received.routes.clear(),
+                        if reply[0] == true {
+                            trace.count("monitors of zones that have resumed")
+                        } else {
+                            received.routes.clear()
                         }
                         let nil = Uuid::nil().to_string();
                         received.apply(zone, reply[1].as_str().unwrap_or(&nil), &reply[2])

@@ -40,10 +40,13 @@ impl LegacyRaft {
     fn count_votes(&mut self, now: Duration) {
         let votes = self.peers.values().filter(|peer| peer.voted).count();
         match self.role {
-            Role::Candidate { pre_vote } if self.is_majority(votes + 1) => match pre_vote {
-                true => self.request_votes(now, false, false),
-                false => self.become_leader(now),
-            },
+            Role::Candidate { pre_vote } if self.is_majority(votes + 1) => {
+                if pre_vote {
+                    self.request_votes(now, false, false)
+                } else {
+                    self.become_leader(now)
+                }
+            }
             _ => {}
         }
     }
@@ -75,9 +78,10 @@ impl LegacyRaft {
             }
             self.reset_election_timer(now);
         }
-        let vote = match request.is_prevote {
-            true => from,
-            false => self.disk.vote.unwrap_or_default(),
+        let vote = if request.is_prevote {
+            from
+        } else {
+            self.disk.vote.unwrap_or_default()
         };
         let reply = VoteReply {
             term: self.disk.term,

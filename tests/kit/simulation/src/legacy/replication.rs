@@ -103,9 +103,10 @@ impl LegacyRaft {
         from: ServerId,
         request: &AppendRequest,
     ) {
-        let result = match self.accept_leader(now, from, request.term) {
-            true => self.append(request),
-            false => AppendResult::Inconsistency,
+        let result = if self.accept_leader(now, from, request.term) {
+            self.append(request)
+        } else {
+            AppendResult::Inconsistency
         };
         let reply = AppendReply {
             term: self.disk.term,

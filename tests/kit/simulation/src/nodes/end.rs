@@ -119,9 +119,10 @@ impl Nodes {
         let majorities = self.in_service().map(|node| self.majority_for(node));
         let majorities: Vec<_> = majorities.collect::<BTreeSet<_>>().into_iter().collect();
         if let [Some(cluster)] = majorities[..] {
-            return match self.has_quorum(cluster) {
-                true => self.judge_majority(cluster),
-                false => Ok(End::NoQuorum),
+            return if self.has_quorum(cluster) {
+                self.judge_majority(cluster)
+            } else {
+                Ok(End::NoQuorum)
             };
         }
         let clusters: BTreeSet<Uuid> = self.in_service().filter_map(Node::cluster).collect();

@@ -89,9 +89,10 @@ impl Ledger {
     pub fn is_connected_to_majority(&self, node: usize) {
         let mut state = self.state.lock();
         let period = state.connected.entry(node).or_insert_with(Period::now);
-        match period.last.elapsed() > 2 * TICK_INTERVAL {
-            true => *period = Period::now(),
-            false => period.last = Instant::now(),
+        if period.last.elapsed() > 2 * TICK_INTERVAL {
+            *period = Period::now()
+        } else {
+            period.last = Instant::now()
         }
     }
 
@@ -207,9 +208,10 @@ impl State {
                 && period.first.elapsed() >= MIN_MAJORITY_TIME
                 && period.last.elapsed() <= MAX_MAJORITY_AGE
         });
-        match has_rival {
-            true => Ok(()),
-            false => Err("gives way without having seen another majority for 5 s".to_owned()),
+        if has_rival {
+            Ok(())
+        } else {
+            Err("gives way without having seen another majority for 5 s".to_owned())
         }
     }
 }

@@ -166,9 +166,10 @@ impl Node {
         if let Some(lifetime) = self.earlier.as_ref().filter(|it| !it.has_ended()) {
             lifetime.end(power);
         }
-        match power {
-            true => self.disk.cut_power(),
-            false => self.disk.kill(),
+        if power {
+            self.disk.cut_power()
+        } else {
+            self.disk.kill()
         }
     }
 

@@ -124,12 +124,11 @@ impl MonitoredRows {
             let text = |columns: &serde_json::Map<String, Value>| {
                 // Columns with default values are not sent with a new row.
                 let integer = |name: &str| columns.get(name).and_then(Value::as_i64).unwrap_or(0);
-                match table == "Account" {
-                    true => {
-                        let name = columns.get("name").and_then(Value::as_str);
-                        format!("{} {}", name.unwrap_or_default(), integer("value"))
-                    }
-                    false => integer("number").to_string(),
+                if table == "Account" {
+                    let name = columns.get("name").and_then(Value::as_str);
+                    format!("{} {}", name.unwrap_or_default(), integer("value"))
+                } else {
+                    integer("number").to_string()
                 }
             };
             let texts = rows.iter().map(|(id, columns)| (id.clone(), text(columns)));

@@ -124,9 +124,10 @@ impl ClientPort {
         let (mut reader, mut buffer) = (Reader::default(), [0; 4096]);
         let mut unsent = VecDeque::new();
         while !(to_send.is_closed() && to_send.is_empty() && unsent.is_empty()) {
-            let interest = match unsent.is_empty() {
-                true => Interest::READABLE,
-                false => Interest::READABLE | Interest::WRITABLE,
+            let interest = if unsent.is_empty() {
+                Interest::READABLE
+            } else {
+                Interest::READABLE | Interest::WRITABLE
             };
             tokio::select! {
                 biased;
