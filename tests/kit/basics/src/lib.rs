@@ -1,7 +1,8 @@
-//! The part of the test kit that starts no program: waiting, scripts, and a raw client.
+//! The part of the test kit that starts no program: waiting, scripts, reference tables and a raw client.
 
 pub mod client;
 mod message_reader;
+pub mod reference;
 mod scripts;
 pub mod wait;
 
