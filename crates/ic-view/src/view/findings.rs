@@ -1,5 +1,8 @@
 //! The findings of a view.
 
+#[cfg(test)]
+mod reference;
+
 use serde::{Deserialize, Serialize};
 
 use super::later_versions::{KindName, known_subjects};
@@ -101,13 +104,17 @@ impl Finding {
 }
 
 /// Declares [`FindingKind`] and [`FindingKind::ALL`] from one list.
+///
+/// A test copies each kind's doc comment into `docs/user/reference/findings.md`, so links are relative to that page.
+/// The comment has two paragraphs, `GROUP: MEANING` and `Fix: FIX`. The group selects the table: `Paths`, `Sessions`,
+/// `Guard` or `Nodes`.
 macro_rules! finding_kinds {
-    ($($(#[$doc:meta])* $kind:ident,)*) => {
+    ($($(#[doc = $doc:literal])* $kind:ident,)*) => {
         /// The kinds of findings. JSON and metrics have their names in `snake_case`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
         pub enum FindingKind {
-            $($(#[$doc])* $kind,)*
+            $($(#[doc = $doc])* $kind,)*
             /// A kind that only a later version knows. It must be the last variant.
             #[serde(untagged)]
             Other(KindName),
@@ -117,131 +124,283 @@ macro_rules! finding_kinds {
             /// The kinds that this version knows.
             pub const ALL: [FindingKind; [$(stringify!($kind)),*].len()] = [$(FindingKind::$kind),*];
         }
+
+        /// Each kind with the lines of its doc comment.
+        #[cfg(test)]
+        const DOC_COMMENTS: &[(FindingKind, &[&str])] = &[$((FindingKind::$kind, &[$($doc),*])),*];
     };
 }
 
 finding_kinds! {
-    /// Subnets of different zones overlap.
+    /// Paths: Different zones have overlapping subnets, so traffic can reach the wrong zone.
+    ///
+    /// Fix: Renumber one subnet, or remove the static route that causes the overlap. Do not use the route deny list,
+    /// which also stops the zone from learning those addresses.
     SubnetOverlap,
-    /// Two zones use the same address on a transit switch.
+    /// Paths: Ports on a transit switch or router have the same IP or MAC address.
+    ///
+    /// Fix: Change one address. With Kube-OVN, turn `enable-ic` off and on again in one zone.
     AddressTwice,
-    /// Two clusters are registered under one name.
+    /// Sessions: Several OVN installations use the same zone name and overwrite each other's rows.
+    ///
+    /// Fix: Stop one installation's `ovn-ic-controller` or `ovn-ic`, and then
+    /// [give it another zone name](../troubleshooting.md#two-clusters-use-the-same-zone-name).
     ZoneTwice,
-    /// A zone has not been connected for some time.
+    /// Sessions: A zone has been disconnected for 30 s. Its routes remain.
+    ///
+    /// Fix: Check its `ovn-ic` log. If the zone no longer exists, run `zone remove`.
     ZoneGone,
-    /// Several zones have fewer sessions than they need, and it is not known which of them lack one.
+    /// Sessions: A zone has been disconnected for 30 s, but the server cannot tell which one.
+    ///
+    /// Fix: Run `doctor --roll-call`.
     SessionsMissing,
-    /// A zone's `ovn-ic` reaches the southbound database, but not the northbound one.
+    /// Sessions: An `ovn-ic` is connected only to the southbound database.
+    ///
+    /// Fix: Open port 6645, and check `ic-nb-port` or `--ic-nb-db`.
     NorthboundUnreached,
-    /// Clients keep leaving followers, and never connect to the leader.
+    /// Sessions: Clients need the leader, but reach only followers that do not
+    /// [proxy them](cluster.md#session-hand-over).
+    ///
+    /// Fix: Find out why proxying fails, or give the clients all members' addresses. `cluster transfer-leader` helps
+    /// until the next election.
     FollowerOnly,
-    /// Clients keep leaving the leader, as they have seen newer data than it has.
+    /// Sessions: Clients keep leaving the leader right after they connect. They log `does not have` if they use the
+    /// wrong port, or `stale data` if the cluster was rebuilt.
+    ///
+    /// Fix: Correct a wrong port. After a rebuild, **first restore a backup or recreate the transit switches**, and
+    /// then restart `ovn-ic`. A restarted `ovn-ic` deletes its zone's copy of any missing switch.
     StaleData,
-    /// The northbound database was created empty or from a backup, and holds back the zones of an earlier one.
+    /// Sessions: The server [started empty or from a backup](files.md#starting-with-an-empty-database), and blocks the
+    /// earlier zones so that they do not delete their transit switches.
+    ///
+    /// Fix: Restore a backup or recreate the switches. **Until then, do not restart any `ovn-ic`**, because it would no
+    /// longer be blocked. To let the zones use the empty database, run `zone release`.
     EmptyDatabase,
-    /// A zone writes the same row many times a second.
+    /// Sessions: A row keeps being rewritten, or a port flaps between gateways.
+    ///
+    /// Fix: The fix [depends on the row](#write-loops).
     WriteLoop,
-    /// A zone does not confirm the counter of `--wait=sb`.
+    /// Sessions: `ovn-ic-nbctl --wait=sb` hangs, because a zone has not acknowledged a change.
+    ///
+    /// Fix: Make sure that its `ovn-ic` is active and from OVN 24.03 or later. Remove zones that no longer exist.
     WaitHeldUp,
-    /// Zones have passed the counter of `--wait=sb`, and count up without end.
+    /// Sessions: Zones increment `nb_ic_cfg` endlessly, because the northbound database was lost or rolled back.
+    ///
+    /// Fix: Set the northbound `nb_ic_cfg` to the southbound value.
     CountersRunAway,
-    /// A zone is connected, and has not answered a roll call although its release does.
+    /// Sessions: A connected zone with OVN 24.03 or later did not answer `doctor --roll-call`.
+    ///
+    /// Fix: Check whether its `ovn-ic` is paused, hung, or cut off from the zone's databases.
     ZoneSilent,
-    /// The `ovn-ic` that owns the lock creates no datapaths.
+    /// Sessions: The `ovn-ic` that holds the `ovn_ic_sb` lock has not created a transit switch's datapath.
+    ///
+    /// Fix: Fix it, or stop it so that another instance takes the lock.
     LockOwnerStalls,
-    /// The connections of a host keep failing.
+    /// Sessions: A host's connections keep failing, for example in the TLS handshake.
+    ///
+    /// Fix: Check the client's address, ports and certificate. Ports 6647 and 6648 are only for Raft.
     HostFailing,
-    /// A transit switch was deleted, and zones have lost their ports on it.
+    /// Paths: Zones lost their ports when a transit switch was deleted.
+    ///
+    /// Fix: Reattach each zone's router port. Recreating the switch or restoring a backup is not enough.
     SwitchDeleted,
-    /// The last transit switch was deleted.
+    /// Paths: All transit switches were deleted, so Kube-OVN sets up no gateways.
+    ///
+    /// Fix: Recreate a transit switch.
     NoSwitch,
-    /// A zone has withdrawn a subnet right after an overlap began.
+    /// Paths: A zone stopped advertising a subnet right after an overlap. Kube-OVN v1.15.24 and later put such subnets
+    /// on the route deny list.
+    ///
+    /// Fix: Resolve the overlap, and then take the subnet off the list.
     SubnetWithdrawn,
-    /// A zone is removed and registered again and again.
+    /// Sessions: A zone is repeatedly removed and registered again.
+    ///
+    /// Fix: Check `gw-nodes` and the `ovn-ic-controller` log. `events` shows which client removes the zone.
     RegistrationLoop,
-    /// A zone has no gateway.
+    /// Paths: A zone has no gateway, or one of its ports is not bound to one.
+    ///
+    /// Fix: List a node in Kube-OVN's `gw-nodes`, or set `ovn-is-interconn=true` on a chassis, and check that
+    /// `ovn-controller` runs there. Bind the port to that gateway.
     NoGateway,
-    /// A zone has no port on any transit switch.
+    /// Paths: A zone has no port on any transit switch.
+    ///
+    /// Fix: Check Kube-OVN's `ovn-ic-controller` log, or connect a router to a transit switch.
     NoPort,
-    /// A zone advertises no subnet.
+    /// Paths: A zone, or one of its routers, advertises no subnets.
+    ///
+    /// Fix: Check `auto-route` and `disableInterConnection` (Kube-OVN), or `ic-route-adv` and route filters (plain
+    /// OVN). Also check the [deny list](#known-ovn-bugs), which keeps a subnet even after you reset
+    /// `disableInterConnection`.
     NoSubnet,
-    /// A zone's `ovn-ic` is too old for the schema or for other zones, so that its routes are not learned.
+    /// Sessions: A zone's `ovn-ic` writes routes that the schema rejects (before OVN 22.12), or that newer zones may
+    /// ignore (before 23.09).
+    ///
+    /// Fix: Upgrade it. Alternatively, [use an older schema](schemas.md#zones-before-ovn-2212) or
+    /// [add `lr-id`](schemas.md#zones-with-different-releases), respectively.
     OvnIcTooOld,
-    /// A database keeps rejecting transactions.
+    /// Sessions: The database keeps rejecting a client's transactions, for example because of a duplicate tunnel
+    /// address, chassis name or port name.
+    ///
+    /// Fix: Make the value unique, or remove its other owner if that zone is decommissioned. For an unknown column,
+    /// select a [newer schema](schemas.md).
     WritesRejected,
-    /// A route has a next hop that no port has.
+    /// Paths: A zone advertises routes whose next hop is none of its ports.
+    ///
+    /// Fix: Check that its `ovn-ic` is running. For IPv6 routes, give the ports IPv6 addresses.
     UnknownNextHop,
-    /// Rows belong to a zone that is not registered.
+    /// Paths: Rows or load balancer backends belong to a zone that is not registered.
+    ///
+    /// Fix: Delete them, or correct the zone name in `ip_port_mappings`.
     UnregisteredZone,
-    /// A tunnel key is used twice.
+    /// Paths: Two transit switches have the same tunnel key.
+    ///
+    /// Fix: Delete the `Datapath_Binding` row of one switch; `ovn-ic` recreates it.
     TunnelKeyTwice,
-    /// A tunnel address is used by gateways of different zones.
+    /// Paths: Gateways in different zones have the same tunnel address.
+    ///
+    /// Fix: Change one gateway's address or `ovn-encap-ip`.
     TunnelAddressTwice,
-    /// A transit switch of the northbound database is missing in the southbound one, or the other way round.
+    /// Paths: The two databases disagree about a transit switch, or no zone has created a port added with `trp-add` or
+    /// `tsp-add`.
+    ///
+    /// Fix: Check that an `ovn-ic` is connected. For a port, check the OVN release of its zone.
     SwitchMismatch,
-    /// Zones have no path to each other: their ports are in different networks, they share no switch, or the way back is missing.
+    /// Paths: Zones share no transit switch, the ports on a switch are in different subnets, two switches use the same
+    /// subnet, or a spoke has no return route.
+    ///
+    /// Fix: Connect the zone, correct the ports' addresses, or add a static route on the hub.
     NoPath,
-    /// Gateways have no tunnel type or no address family in common.
+    /// Paths: Gateways share no tunnel type or address family, or a tunnel key exceeds VXLAN's limit of 4095.
+    ///
+    /// Fix: Change `ovn-encap-type` or `ovn-encap-ip`. For smaller keys, set `options:vxlan_mode=true` in
+    /// `IC_NB_Global`. Zones before OVN 25.03 and transit routers need Geneve.
     TunnelMismatch,
-    /// A prefix or an address cannot be read.
+    /// Paths: A row contains a malformed prefix or address, which OVN ignores.
+    ///
+    /// Fix: Correct or remove the value.
     InvalidRow,
-    /// The guard withholds routes of a zone, or would.
+    /// Guard: The guard hides routes that a zone's rule does not allow.
+    ///
+    /// Fix: Stop advertising them, or extend the rule.
     RoutesWithheld,
-    /// The guard withholds a port that has the address of another zone.
+    /// Guard: The guard hides a port and its routes, because another zone already had its address.
+    ///
+    /// Fix: Change the port's address.
     PortWithheld,
-    /// The guard does not confine a zone, as its host has further rights.
+    /// Guard: A zone matches a rule other than its own, or has full access through the Unix socket.
+    ///
+    /// Fix: Give the zone its own address or certificate, and connect it to the TCP ports.
     ZoneUnconfined,
-    /// The guard refuses writes of a host, or would.
+    /// Guard: The guard rejects a host's writes.
+    ///
+    /// Fix: If the host should have access, add it to a rule. If you renamed its zone, run `guard rename`.
     WriteRefused,
-    /// The guard closes the connections of a host, or would.
+    /// Guard: The guard rejects a host's connections.
+    ///
+    /// Fix: If the host should have access, add it to a rule.
     HostRefused,
-    /// A rule of the guard does not parse.
+    /// Guard: A rule cannot be parsed, so it grants no access.
+    ///
+    /// Fix: Replace or remove the rule.
     RuleBroken,
-    /// The two databases have different rules.
+    /// Guard: The two databases contain different rules.
+    ///
+    /// Fix: Set the current mode again, for example with `guard enforce`. This copies the southbound rules.
     RulesDiffer,
-    /// A member runs a program without the guard, while the guard is enforcing.
+    /// Guard: A member does not support the guard, so its clients can read and change any row.
+    ///
+    /// Fix: Upgrade or remove the member.
     MemberUnguarded,
-    /// A member waits for an operator's decision.
+    /// Nodes: A member has stopped serving clients because of a split brain or a damaged file.
+    ///
+    /// Fix: [Choose which data to keep](../troubleshooting.md#a-node-waits-for-a-decision), or
+    /// [repair the file](../troubleshooting.md#a-file-is-damaged).
     DecisionNeeded,
-    /// A database has no quorum.
+    /// Nodes: The cluster has no quorum and accepts no writes. Traffic keeps flowing.
+    ///
+    /// Fix: Start the missing members. If they are permanently lost, [recover the cluster](../lost-majority.md).
     NoQuorum,
-    /// A member does not answer.
+    /// Nodes: A member is unreachable or [not replicating](cluster.md#which-members-count-toward-the-quorum), or its
+    /// former server IDs still have votes.
+    ///
+    /// Fix: Start it, or run `cluster remove`. Open ports 6645 to 6648 between the nodes.
     MemberGone,
-    /// A node of `NODE_IPS` is not a member.
+    /// Nodes: A node in `NODE_IPS` is not a member.
+    ///
+    /// Fix: Start its server. If the node is lost, replace it or remove it from `NODE_IPS`.
     MemberMissing,
-    /// The `NODE_IPS` of a member are not the members.
+    /// Nodes: A node's `NODE_IPS` does not match the membership.
+    ///
+    /// Fix: Update `NODE_IPS`. No restart is needed.
     NodeListOutdated,
-    /// This node waits to join its cluster.
+    /// Nodes: The queried node has not joined its cluster yet.
+    ///
+    /// Fix: Check the other nodes, the Raft ports and [name resolution](cluster.md#host-names). If the guard is
+    /// enforcing, run `cluster add` on a member.
     MemberJoining,
-    /// This node was removed from its cluster.
+    /// Nodes: The queried node was removed from its cluster.
+    ///
+    /// Fix: Stop its server. To [rejoin](cluster.md#nodes-that-return), run `cluster add` on a member, and restart the
+    /// server.
     MemberRemoved,
-    /// A member is behind the leader.
+    /// Nodes: A member lags more than 5 s behind the leader.
+    ///
+    /// Fix: Check its disk, CPU and network.
     MemberBehind,
-    /// A follower cannot hand sessions over to its leader.
+    /// Nodes: A follower cannot proxy sessions to the leader.
+    ///
+    /// Fix: Open the Raft ports in both directions. Behind NAT, set `OVN_IC_DB_HAND_OVER=false` and give the zones all
+    /// members' addresses.
     HandOverFails,
-    /// A member's disk is full or slow, or its file cannot be written.
+    /// Nodes: A disk is failing, has less than 100 MiB free, or
+    /// [keeps taking over 0.5 s to sync](cluster.md#slow-disks).
+    ///
+    /// Fix: Free up space, reduce the load, or repair the disk. The server resumes automatically.
     DiskFull,
-    /// Another file was put in the place of a database file in use.
+    /// Nodes: Another program [replaced a database file](files.md#deleted-and-replaced-files) that is in use.
+    ///
+    /// Fix: To keep the current data, move the new file away. A restart switches to the new file's data.
     FileReplaced,
-    /// Members have different versions.
+    /// Nodes: Members have run different versions for 10 minutes.
+    ///
+    /// Fix: Finish the upgrade.
     MixedVersions,
-    /// A certificate ends soon or has ended.
+    /// Nodes: A member's certificate has expired or expires within 30 days.
+    ///
+    /// Fix: [Renew it](../tls.md#renew-the-certificates).
     CertificateEnds,
-    /// The rows of a database ask for other TLS than is served.
+    /// Nodes: The running TLS settings differ from those [in the database](tls.md#tls-configured-in-the-database). This
+    /// is critical if a restart could lock zones out, or if clients can connect without a required certificate.
+    ///
+    /// Fix: Correct the `SSL` and `Connection` tables or the key files, or set `OVN_IC_DB_PLAINTEXT`.
     TlsMismatch,
-    /// A member's client port admits no client, as the member lacks the keys.
+    /// Nodes: A member accepts no clients, because it lacks the key files that the `SSL` table names.
+    ///
+    /// Fix: Copy the files to its node. No restart is needed.
     PortClosed,
-    /// A database could not be converted to the schema that the settings select.
+    /// Nodes: A database keeps its old schema, because some rows violate the [selected one](schemas.md).
+    ///
+    /// Fix: Correct the rows, or set `OVN_IC_DB_SCHEMA_UPGRADE=false`.
     ConversionFailed,
-    /// Members have different schema settings, so that nothing is converted.
+    /// Nodes: Members have different schema settings, which blocks conversions.
+    ///
+    /// Fix: Use the same `OVN_IC_DB_SCHEMA` and `OVN_IC_DB_SCHEMA_UPGRADE` on all nodes.
     SchemaSettingsDiffer,
-    /// Members differ in other settings that they must share.
+    /// Nodes: Members disagree on [settings that must match](cluster.md#settings-that-must-match).
+    ///
+    /// Fix: Set the same values, and restart the nodes one at a time.
     SettingsDiffer,
-    /// A standalone server runs at the address of a node.
+    /// Nodes: A node that should be a member runs a standalone server, which does not have the cluster's data.
+    ///
+    /// Fix: [Give it the cluster's settings](../nodes.md#replace-a-node-at-the-same-address), and restart it.
     MemberStandalone,
-    /// The clocks of members differ.
+    /// Nodes: The members' clocks differ by 2 s or more.
+    ///
+    /// Fix: Synchronize them with NTP.
     ClocksDiffer,
-    /// A database keeps losing its leader.
+    /// Nodes: A database has unexpectedly lost its leader at least 4 times in 10 minutes.
+    ///
+    /// Fix: Check for crashes and packet loss. If hosts stall, [raise the election timer](cluster.md#election-timer).
     FrequentElections,
 }
 

@@ -227,15 +227,6 @@ zones{connection=\"unknown\"} 1
     }
 
     #[test]
-    fn documentation_explains_all_findings() {
-        let document = include_str!("../../../../../docs/user/reference/findings.md");
-        for kind in FindingKind::ALL {
-            let name = format!("`{}`", kind.name());
-            assert!(document.contains(&name), "{name}");
-        }
-    }
-
-    #[test]
     fn number_of_named_zones_is_limited() {
         let mut zones: Vec<_> = (0..1000)
             .map(|number| zone(&format!("az{number}"), CONNECTED, Some(number)))
