@@ -14,6 +14,8 @@ use super::DatabaseFilter;
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List the members of the northbound and southbound clusters
+    ///
+    /// `cluster status` is another name for this command.
     #[command(aliases = ["status", "list", "show"])]
     Members(QueryFlags),
     /// Allow a new node to join both clusters, and print the settings it needs
@@ -25,15 +27,15 @@ pub enum ClusterCommand {
     ///
     /// Run this on any member while the cluster has quorum. The command refuses a removal that would break
     /// quorum. You can also use this command to undo `cluster add`, whether or not the node has joined.
+    ///
+    /// Before it removes a running member, the command watches the others for twice the election timer plus 2.5 s.
     Remove(RemoveMemberFlags),
     /// Check whether this node can be stopped without either cluster losing quorum
-    ///
-    /// Exit status: 0 if it is safe to stop, 1 if quorum would be lost, 2 if the answer is unknown, 3 if there is no
-    /// quorum to lose (the node is standalone, is not a member, or has already lost quorum).
     OkToStop(LocalMemberFlags),
     /// Transfer leadership of both databases to another member
     ///
-    /// Run this on any member. If you omit HOST, leadership moves away from the local node.
+    /// Run this on any member. If you omit HOST, leadership moves away from the local node. If the leader runs an
+    /// older version of ovn-ic-db, run this on the leader.
     TransferLeader(TransferLeaderFlags),
     /// Recover from permanent quorum loss by creating a new cluster from one server's files
     ///

@@ -10,7 +10,5 @@ pub enum ConfigCommand {
     ///
     /// Accepts the same flags and environment variables as `run`. If none are given, the command checks this node's
     /// settings file. It makes no changes.
-    ///
-    /// Exit status: 0 if the server would start, 1 if a key, file or port is unusable, 2 if a setting is invalid.
     Check(Box<RunFlags>),
 }

@@ -10,12 +10,15 @@ use ic_settings::RunFlags;
 mod cluster;
 mod config;
 mod doctor;
+mod exit_statuses;
 mod files;
 mod guard;
 mod help;
 pub mod hints;
 mod ping;
 mod pki;
+#[cfg(test)]
+mod reference;
 mod since;
 mod view;
 
@@ -66,7 +69,8 @@ pub struct CommandLine {
 
 /// Returns the definition of the command line.
 pub fn definition() -> clap::Command {
-    help::lay_out(with_json_flag(CommandLine::command()))
+    let program: clap::Command = with_json_flag(CommandLine::command());
+    help::lay_out(exit_statuses::add_to_help(program, ""))
 }
 
 /// Parses a command line, which begins with the program's name.
@@ -107,27 +111,20 @@ pub enum Command {
     /// List, inspect or remove zones, or let them reconnect to a server that started with empty databases
     #[command(subcommand)]
     Zone(ZoneCommand),
-    /// Show recent events
+    /// Show the last 500 events
     Events(EventsFlags),
     /// Diagnose problems, suggest commands to fix them, and list the checks performed
     ///
-    /// Exit status: 0 if there are no findings, 1 if a finding is critical or no server replies, 3 if there are only
-    /// warnings. Accepted findings are ignored.
+    /// Accepted findings do not affect the exit status.
     Doctor(Box<DoctorFlags>),
     /// Show the path between two addresses, subnets or zones, and where it breaks
-    ///
-    /// Exit status: 0 if a path exists in both directions, 1 if a link is missing or no server replies, 2 for invalid
-    /// arguments, 3 if the databases cannot show the path, for example because it uses static routes.
     Trace(TraceFlags),
     /// Test the tunnels from this gateway: ping other zones' routers and report packet loss and maximum packet size
-    ///
-    /// Exit status: 0 if all routers reply, 1 if some do not, 2 if the test could not run or was inconclusive, 3 if all
-    /// reply but the maximum packet size is below 1400 bytes.
     Ping(PingFlags),
     /// Collect diagnostics for a bug report: versions, settings, findings, members, events and recent log lines
     ///
     /// The report contains addresses and names, but no private keys. If no server replies, the report explains why each
-    /// section is missing, and the exit status is still 0.
+    /// section is missing.
     Report(ReportFlags),
     /// Show, set and enforce the rules that protect zones from each other's mistakes
     Guard(Box<GuardFlags>),
@@ -135,7 +132,7 @@ pub enum Command {
     Backup(BackupFlags),
     /// Restore backups to running servers or to new files
     Restore(RestoreFlags),
-    /// Compact the local server's database files
+    /// Compact the local server's database files now; the server also does this automatically
     Compact(CompactFlags),
     /// Verify the records, schema and transactions in any OVSDB file
     Check(CheckFlags),
@@ -154,7 +151,9 @@ pub enum Command {
     Health(HealthFlags),
     /// Print the version
     Version,
-    /// Print a shell completion script, for example: source <(ovn-ic-db completions bash)
+    /// Print a shell completion script
+    ///
+    /// For example: source <(ovn-ic-db completions bash)
     Completions {
         /// Shell to generate completions for
         shell: clap_complete::Shell,

@@ -17,7 +17,7 @@ pub struct StatusFlags {
     /// Show full details: each server with its Raft log and clients, and all gateways, ports and routes
     #[arg(long)]
     pub all: bool,
-    /// Keep refreshing the status until you press Ctrl-C
+    /// Keep refreshing the status until you press Ctrl-C; piped output shows the status only when it changes
     #[arg(long, conflicts_with = "all")]
     pub watch: bool,
 }
