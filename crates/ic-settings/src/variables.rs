@@ -1,4 +1,6 @@
 //! The list of environment variables that `run` reads.
+//!
+//! The help of the flags and the tables of `docs/user/reference/settings.md` come from this list.
 
 use crate::config::CONFIG;
 
@@ -9,92 +11,135 @@ pub struct Variable {
     pub name: &'static str,
     /// The flag with the same meaning, or `None` if there is none.
     pub flag: Option<&'static str>,
-    /// The default as in docs/user/reference/settings.md.
+    /// The default, as text for the manual, `--help` and `report`.
     pub default: &'static str,
+    /// The text for the manual and `--help`. Its only markup is backticks, which the help omits.
+    description: &'static str,
+    /// The name of the table in the manual that lists the variable.
+    #[cfg(test)]
+    table: &'static str,
 }
 
-const fn variable(
-    name: &'static str,
-    flag: Option<&'static str>,
-    default: &'static str,
-) -> Variable {
-    Variable {
-        name,
-        flag,
-        default,
-    }
+/// Builds the list from entries of the form `table: name, flag, default, description;`.
+macro_rules! variables {
+    ($($table:ident: $name:expr, $flag:expr, $default:literal, $description:literal;)*) => {
+        &[$(Variable {
+            name: $name,
+            flag: $flag,
+            default: $default,
+            description: $description,
+            #[cfg(test)]
+            table: stringify!($table),
+        }),*]
+    };
 }
 
-/// All environment variables that `run` reads. A test compares them with the table in docs/user/reference/settings.md.
+/// All environment variables that `run` reads. If two have the same flag, the first takes precedence.
 ///
 /// A variable that starts with `OVN_IC_DB_` and is not listed here is probably misspelled, and causes a warning.
-pub const VARIABLES: &[Variable] = &[
-    variable(CONFIG, Some("--config"), "unset"),
-    variable("OVN_IC_DB_NB_PORT", Some("--nb-port"), "6645"),
-    variable("OVN_IC_DB_SB_PORT", Some("--sb-port"), "6646"),
-    variable("OVN_IC_DB_NB_RAFT_PORT", Some("--nb-raft-port"), "6647"),
-    variable("OVN_IC_DB_SB_RAFT_PORT", Some("--sb-raft-port"), "6648"),
-    variable("OVN_IC_DB_ELECTION_TIMER", Some("--election-timer"), "5000"),
-    variable("OVN_IC_DB_HAND_OVER", Some("--hand-over"), "true"),
-    variable("OVN_IC_DB_PROTECT_ZONES", Some("--protect-zones"), "true"),
-    variable("OVN_IC_DB_LISTEN", Some("--listen"), "all addresses"),
-    variable("OVN_IC_DB_DURABLE", Some("--durable"), "always"),
-    variable("OVN_IC_DB_SCHEMA", Some("--schema"), "unset"),
-    variable("OVN_IC_DB_SCHEMA_UPGRADE", Some("--schema-upgrade"), "true"),
-    variable("OVN_IC_DB_DB_DIR", Some("--db-dir"), "/etc/ovn"),
-    variable("OVN_IC_DB_RUN_DIR", Some("--run-dir"), "/var/run/ovn"),
-    variable("OVN_IC_DB_LOG_DIR", Some("--log-dir"), "/var/log/ovn"),
-    variable("OVN_IC_DB_PROBE_INTERVAL", Some("--probe-interval"), "60"),
-    variable("OVN_IC_DB_CLIENT_MEMORY", Some("--client-memory"), "auto"),
-    variable("OVN_IC_DB_LOG_LEVEL", Some("--log-level"), "info"),
-    variable("OVN_IC_DB_HTTP", Some("--http"), "off"),
-    variable("OVN_IC_DB_HTTP_NAMES", None, "the host name"),
-    variable("OVN_IC_DB_HTTP_TLS", None, "false"),
-    variable("OVN_IC_DB_LOG_FORMAT", Some("--log-format"), "text"),
-    variable("OVN_IC_DB_QUIET", Some("--quiet"), "false"),
-    variable("OVN_DBDIR", Some("--db-dir"), "/etc/ovn"),
-    variable("OVN_RUNDIR", Some("--run-dir"), "/var/run/ovn"),
-    variable("OVN_LOGDIR", Some("--log-dir"), "/var/log/ovn"),
-    variable("TS_NUM", None, "unset"),
-    variable("ENABLE_OVN_LEADER_CHECK", None, "true"),
-    variable("OVN_LEADER_PROBE_INTERVAL", None, "5"),
-    variable("POD_IPS", None, "unset"),
-    variable("TS_NAME", None, "ts"),
-    variable("TS_CIDR", None, "by PROTOCOL"),
-    variable("PROTOCOL", None, "ipv4"),
-    variable("ENABLE_SSL", None, "false"),
-    variable(
-        "OVN_IC_DB_PRIVATE_KEY",
-        Some("--private-key"),
-        "/var/run/tls/key",
-    ),
-    variable(
-        "OVN_IC_DB_CERTIFICATE",
-        Some("--certificate"),
-        "/var/run/tls/cert",
-    ),
-    variable(
-        "OVN_IC_DB_CA_CERT",
-        Some("--ca-cert"),
-        "/var/run/tls/cacert",
-    ),
-    variable("OVN_IC_DB_PLAINTEXT", Some("--plaintext"), "allow"),
-    variable("OVN_IC_DB_RAFT_TLS", Some("--raft-tls"), "as ENABLE_SSL"),
-    variable("ENABLE_BIND_LOCAL_IP", None, "by POD_IP"),
-    variable("POD_IP", None, "unset"),
-    variable("POD_NAME", None, "unset"),
-    variable("POD_NAMESPACE", None, "the service account's"),
-    variable("KUBERNETES_SERVICE_HOST", None, "unset"),
-    variable("KUBERNETES_SERVICE_PORT", None, "443"),
-    variable(
-        "OVN_IC_DB_SERVICE_ACCOUNT",
-        None,
-        "/var/run/secrets/kubernetes.io/serviceaccount",
-    ),
-    variable("LOCAL_IP", None, "unset"),
-    variable("NODE_IPS", None, "unset"),
-    variable("LEADER_IP", None, "unset"),
-];
+pub const VARIABLES: &[Variable] = variables! {
+    file: CONFIG, Some("--config"), "unset",
+        "Settings file of `NAME=VALUE` lines. If no setting is given, the node's own file is used.";
+    clients: "OVN_IC_DB_NB_PORT", Some("--nb-port"), "6645",
+        "Northbound client port; 0 selects a free port.";
+    clients: "OVN_IC_DB_SB_PORT", Some("--sb-port"), "6646",
+        "Southbound client port; 0 selects a free port.";
+    cluster: "OVN_IC_DB_NB_RAFT_PORT", Some("--nb-raft-port"), "6647",
+        "Northbound Raft port.";
+    cluster: "OVN_IC_DB_SB_RAFT_PORT", Some("--sb-raft-port"), "6648",
+        "Southbound Raft port.";
+    cluster: "OVN_IC_DB_ELECTION_TIMER", Some("--election-timer"), "5000",
+        "Election timer in milliseconds, used only when this node creates a cluster.";
+    cluster: "OVN_IC_DB_HAND_OVER", Some("--hand-over"), "true",
+        "Whether a follower proxies the sessions of `ovn-ic` and the OVN tools to the leader.";
+    switches: "OVN_IC_DB_PROTECT_ZONES", Some("--protect-zones"), "true",
+        "If the databases start empty, hold back existing zones, which would otherwise delete their transit switches.";
+    clients: "OVN_IC_DB_LISTEN", Some("--listen"), "all addresses",
+        "Comma-separated addresses on which to listen for clients.";
+    files: "OVN_IC_DB_DURABLE", Some("--durable"), "always",
+        "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
+         `asked`, a power failure can lose acknowledged writes.";
+    files: "OVN_IC_DB_SCHEMA", Some("--schema"), "unset",
+        "Schema version: an OVN release from `22.03` to `26.03`, `latest` or `incus`. If unset, `latest` is used, or \
+         `incus` if Incus is detected.";
+    files: "OVN_IC_DB_SCHEMA_UPGRADE", Some("--schema-upgrade"), "true",
+        "Whether to convert databases to the selected schemas. Set it to false if a zone runs OVN older than 22.12.";
+    files: "OVN_IC_DB_DB_DIR", Some("--db-dir"), "/etc/ovn",
+        "Database directory.";
+    files: "OVN_IC_DB_RUN_DIR", Some("--run-dir"), "/var/run/ovn",
+        "Directory for sockets and PID files.";
+    files: "OVN_IC_DB_LOG_DIR", Some("--log-dir"), "/var/log/ovn",
+        "Log directory.";
+    clients: "OVN_IC_DB_PROBE_INTERVAL", Some("--probe-interval"), "60",
+        "Inactivity probe interval in seconds; 0 disables probes.";
+    clients: "OVN_IC_DB_CLIENT_MEMORY", Some("--client-memory"), "auto",
+        "Memory limit for all clients together, such as `512MiB`.";
+    monitoring: "OVN_IC_DB_LOG_LEVEL", Some("--log-level"), "info",
+        "Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`.";
+    monitoring: "OVN_IC_DB_HTTP", Some("--http"), "off",
+        "Listen address for the status page, `/metrics`, `/healthz` and `/readyz`, such as `localhost:6649`.";
+    monitoring: "OVN_IC_DB_HTTP_NAMES", None, "the host name",
+        "Additional host names for the status page, separated by commas.";
+    monitoring: "OVN_IC_DB_HTTP_TLS", None, "false",
+        "Whether to use HTTPS, which requires `ENABLE_SSL=true`.";
+    monitoring: "OVN_IC_DB_LOG_FORMAT", Some("--log-format"), "text",
+        "Log format: `text` or `json`.";
+    monitoring: "OVN_IC_DB_QUIET", Some("--quiet"), "false",
+        "Print only warnings and errors to the console; log files are not affected.";
+    files: "OVN_DBDIR", Some("--db-dir"), "/etc/ovn",
+        "Used if `OVN_IC_DB_DB_DIR` is unset.";
+    files: "OVN_RUNDIR", Some("--run-dir"), "/var/run/ovn",
+        "Used if `OVN_IC_DB_RUN_DIR` is unset.";
+    files: "OVN_LOGDIR", Some("--log-dir"), "/var/log/ovn",
+        "Used if `OVN_IC_DB_LOG_DIR` is unset.";
+    switches: "TS_NUM", None, "unset",
+        "Number of transit switches to maintain, up to 156. They are named `ts`, `ts1`, `ts2` and so on.";
+    switches: "ENABLE_OVN_LEADER_CHECK", None, "true",
+        "If false, the server ignores `TS_NUM` and does not update its pod's labels.";
+    switches: "OVN_LEADER_PROBE_INTERVAL", None, "5",
+        "Seconds between checks of the `TS_NUM` switches and the pod's labels.";
+    switches: "POD_IPS", None, "unset",
+        "The pod's addresses. With `TS_NUM`, their address families override `PROTOCOL`.";
+    switches: "TS_NAME", None, "ts",
+        "Transit switch to create at startup if `TS_NUM` is unset. If empty, none is created.";
+    switches: "TS_CIDR", None, "by PROTOCOL",
+        "Subnet of the `TS_NAME` switch. Setting it also changes an existing switch.";
+    switches: "PROTOCOL", None, "ipv4",
+        "Default subnet: `ipv4` for 169.254.100.0/24, `ipv6` for fe80:a9fe:64::/112, or `dual` for both.";
+    tls: "ENABLE_SSL", None, "false",
+        "Whether to offer TLS to clients.";
+    tls: "OVN_IC_DB_PRIVATE_KEY", Some("--private-key"), "/var/run/tls/key",
+        "TLS private key.";
+    tls: "OVN_IC_DB_CERTIFICATE", Some("--certificate"), "/var/run/tls/cert",
+        "TLS certificate that matches the private key.";
+    tls: "OVN_IC_DB_CA_CERT", Some("--ca-cert"), "/var/run/tls/cacert",
+        "CA certificates used to verify TLS peers.";
+    tls: "OVN_IC_DB_PLAINTEXT", Some("--plaintext"), "allow",
+        "Whether to `allow` or `refuse` plaintext clients when TLS is enabled. It overrides the `Connection` table.";
+    tls: "OVN_IC_DB_RAFT_TLS", Some("--raft-tls"), "as ENABLE_SSL",
+        "Whether to use TLS between members. It applies only when this node creates or joins a cluster.";
+    clients: "ENABLE_BIND_LOCAL_IP", None, "by POD_IP",
+        "Whether a member listens for clients only on `POD_IP`, or else `LOCAL_IP`. It defaults to true if `POD_IP` is \
+         set.";
+    cluster: "POD_IP", None, "unset",
+        "This node's address if `LOCAL_IP` is unset.";
+    pods: "POD_NAME", None, "unset",
+        "Pod whose labels the server maintains.";
+    pods: "POD_NAMESPACE", None, "the service account's",
+        "Namespace of the pod.";
+    pods: "KUBERNETES_SERVICE_HOST", None, "unset",
+        "API server address, set by Kubernetes.";
+    pods: "KUBERNETES_SERVICE_PORT", None, "443",
+        "API server port, set by Kubernetes.";
+    pods: "OVN_IC_DB_SERVICE_ACCOUNT", None, "/var/run/secrets/kubernetes.io/serviceaccount",
+        "Directory with the files `token`, `ca.crt` and `namespace`.";
+    cluster: "LOCAL_IP", None, "unset",
+        "This node's address or host name, which must be in `NODE_IPS`.";
+    cluster: "NODE_IPS", None, "unset",
+        "Addresses or host names of all nodes, separated by commas or spaces. Use the same value on every node.";
+    cluster: "LEADER_IP", None, "unset",
+        "Node to contact when joining. If it is this node, this node creates the cluster.";
+};
 
 /// Variables of libraries that a settings file can set, too. Others could make the program load foreign code.
 pub const PROCESS_VARIABLES: &[&str] = &[
@@ -112,6 +157,18 @@ pub fn find(name: &str) -> Option<&'static Variable> {
     VARIABLES.iter().find(|it| it.name == name)
 }
 
+/// Returns the text of `--help` for a flag such as `--http`. It is empty if no variable has that flag.
+pub(crate) fn help(flag: &str) -> String {
+    let Some(variable) = VARIABLES.iter().find(|it| it.flag == Some(flag)) else {
+        return String::new();
+    };
+    let text: String = variable.description.trim_end_matches('.').replace('`', "");
+    match variable.default {
+        "unset" => text,
+        default => format!("{text} [default: {default}]"),
+    }
+}
+
 /// Returns whether a variable has an effect in a settings file.
 pub fn has_effect(name: &str) -> bool {
     name != CONFIG && find(name).is_some() || PROCESS_VARIABLES.contains(&name)
@@ -124,19 +181,52 @@ pub fn may_be_empty(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use clap::{Args, Command};
+    use ovsdb_testkit::reference::{check_page, table};
+
     use super::*;
+    use crate::RunFlags;
+
+    fn row(variable: &Variable) -> [String; 4] {
+        let flag = variable.flag.map(|flag| format!("`{flag}`"));
+        [
+            format!("`{}`", variable.name),
+            flag.unwrap_or_default(),
+            variable.default.to_owned(),
+            variable.description.to_owned(),
+        ]
+    }
 
     #[test]
-    fn documentation_lists_every_variable_with_default() {
-        let document = include_str!("../../../docs/user/reference/settings.md");
-        for variable in VARIABLES {
-            let name = format!("`{}`", variable.name);
-            let row = document
-                .lines()
-                .find(|line| line.starts_with('|') && line.contains(&name))
-                .unwrap_or_else(|| panic!("{name} is missing in docs/user/reference/settings.md"));
-            assert!(row.contains(variable.default), "{row}");
-            assert!(variable.flag.is_none_or(|flag| row.contains(flag)), "{row}");
+    fn reference_lists_all_variables() {
+        let header = ["Variable", "Flag", "Default", "Description"];
+        let mut blocks: Vec<(&str, String)> = Vec::new();
+        for name in BTreeSet::from_iter(VARIABLES.iter().map(|it| it.table)) {
+            let rows = VARIABLES.iter().filter(|it| it.table == name).map(row);
+            blocks.push((name, table(header, rows)));
         }
+        let names = Vec::from_iter(PROCESS_VARIABLES.iter().map(|name| format!("`{name}`")));
+        blocks.push(("process", names.join(", ") + "\n"));
+        check_page("settings.md", &blocks);
+    }
+
+    #[test]
+    fn each_flag_has_the_help_of_its_variable() {
+        let command = RunFlags::augment_args(Command::new("run"));
+        for argument in command.get_arguments() {
+            let flag = format!("--{}", argument.get_long().expect("a long flag"));
+            let shown = argument.get_help().expect(&flag).to_string();
+            assert!(!shown.is_empty(), "{flag} has no variable");
+            assert_eq!(shown, help(&flag));
+        }
+    }
+
+    #[test]
+    fn help_is_plain_text_with_the_default() {
+        let expected = "Log format: text or json [default: text]";
+        assert_eq!(help("--log-format"), expected);
+        assert!(!help("--config").contains("[default"));
     }
 }

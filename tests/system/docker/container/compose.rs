@@ -20,8 +20,7 @@ fn check_config(composed: &Composed) -> Result<()> {
     for (name, service) in services {
         let variables = service["environment"].as_object().context("environment")?;
         for variable in variables.keys() {
-            let known = known.contains(&format!("| `{variable}`"))
-                || known.contains(&format!(", `{variable}`"));
+            let known = known.contains(&format!("| `{variable}` |"));
             ensure!(known, "{name}: {variable}");
         }
         ensure!(service["cap_drop"][0] == "ALL", "{name}: {service}");
