@@ -114,10 +114,10 @@ mod tests {
         exposition.number(&SESSIONS, &["S\"\\"], 1 << 40);
         let text = exposition.text().expect("text");
         let expected = "\
-# HELP ovn_ic_db_errors_total Errors that clients were answered, failed transactions included.
+# HELP ovn_ic_db_errors_total Errors returned to clients, by OVSDB error name or `other`.
 # TYPE ovn_ic_db_errors_total counter
 ovn_ic_db_errors_total{database=\"N\",error=\"timed out\"} 1
-# HELP ovn_ic_db_sessions Clients that are connected.
+# HELP ovn_ic_db_sessions Open client connections.
 # TYPE ovn_ic_db_sessions gauge
 ovn_ic_db_sessions{database=\"N\"} 3
 ovn_ic_db_sessions{database=\"S\\\"\\\\\"} 1099511627776
