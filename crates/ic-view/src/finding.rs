@@ -13,6 +13,8 @@ use crate::view::{Command, Finding, FindingKind, Severity, Subject, Timestamp};
 const MAX_KEY_NAME: usize = 64;
 /// Maximum number of hashes in a fingerprint. More are replaced by one hash of all of them.
 const MAX_HASHES: usize = 64;
+/// Maximum number of sentences in a remedy, including those that are added to it later.
+pub const MAX_SENTENCES: usize = 3;
 
 /// Something that is wrong now. It becomes a [`crate::view::Finding`] once it has lasted for `grace`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +26,7 @@ pub struct Issue {
     pub severity: Severity,
     /// What: a short sentence without a full stop.
     pub what: Text,
-    /// What to do: one imperative sentence or two.
+    /// What to do, in at most [`MAX_SENTENCES`] sentences.
     pub remedy: Text,
     /// What it means for traffic. Empty if it means nothing.
     pub effect: Text,

@@ -42,6 +42,19 @@ impl Text {
         self.0.iter().all(|span| span.text().is_empty())
     }
 
+    /// Returns the number of sentences. Periods within names, addresses, code and version numbers do not count.
+    pub fn sentences(&self) -> usize {
+        let words = self.0.iter().map(|span| match span {
+            Span::Plain(words) => words.as_str(),
+            _ => "x",
+        });
+        let words: String = words.collect();
+        let parts = words.split(". ");
+        parts
+            .filter(|it| !it.trim().is_empty() && !it.ends_with("e.g"))
+            .count()
+    }
+
     /// Fills the placeholders of a format. See [`text!`], which checks their number.
     #[doc(hidden)]
     pub fn fill<const N: usize>(format: &str, arguments: [Text; N]) -> Text {
@@ -169,6 +182,14 @@ mod tests {
             code("b"),
         ];
         assert_eq!(text.0, expected);
+    }
+
+    #[test]
+    fn only_a_period_between_words_ends_a_sentence() {
+        let first = text!("Add 10.16.0.0/16, e.g. in OVN 24.03.");
+        let second = text!("Run `set NB_Global . options` in {:name}", "a. b");
+        assert_eq!(text!("{} {}", first, second).sentences(), 2);
+        assert_eq!(Text::new().sentences(), 0);
     }
 
     #[test]

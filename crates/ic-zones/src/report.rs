@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use ic_view::acceptance::StoredAcceptance;
+use ic_view::finding::MAX_SENTENCES;
 use ic_view::text::{Text, text};
 use ic_view::view::{Check, Finding, FindingKind, Severity, Subject, View};
 
@@ -94,12 +95,12 @@ fn confirm(view: &mut View, evidence: &Evidence, fault: &Fault) -> bool {
     };
     // The server can only list the possible reasons.
     if fault.kind == Kind::NotAdvertised {
-        finding.remedy = text!(
-            "In {:name}, {}. {}",
-            fault.zone(),
-            fault.what,
-            finding.remedy
-        );
+        let reason: Text = text!("In {:name}, {}.", fault.zone(), fault.what);
+        if finding.remedy.sentences() < MAX_SENTENCES {
+            finding.remedy = text!("{} {}", reason, finding.remedy);
+        } else {
+            view.notes.push(reason);
+        }
     }
     true
 }

@@ -5,7 +5,7 @@ use ic_view::format::age;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, Connection, FindingKind, Platform, Subject, Timestamp, Zone};
 
-use super::failures::unread_reply_remedy;
+use super::failures::{is_at_raft_port, unread_reply_remedy};
 use crate::reports::clients::{HostFailure, Side};
 use crate::sessions::presence::{MAX_INTERRUPTION, Northbound, ZonePresence};
 use crate::sessions::shortages::Shortage;
@@ -48,7 +48,8 @@ pub fn not_connected(
     if let Some((remedy, command)) = failure.and_then(unread_reply_remedy) {
         issue.remedy = remedy;
         issue.commands = [vec![command], zone.platform.ovn_ic_log(&zone.name)].concat();
-    } else if failure.is_some() && is_told_to_open {
+    } else if failure.is_some_and(|it| is_told_to_open || is_at_raft_port(it)) {
+        // One sentence leaves room for the failure and its own remedy.
         issue.remedy = text!(
             "Check the log of its `ovn-ic`, and the address and certificate that it uses for each database."
         );
@@ -75,7 +76,7 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
     if !zone.possible_hosts.is_empty() {
         let hosts = listed(&zone.possible_hosts, |host| text!("{:address}", host), "or");
         issue.remedy = text!(
-            "The ovn-ic at {} has not been matched to a zone. Run `doctor --roll-call` to \
+            "The ovn-ic at {} has not been matched to a zone, so run `doctor --roll-call` to \
              identify it. If {:name} is running but its OVN is too old to answer a roll call, \
              accept this finding.",
             hosts,

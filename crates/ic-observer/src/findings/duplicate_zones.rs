@@ -69,12 +69,12 @@ fn platform_of_twins(zone: &Zone) -> Platform {
 /// old name.
 fn remedy(platform: Platform) -> Text {
     let kube_ovn = text!(
-        "In one of the clusters, stop `ovn-ic-controller` first. Then change `az-name` and start the controller \
-         again. A running controller would delete the rows under the old name, which the other cluster still uses."
+        "In one of the clusters, stop `ovn-ic-controller` first, or it will delete rows that the other cluster \
+         still uses. Then change `az-name` and start the controller again."
     );
     let other = text!(
-        "In one of the clusters, stop `ovn-ic` first. Rename the zone, and any port whose \
-         name the other cluster also uses. Then start `ovn-ic` again."
+        "In one of the clusters, stop `ovn-ic` first, then rename the zone and any port whose \
+         name the other cluster also uses, and start `ovn-ic` again."
     );
     platform.remedy(kube_ovn, other)
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use ic_view::finding::{Issue, key_of};
+use ic_view::finding::{Issue, MAX_SENTENCES, key_of};
 use ic_view::format::{age, count};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Member, Severity, Subject, Timestamp};
@@ -82,7 +82,7 @@ impl<'a> Failures<'a> {
                 Severity::Warning,
                 key_of("failing", &host.replace(':', ".")),
                 text!("Connections from {:address} keep failing", host),
-                sentence(now, failure),
+                explanation(now, failure),
             );
             if let Some((remedy, command)) = unread_reply_remedy(failure) {
                 issue.remedy = text!("{} {}", issue.remedy, remedy);
@@ -103,7 +103,8 @@ impl<'a> Failures<'a> {
     }
 
     /// Adds to each issue the last connection failure of its zones' and nodes' hosts, unless the failure predates the
-    /// issue. The text is prepended to the remedy, because the terminal does not show the evidence.
+    /// issue. The terminal does not show the evidence, so the newest failures are prepended to the remedy while it has
+    /// room for them. The others go into the evidence.
     pub fn add_to(&self, now: Timestamp, zones: &ZoneList, issues: &mut [Issue]) {
         if self.0.is_empty() {
             return;
@@ -127,10 +128,21 @@ impl<'a> Failures<'a> {
             });
             let failures = hosts.filter_map(|host| self.0.get_key_value(host.as_str()));
             let failures: BTreeMap<_, _> = failures.filter(|(_, it)| it.last >= start).collect();
-            for failure in failures.values().take(MAX_NAMED) {
-                issue.remedy = text!("{} {}", sentence(now, failure), issue.remedy);
+            let mut failures: Vec<&HostFailure> = failures.into_values().collect();
+            failures.sort_by_key(|it| std::cmp::Reverse(it.last));
+            for failure in failures.into_iter().take(MAX_NAMED) {
+                add_failure(now, failure, issue);
             }
         }
+    }
+}
+
+fn add_failure(now: Timestamp, failure: &HostFailure, issue: &mut Issue) {
+    match MAX_SENTENCES.saturating_sub(issue.remedy.sentences()) {
+        0 if issue.evidence.is_empty() => issue.evidence = explanation(now, failure),
+        0 => issue.evidence = text!("{} {}", issue.evidence, explanation(now, failure)),
+        1 => issue.remedy = text!("{} {}", sentence(now, failure), issue.remedy),
+        _ => issue.remedy = text!("{} {}", explanation(now, failure), issue.remedy),
     }
 }
 
@@ -139,7 +151,7 @@ fn is_of_node(failure: &HostFailure, node: &str) -> bool {
 }
 
 /// Matches on the text, because members report a reason only as text.
-fn is_at_raft_port(failure: &HostFailure) -> bool {
+pub fn is_at_raft_port(failure: &HostFailure) -> bool {
     failure.reason.ends_with("connected to a Raft port")
 }
 
@@ -156,7 +168,7 @@ pub fn unread_reply_remedy(failure: &HostFailure) -> Option<(Text, Command)> {
     })
 }
 
-/// Describes a host's failure, and adds the remedy if the reason determines it.
+/// Describes a host's failure in one sentence.
 fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
     let (host, port, reason) = (&failure.host, failure.port, &failure.reason);
     let age = age(now, failure.last);
@@ -164,7 +176,7 @@ fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
         0 => String::new(),
         port => format!(" {word} port {port}"),
     };
-    let seen = match failure.count {
+    match failure.count {
         0 | 1 => text!(
             "A connection from {:address}{} failed {} ago: {}.",
             host,
@@ -180,7 +192,12 @@ fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
             at_port("at"),
             reason
         ),
-    };
+    }
+}
+
+/// Describes a host's failure, and adds a sentence with the remedy if the reason determines it.
+fn explanation(now: Timestamp, failure: &HostFailure) -> Text {
+    let seen: Text = sentence(now, failure);
     if is_at_raft_port(failure) {
         text!(
             "{} Use the client ports instead, by default 6645 and 6646: set ovn-ic's \
@@ -219,5 +236,11 @@ mod tests {
         issues[0].remedy = text!("Start it.");
         failures.add_to(now, &zones, &mut issues);
         assert!(format!("{:?}", issues[0].remedy).contains("10.0.0.1"));
+
+        let full = text!("Stop it. Repair it. Start it.");
+        issues[0].remedy = full.clone();
+        failures.add_to(now, &zones, &mut issues);
+        assert_eq!(issues[0].remedy, full);
+        assert!(issues[0].evidence.to_string().contains("10.0.0.1"));
     }
 }

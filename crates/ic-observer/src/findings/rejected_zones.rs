@@ -161,10 +161,10 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
 fn advice(error: &str) -> Text {
     if error.starts_with("unknown column") || error.contains("No table named") {
         text!(
-            "The zone's `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes \
-             to the zone's OVN release or a later one (or to `incus` if Incus uses the \
-             databases). Also unset `OVN_IC_DB_SCHEMA_UPGRADE`. If the schema is already the \
-             latest, upgrade ovn-ic-db. The writes fail with this error:"
+            "The zone's `ovn-ic` is newer than the schema. On all nodes, set `OVN_IC_DB_SCHEMA` \
+             to the zone's OVN release or later (`incus` if Incus uses the databases) and unset \
+             `OVN_IC_DB_SCHEMA_UPGRADE`, or upgrade ovn-ic-db if the schema is already the latest. \
+             The writes fail with this error:"
         )
     } else if error.contains("is not one of the allowed values") {
         text!(

@@ -35,10 +35,11 @@ pub fn of_cluster(clients: Text, databases: &str, zones: &[&Zone], hosts: usize)
     let platform = Platform::common(zones.iter().map(|zone| zone.platform));
     let mut issue = of_standalone(clients, databases, platform);
     issue.remedy = text!(
-        "{} If their logs contain \"stale data\" and the databases were rebuilt, first restore a \
-         backup or create the transit switches, because zones delete any switch that is missing \
-         from the database. Then restart each `ovn-ic` that logs this message.",
-        issue.remedy
+        "If the clients log \"does not have\", correct their northbound and southbound ports, and \
+         if they time out, check the network and the server's load. If they log \"stale data\" \
+         after the databases were rebuilt, first restore a backup or create the transit switches, \
+         because zones delete any switch that is missing. Then restart each `ovn-ic` that logs \
+         this message."
     );
     let places = if (hosts..=MAX_NAMED).contains(&zones.len()) {
         zones.iter().map(|it| (&*it.name, it.platform)).collect()

@@ -320,24 +320,23 @@ fn follower_only(
 ) -> Issue {
     let what = text!("{} reach only followers, not the leader", clients);
     let hosts = format!("ic-db-host: \"{}\"", members.join(","));
-    let setting = platform.remedy(
-        text!(
-            "Set {:code} in the ConfigMap ovn-ic-config while the controller is stopped.",
-            hosts
+    let setting: Text = match platform {
+        Platform::KubeOvn => text!("`ic-db-host` while the controller is stopped"),
+        Platform::Incus | Platform::Ovn => text!("ovn-ic's `--ic-nb-db` and `--ic-sb-db`"),
+        Platform::Unknown => text!(
+            "`--ic-nb-db` and `--ic-sb-db`, or in Kube-OVN's `ic-db-host` while its controller is stopped"
         ),
-        text!("List all members in ovn-ic's `--ic-nb-db` and `--ic-sb-db`."),
-    );
+    };
     let transfer = format!("ovn-ic-db cluster transfer-leader {reached}");
-    let remedy = text!(
+    let remedy: Text = text!(
         "As a workaround until the next election, transfer leadership to a member that the \
-         clients can reach: {:code}. Then find out why followers do not proxy sessions to the \
-         leader: a member may be too old, have `OVN_IC_DB_HAND_OVER=false`, or be unable to \
-         reach the leader's Raft port. Alternatively, give the clients the addresses of all \
-         members, and open the client ports on every member. ",
-        transfer
+         clients can reach. Then check whether a member is too old, has \
+         `OVN_IC_DB_HAND_OVER=false`, or cannot reach the leader's Raft port. Alternatively, open \
+         the client ports on all members, and list the members in {}.",
+        setting
     );
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only".to_owned());
-    let mut issue = Issue::critical(kind, key, what, text!("{}{}", remedy, setting));
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect =
         Text::from("A zone receives no updates while its ovn-ic cannot reach the leader.");
     issue.evidence = text!(

@@ -29,10 +29,9 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
     };
     let remedy = text!(
         "Do not restart `ovn-ic`: a restart bypasses this protection, and the zone could lose \
-         its ports. If the server was started without its data volume, or without settings such \
-         as `NODE_IPS` or `TS_NUM`, fix its configuration; otherwise restore a backup from \
-         before the loss, or create {}. If no missing switch is needed, run `ovn-ic-db zone \
-         release`.",
+         its ports. If the server was started without its data volume or settings such as \
+         `NODE_IPS` or `TS_NUM`, fix its configuration. Otherwise restore a backup from before \
+         the loss, create {}, or, if no missing switch is needed, run `ovn-ic-db zone release`.",
         missing
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());

@@ -162,7 +162,7 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
             !has_vote(raft, host) && seen.is_none_or(|it| it.is_busy != Some(true))
         })?;
         let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, voters(raft), nodes.len());
-        let remedy = Text::from("Start or restart ovn-ic-db on that node. If it still does not join, check its log. If the node is gone permanently, replace it, or remove it from ");
+        let remedy = Text::from("Start or restart ovn-ic-db on that node, and check its log if it still does not join. If the node is gone permanently, replace it, or remove it from ");
         let remedy = text!("{}`NODE_IPS`.", remedy);
         let (kind, severity) = (FindingKind::MemberMissing, Severity::Warning);
         let mut issue = issue(kind, severity, "missing", host, what, remedy);

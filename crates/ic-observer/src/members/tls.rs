@@ -144,6 +144,12 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
         .find_map(|(host, it)| Some((host, it.key_error.as_ref()?)));
     let key_error = key_error.filter(|_| begins || mismatch == KeysUnusable);
     if let Some((host, error)) = key_error {
+        if begins {
+            remedy = text!(
+                "Before any restart, either add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`, or \
+                 else install the key files and move all clients to TLS."
+            );
+        }
         remedy = text!(
             "{} On {:address}, the keys cannot be loaded: {}.",
             remedy,

@@ -99,7 +99,7 @@ impl Observer {
         (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue()))
     }
 
-    /// Adds a warning to the issue about stale data. The zones of a lost cluster can disconnect from a new one before
+    /// Warns in the remedy of the stale data issue. The zones of a lost cluster can disconnect from a new one before
     /// they name a transaction, so they cannot be distinguished from clients with swapped ports.
     pub(super) fn warn_against_restart(&self, issues: &mut [Issue]) {
         if self.hold.own.is_some()
@@ -109,9 +109,10 @@ impl Observer {
             && issue.commands.iter().any(|it| it.line.contains("restart"))
         {
             issue.remedy = text!(
-                "The northbound database was created empty. Do not restart `ovn-ic` until all transit switches \
-                 exist, or its zone loses its ports. {}",
-                issue.remedy.clone()
+                "The northbound database was created empty: do not restart `ovn-ic` until all transit switches \
+                 exist, or its zone loses its ports. If the clients log \"stale data\", first restore a backup or \
+                 create the switches, and then restart each `ovn-ic` that logs it. If they log \"does not have\", \
+                 correct their northbound and southbound ports."
             );
             // Without a datapath, no zone has shown which switches it needs.
             if !self.contents.has_datapaths() || self.lacks_switch() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ic_rows::row::Row;
 use ic_rows::testing::rows::chassis;
+use ic_view::finding::MAX_SENTENCES;
 use ic_view::format::{age, utc};
 use ic_view::view::{Connection, Evidence, Finding, Timestamp, View, Zone};
 
@@ -416,7 +417,9 @@ fn show(view: &View) -> String {
         let age = age(view.time, finding.since);
         let (number, what) = (finding.number, &finding.what);
         writeln!(out, "  ! {number} {what} ({severity}, {age})").expect("a line");
-        writeln!(out, "      {}", finding.remedy).expect("a line");
+        let remedy = &finding.remedy;
+        assert!(remedy.sentences() <= MAX_SENTENCES, "too long: {remedy}");
+        writeln!(out, "      {remedy}").expect("a line");
         for text in [&finding.effect, &finding.evidence] {
             if !text.is_empty() {
                 writeln!(out, "      {text}").expect("a line");

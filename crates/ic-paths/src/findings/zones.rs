@@ -118,9 +118,9 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
         let zone = &zones[0];
         let mut remedy = platform(zones).remedy(
             text!(
-                "Check whether `auto-route` is off, or the subnets have `disableInterConnection` \
-                 set. After you fix the setting, the subnets may still be in `ic-route-blacklist`. \
-                 Remove them from that list, unless they overlap another zone's subnets."
+                "Check whether `auto-route` is off or the subnets have `disableInterConnection` \
+                 set, and after fixing that, remove them from `ic-route-blacklist` unless they \
+                 overlap another zone's subnets."
             ),
             text!(
                 "Check whether `ic-route-adv` is off, a deny list or filter excludes the subnets, or the zone's router has no subnets."

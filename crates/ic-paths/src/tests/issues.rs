@@ -182,7 +182,7 @@ fn zones_lack_something() {
           az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk '$1 == \"port\" { p = $2 } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\"
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet
-          Check whether auto-route is off, or the subnets have disableInterConnection set. After you fix the setting, the subnets may still be in ic-route-blacklist. Remove them from that list, unless they overlap another zone's subnets.
+          Check whether auto-route is off or the subnets have disableInterConnection set, and after fixing that, remove them from ic-route-blacklist unless they overlap another zone's subnets.
           Other zones cannot learn routes to it. Static routes still work.
           The other zones do advertise routes. An ovn-ic older than OVN 22.12 may be unable to write its routes to a database with a newer schema.
           az9$ kubectl ko nbctl get NB_Global . options

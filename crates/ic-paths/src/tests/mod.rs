@@ -10,7 +10,7 @@ mod summaries;
 use std::fmt::Write;
 
 use ic_rows::testing::rows::changes;
-use ic_view::finding::Issue;
+use ic_view::finding::{Issue, MAX_SENTENCES};
 use ic_view::view::{Severity, Subject};
 
 use crate::analysis::Analysis;
@@ -34,6 +34,8 @@ fn unindent(text: &str) -> String {
 
 /// Returns all that an issue says.
 fn describe(issue: &Issue) -> String {
+    let remedy = &issue.remedy;
+    assert!(remedy.sentences() <= MAX_SENTENCES, "too long: {remedy}");
     let mut text = String::new();
     let severity = match issue.severity {
         Severity::Critical => "critical",
