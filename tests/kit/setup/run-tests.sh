@@ -88,6 +88,8 @@ if [ -z "${TMPDIR:-}" ] && has_memory_for_files; then
     chmod 1777 "$TMPDIR"
     export TMPDIR
 fi
+# The tests of clustered files then let ovsdb-tool check each file that they write.
+if runs ovn; then export TEST_WITH_OVSDB_TOOL=1; fi
 # Most system tests wait for timers of real programs, so several share a CPU. The limit bounds their memory.
 threads=$(($(nproc) * 4))
 [ $threads -le 24 ] || threads=24

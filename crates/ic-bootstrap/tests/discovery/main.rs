@@ -1,12 +1,9 @@
 //! Tests the discovery between nodes on loopback addresses. The tests with `ovsdb-server` are in
 //! `tests/system/ovn/raft`.
 
-mod nodes;
-
 use anyhow::{Result, bail};
 use ic_bootstrap::Decision;
-
-use self::nodes::{Nodes, wait_for_decision, waits_for_bootstrap_node};
+use ovsdb_fixtures::discovery::{Nodes, wait_for_decision, waits_for_bootstrap_node};
 
 #[tokio::test]
 async fn node_keeps_reporting_after_decision_to_create_cluster() -> Result<()> {

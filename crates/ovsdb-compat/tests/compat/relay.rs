@@ -4,12 +4,11 @@ use std::io::Write;
 use std::os::unix::net::UnixListener;
 
 use ovsdb_compat::replication::relay::Relay;
+use ovsdb_fixtures::replication::client::{Client, wait_for_data};
+use ovsdb_fixtures::replication::local_server::LocalServer;
+use ovsdb_fixtures::replication::{SCHEMA, create};
 use ovsdb_testkit::wait::DEADLINE;
 use serde_json::{Value, json};
-
-use crate::fixture::client::{Client, wait_for_data};
-use crate::fixture::local_server::LocalServer;
-use crate::fixture::{SCHEMA, create};
 
 /// Number of bytes that the source sends at most. It causes more requests than a relay queues.
 const MAX_SENT: usize = 256 << 20;

@@ -1,11 +1,10 @@
 //! Databases that change between active and backup.
 
+use ovsdb_fixtures::replication::client::{Client, dump, has_row, wait_for_same, write};
+use ovsdb_fixtures::replication::local_server::LocalServer;
+use ovsdb_fixtures::replication::{SCHEMA, create};
 use ovsdb_testkit::wait::wait_until;
 use serde_json::json;
-
-use crate::fixture::client::{Client, dump, has_row, wait_for_same, write};
-use crate::fixture::local_server::LocalServer;
-use crate::fixture::{SCHEMA, create};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn promoted_backup_stops_replicating() {

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use ovsdb_file::{Appender, Batch, Disk, Lock, Log, LogError, Magic, Options, Reader, SyncPolicy};
-
-use crate::sample::{SCHEMA, create, read, transaction};
+use ovsdb_fixtures::record_log::{SCHEMA, create, read, transaction};
 
 #[test]
 fn truncation_and_bit_flips_are_detected_at_every_byte() {

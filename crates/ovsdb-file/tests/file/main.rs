@@ -5,5 +5,4 @@ mod damage;
 mod faults;
 mod placement;
 mod power_cut;
-mod sample;
 mod scheduler;

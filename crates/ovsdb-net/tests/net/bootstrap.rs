@@ -5,10 +5,9 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 use std::sync::Arc;
 
+use ovsdb_fixtures::tls::{connected_sockets, create_key_set};
 use ovsdb_net::tls::{CertificateRejection, Files, HandshakeError, Tls};
 use ovsdb_testkit::wait::DEADLINE;
-
-use crate::fixtures::{connected_sockets, create_key_set};
 
 const YEARS: (i32, i32) = (2020, 4000);
 

@@ -1,10 +1,9 @@
 //! The search for a certificate chain.
 
+use ovsdb_fixtures::tls::chains::{CertifiedIssuer, authority, below, check, params, root};
 use ovsdb_net::tls::CertificateRejection;
 use ovsdb_net::tls::chain::Purpose;
 use rcgen::{Issuer, KeyPair};
-
-use crate::fixtures::chains::{CertifiedIssuer, authority, below, check, params, root};
 
 /// The search must end for any certificates that a peer sends.
 #[test]

@@ -2,6 +2,5 @@
 
 mod bootstrap;
 mod chain;
-mod fixtures;
 mod socket;
 mod watch;

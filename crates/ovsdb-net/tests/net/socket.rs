@@ -6,13 +6,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_fixtures::tls::{connected_sockets, create_key_set};
 use ovsdb_net::tls::{
     Files, HandshakeError, KeySet, LoadError, Tls, TlsParameters, TlsSocket, peer_refuses,
 };
 use ovsdb_testkit::wait::DEADLINE;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
-
-use crate::fixtures::{connected_sockets, create_key_set};
 
 fn tls(dir: &Path) -> Arc<Tls> {
     Tls::load(create_key_set(dir, (2020, 4000))).expect("keys")

@@ -4,12 +4,11 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use ovsdb_fixtures::tls::chains::now;
+use ovsdb_fixtures::tls::create_key_set;
 use ovsdb_net::tls::{Files, KeySet, LoadError, Tls, TlsParameters};
 use ovsdb_testkit::wait::wait_until_async;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-
-use crate::fixtures::chains::now;
-use crate::fixtures::create_key_set;
 
 fn own_subject(tls: &Tls) -> String {
     tls.current().certificate().subject.clone()

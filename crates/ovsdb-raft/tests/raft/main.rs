@@ -2,6 +2,5 @@
 //! with Open vSwitch's programs are in `tests/system/ovn/raft`.
 
 mod file;
-mod fixtures;
 mod member;
 mod wire;

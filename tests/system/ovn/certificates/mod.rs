@@ -1,8 +1,5 @@
 //! Compares the result for each chain with `openssl verify`, as `ovsdb-server` uses OpenSSL.
 
-#[path = "../../../../crates/ovsdb-net/tests/net/fixtures/mod.rs"]
-#[allow(dead_code, reason = "the crate's own tests use the rest")]
-mod fixtures;
 mod own;
 mod pki;
 mod random;
@@ -12,6 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use ovsdb_fixtures::tls::chains::{CertifiedIssuer, authority, below, check, params, root};
 use ovsdb_net::tls::CertificateRejection;
 use ovsdb_net::tls::chain::Purpose;
 use rcgen::{
@@ -20,8 +18,6 @@ use rcgen::{
 };
 use test_harness::process::output_of;
 use test_harness::programs::require;
-
-use self::fixtures::chains::{CertifiedIssuer, authority, below, check, params, root};
 
 /// Runs `openssl` in a directory, with the words of `line` as its arguments.
 fn openssl(dir: &Path, line: &str) -> anyhow::Result<String> {

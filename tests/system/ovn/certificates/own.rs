@@ -3,11 +3,11 @@
 use std::fs;
 use std::sync::Arc;
 
+use ovsdb_fixtures::tls::chains::now;
+use ovsdb_fixtures::tls::connected_sockets;
 use ovsdb_net::tls::{Files, Tls};
 use test_harness::wait::DEADLINE;
 
-use super::fixtures::chains::now;
-use super::fixtures::connected_sockets;
 use super::pki::{CA, Issued, PEER, VERSION_1, bundle, private_key, request};
 
 /// Loads a chain, which begins with the own certificate.

@@ -1,12 +1,7 @@
 //! Standalone files that `ovsdb-server` and `ovsdb-tool` share with the crates `ovsdb-file` and `ovsdb-server`.
 
 mod record_log;
-#[path = "../../../../crates/ovsdb-file/tests/file/sample.rs"]
-mod sample;
 mod standalone;
-#[expect(dead_code, reason = "the crate's own tests use the rest")]
-#[path = "../../../../crates/ovsdb-server/tests/server/standalone/writer.rs"]
-mod writer;
 
 use std::path::Path;
 

@@ -5,10 +5,10 @@ use std::sync::{Arc, mpsc};
 use ovsdb_file::{
     Appender, Batch, Disk, Holder, Lock, Log, LogError, Magic, Options, Reader, SyncPolicy,
 };
+use ovsdb_fixtures::record_log::{SCHEMA, create, read, transaction};
 use test_harness::programs::tool;
 use test_harness::wait::DEADLINE;
 
-use super::sample::{SCHEMA, create, read, transaction};
 use super::{ovsdb_server, ovsdb_tool};
 
 fn batch(n: u32, durable: bool, done: mpsc::Sender<(u32, bool)>) -> Batch {

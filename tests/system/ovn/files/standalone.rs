@@ -5,10 +5,12 @@ use std::path::Path;
 use ovsdb::json::Document;
 use ovsdb_engine::Version;
 use ovsdb_file::{LogError, SyncPolicy};
+use ovsdb_fixtures::standalone::{
+    POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, run, schema,
+};
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
 use test_harness::server::Server;
 
-use super::writer::{POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, run};
 use super::{ovsdb_server, ovsdb_tool};
 
 const SELECTS: [&str; 2] = [
@@ -87,7 +89,7 @@ fn ovsdb_server_and_tool_read_written_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.db");
         let name = path.to_str().unwrap();
-        let file = DatabaseFile::create(&path, super::writer::schema()).unwrap();
+        let file = DatabaseFile::create(&path, schema()).unwrap();
         let mut writer = Writer::start(file, options(policy));
         (0..10).for_each(|n| {
             writer.propose(&insert(n));
@@ -123,11 +125,11 @@ fn files_of_ovsdb_server_are_read_and_extended() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.db");
         let name = path.to_str().unwrap();
-        let schema = dir.path().join("schema");
-        std::fs::write(&schema, SCHEMA).unwrap();
-        ovsdb_tool(&["create", name, schema.to_str().unwrap()]);
+        let schema_file = dir.path().join("schema");
+        std::fs::write(&schema_file, SCHEMA).unwrap();
+        ovsdb_tool(&["create", name, schema_file.to_str().unwrap()]);
         let new_file = dir.path().join("new.db");
-        drop(DatabaseFile::create(&new_file, super::writer::schema()).unwrap());
+        drop(DatabaseFile::create(&new_file, schema()).unwrap());
         let length = |path: &Path| std::fs::metadata(path).unwrap().len();
         assert_eq!(
             length(&new_file),

@@ -1,8 +1,5 @@
 //! The discovery of a cluster whose other node runs `ovsdb-server`.
 
-#[path = "../../../../crates/ic-bootstrap/tests/discovery/nodes.rs"]
-mod nodes;
-
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,18 +8,12 @@ use ic_bootstrap::{Decision, DiscoveryStep, WaitReason};
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
+use ovsdb_fixtures::discovery::{DATABASE, Nodes, wait_for_decision, waits_for_bootstrap_node};
 use ovsdb_raft::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
 use test_harness::server::join_cluster;
 use test_harness::wait::DEADLINE;
 
-use self::nodes::{DATABASE, Nodes, wait_for_decision, waits_for_bootstrap_node};
 use super::ovs_cluster::{LONG_TIMER, serve};
-
-impl Nodes {
-    fn address(&self, node: u8) -> String {
-        self.addresses().of(&Nodes::ip(node))
-    }
-}
 
 /// Creates the file of a cluster whose only member has this address, and returns the cluster's id.
 fn create_cluster(local_address: String, path: &Path) -> Result<Uuid> {

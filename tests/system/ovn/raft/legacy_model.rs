@@ -8,6 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use ovsdb::Uuid;
 use ovsdb_file::{Disk, Lock};
+use ovsdb_fixtures::raft::member_file::{DATA, ELECTION_TIMER, first_entry, new_log_file};
+use ovsdb_fixtures::raft::peer::{self, Peer};
+use ovsdb_fixtures::raft::transport::{cluster, id, reserve};
 use ovsdb_raft::file::ClusterFile;
 use ovsdb_raft::wire::{Body, Head, Message};
 use ovsdb_simulation::legacy::{self, DurableState, LegacyRaft, PreVotes};
@@ -15,10 +18,6 @@ use serde_json::{Value, json};
 use test_harness::programs::{Program, newer_ovsdb_server, require};
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_until;
-
-use super::fixtures::member_file::{DATA, ELECTION_TIMER, first_entry, new_log_file};
-use super::fixtures::peer::{self, Peer};
-use super::fixtures::transport::{cluster, id, reserve};
 
 /// Returns the messages of two other members in their order: sender, method and parameters.
 fn conversation(addresses: &[SocketAddr], pre_votes: bool) -> Vec<(u128, &'static str, Value)> {

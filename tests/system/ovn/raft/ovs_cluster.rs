@@ -5,13 +5,12 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use ovsdb::Uuid;
+use ovsdb_fixtures::raft::files::SCHEMA;
+use ovsdb_fixtures::raft::transport::reserve;
 use serde_json::json;
 use test_harness::programs::Program::OvsdbServer;
 use test_harness::server::{Members, Options, Server, Source};
 use test_harness::wait::{eventually, wait_for};
-
-use super::fixtures::files::SCHEMA;
-use super::fixtures::transport::reserve;
 
 /// Name of the database in [`SCHEMA`].
 pub const DATABASE: &str = "d";

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ovsdb::Uuid;
 use ovsdb::json::Document;
+use ovsdb_fixtures::raft::transport::*;
 use ovsdb_raft::entry::{Index, Servers};
 use ovsdb_raft::wire::message::*;
 use ovsdb_raft::wire::transport::{ConnectionEvent, ConnectionId, TransportConfig};
@@ -13,7 +14,6 @@ use ovsdb_raft::wire::{Body, Message};
 use test_harness::server::Server;
 use test_harness::wait::wait_until_async;
 
-use super::fixtures::transport::*;
 use super::ovs_cluster::{self, id_of, insert};
 
 fn log_of(server: &Server) -> String {

@@ -1,12 +1,12 @@
 //! Relays whose source is not available yet, or was lost.
 
+use ovsdb_fixtures::replication::client::{Client, has_row, wait_for_data, wait_for_same};
+use ovsdb_fixtures::replication::local_server::LocalServer;
+use ovsdb_fixtures::replication::{SCHEMA, create};
 use rustix::process::Signal;
 use serde_json::json;
 use test_harness::wait::wait_until;
 
-use super::fixture::client::{Client, has_row, wait_for_data, wait_for_same};
-use super::fixture::local_server::LocalServer;
-use super::fixture::{SCHEMA, create};
 use super::{ovsdb_relay, ovsdb_standalone};
 use crate::ovn::files::{ovsdb_server, ovsdb_tool};
 
@@ -36,7 +36,7 @@ async fn database_without_data_is_reported_as_unavailable() {
     let remote = format!("--remote=punix:{}", source.display());
     let main = ovsdb_server(&file, &[&remote]).expect("started");
     for client in &mut clients {
-        assert_eq!(client.next(), None);
+        assert_eq!(client.receive(), None);
     }
     wait_for_same(&main.socket(), &local.socket);
     let row = Client::connect(&local.socket).server_row();
@@ -120,7 +120,7 @@ async fn monitors_get_only_differences_after_reconnect() {
     let change = r#"["D",{"op":"delete","table":"T","where":[["n","==",1]]}]"#;
     ovsdb_tool(&["transact", &file, change]);
     main.start_again().expect("started");
-    let update = client.next().expect("an update");
+    let update = client.receive().expect("an update");
     let rows = update["params"][1]["T"].as_object().expect("rows");
     let rows: Vec<_> = rows.values().collect();
     assert_eq!(rows, [&json!({"old": {"n": 1}})]);

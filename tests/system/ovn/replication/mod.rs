@@ -2,8 +2,6 @@
 //!
 //! A `LocalServer` runs the crate `ovsdb-compat` in the test process.
 
-#[path = "../../../../crates/ovsdb-compat/tests/compat/fixture/mod.rs"]
-mod fixture;
 mod lost_source;
 mod relay_chain;
 mod role_change;

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use ovsdb_fixtures::replication::SCHEMA;
+use ovsdb_fixtures::replication::client::{Client, wait_for_data, wait_for_same};
+use ovsdb_fixtures::replication::local_server::LocalServer;
 use serde_json::{Value, json};
 use test_harness::programs::{Program, tool};
 use test_harness::server::{Members, Options};
 
-use super::fixture::SCHEMA;
-use super::fixture::client::{Client, wait_for_data, wait_for_same};
-use super::fixture::local_server::LocalServer;
 use super::{ovsdb_relay, ovsdb_standalone};
 
 /// Returns transactions that succeed and others that fail.
@@ -49,7 +49,7 @@ fn run_transactions(client: &mut Client) -> String {
     for transaction in transactions() {
         let id = client.send_transact(&transaction);
         loop {
-            let mut message = client.next().expect("a message");
+            let mut message = client.receive().expect("a message");
             if let Some(results) = message["result"].as_array_mut() {
                 // These texts have two rows in random order, or depend on the elapsed time.
                 let varies =

@@ -1,10 +1,10 @@
 //! Databases that change between active and backup.
 
+use ovsdb_fixtures::replication::client::{has_row, wait_for_same, write};
+use ovsdb_fixtures::replication::local_server::LocalServer;
+use ovsdb_fixtures::replication::{SCHEMA, create};
 use test_harness::wait::wait_until;
 
-use super::fixture::client::{has_row, wait_for_same, write};
-use super::fixture::local_server::LocalServer;
-use super::fixture::{SCHEMA, create};
 use crate::ovn::files::ovsdb_server;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use ovsdb_fixtures::replication::client::{Client, wait_for_data, wait_for_same};
+use ovsdb_fixtures::replication::local_server::LocalServer;
+use ovsdb_fixtures::replication::{SCHEMA, create, newer_schema};
 use serde_json::{Value, json};
 
-use super::fixture::client::{Client, wait_for_data, wait_for_same};
-use super::fixture::local_server::LocalServer;
-use super::fixture::{SCHEMA, create, newer_schema};
 use super::{ovsdb_relay, ovsdb_standalone};
 
 /// Returns whether the database has the schema of [`newer_schema`].
@@ -63,10 +63,10 @@ fn convert(main: &Path, relays: &[&Path]) {
     let reply = Client::connect(main).call("convert", json!(["D", schema]));
     assert_eq!(reply["error"], Value::Null, "{reply}");
     for client in &mut unaware {
-        while client.next().is_some() {}
+        while client.receive().is_some() {}
     }
     for client in &mut aware {
-        let message = client.next().expect("a message");
+        let message = client.receive().expect("a message");
         assert_eq!(message["method"], "monitor_canceled", "{message}");
         let again = client.call(
             "monitor_cond",

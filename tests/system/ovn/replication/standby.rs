@@ -1,11 +1,11 @@
 //! Backups of an active `ovsdb-server`.
 
+use ovsdb_fixtures::replication::client::{Client, dump, wait_for_same};
+use ovsdb_fixtures::replication::local_server::LocalServer;
+use ovsdb_fixtures::replication::{SCHEMA, create, newer_schema};
 use serde_json::{Value, json};
 use test_harness::wait::wait_until;
 
-use super::fixture::client::{Client, dump, wait_for_same};
-use super::fixture::local_server::LocalServer;
-use super::fixture::{SCHEMA, create, newer_schema};
 use super::ovsdb_standalone;
 use crate::ovn::files::{ovsdb_server, ovsdb_tool};
 

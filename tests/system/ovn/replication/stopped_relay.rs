@@ -1,12 +1,12 @@
 //! Relays that are stopped.
 
+use ovsdb_fixtures::replication::SCHEMA;
+use ovsdb_fixtures::replication::client::{Client, wait_for_data};
+use ovsdb_fixtures::replication::local_server::LocalServer;
 use rustix::process::Signal;
 use serde_json::json;
 use test_harness::wait::wait_until;
 
-use super::fixture::SCHEMA;
-use super::fixture::client::{Client, wait_for_data};
-use super::fixture::local_server::LocalServer;
 use super::ovsdb_standalone;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,7 +29,7 @@ async fn stopped_relay_ends_its_sessions_and_frees_its_data() {
     relay.stop().await;
     assert_eq!(client.reply(id)["error"], "canceled");
     local.service.remove("D");
-    assert_eq!(client.next(), None);
+    assert_eq!(client.receive(), None);
     drop(relay);
     wait_until("the data is freed", || database.upgrade().is_none());
     let mut client = Client::connect(&local.socket);

@@ -8,6 +8,7 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::RaftStateMachine;
 use ovsdb::Error;
 use ovsdb_engine::Version;
+use ovsdb_fixtures::raft::files::uuid;
 use ovsdb_raft::database_snapshot::DatabaseSnapshot;
 use ovsdb_raft::entry::{Entry, Index, ServerId};
 use ovsdb_raft::raft::state_machine::{SharedState, Snapshot};
@@ -16,8 +17,7 @@ use ovsdb_raft::replica::{Leadership, Replica};
 use ovsdb_raft::wire::message::{ExecuteCommandReply, ExecuteCommandRequest, ExtensionMessage};
 use ovsdb_raft::wire::transport::MessageMemory;
 
-use super::fixtures::files::uuid;
-use super::fixtures::in_use::{SNAPSHOT, append, rows, start};
+use super::in_use::{SNAPSHOT, append, rows, start};
 
 /// A replica that never changes.
 struct FixedReplica(Index, Version);

@@ -1,9 +1,8 @@
 //! Validation of the parameters for new files.
 
 use ovsdb_engine::Version;
+use ovsdb_fixtures::raft::files::{schema, uuid};
 use ovsdb_raft::file::{Identity, NewClusterSpec, NewLogFile, Position};
-
-use super::fixtures::files::{schema, uuid};
 
 #[test]
 fn invalid_parameters_are_rejected() {

@@ -4,10 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ovsdb_file::{Appender, Disk, Lock, LogError, Magic};
+use ovsdb_fixtures::raft::files::{data, header, replay, servers, uuid, write_texts};
 use ovsdb_raft::entry::{Entry, Payload};
 use ovsdb_raft::file::{NewLogFile, Record, RecordBody, Replayed};
-
-use super::fixtures::files::{data, header, replay, servers, uuid, write_texts};
 
 fn write(path: &Path) {
     let entry = |term, index, payload| {

@@ -3,6 +3,7 @@
 mod ahead;
 mod creation;
 mod damage;
+mod in_use;
 mod observed_state;
 mod ovsdb_tool;
 mod power;
@@ -12,5 +13,3 @@ mod records;
 mod rules;
 mod snapshots;
 mod store;
-
-use super::fixtures;

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex};
 
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_file::{Lock, LogError, Options, WriteCallback};
+use ovsdb_fixtures::raft::files::{data, entry, header, servers, uuid};
 use ovsdb_raft::file::store::{DataWriter, ReplaceCallback};
 use ovsdb_raft::file::{ClusterFile, NewLogFile, SnapshotMeta, Store, StoreError, TermRecord};
 use ovsdb_testkit::wait::DEADLINE;
 use proptest::prelude::*;
 
-use super::fixtures::files::{data, entry, header, servers, uuid};
 use super::observed_state::ObservedState;
 use super::ovsdb_tool::check_cluster_except;
 use super::power_steps::{Step, step};

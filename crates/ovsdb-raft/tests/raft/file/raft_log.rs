@@ -8,6 +8,7 @@ use openraft::RaftLogReader;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use ovsdb_file::{Disk, Lock, Options};
+use ovsdb_fixtures::raft::files::{SCHEMA, data, servers, uuid};
 use ovsdb_raft::entry::{Entry, Payload};
 use ovsdb_raft::file::{ClusterFile, Store};
 use ovsdb_raft::raft::{LogId, LogStore, RaftEntry, TypeConfig, Vote, to_raft};
@@ -16,8 +17,7 @@ use proptest::prelude::*;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 
-use super::fixtures::files::{SCHEMA, data, servers, uuid};
-use super::fixtures::in_use::start;
+use super::in_use::start;
 
 /// Position of the file's first snapshot.
 const FIRST: LogId = LogId {

@@ -1,14 +1,13 @@
 //! Headers and records read back as written.
 
 use bytes::Bytes;
+use ovsdb_fixtures::raft::files::{parse_header, parse_record};
 use ovsdb_raft::entry::{Entry, Payload, Servers};
 use ovsdb_raft::file::{
     Header, Identity, LogStart, Record, RecordBody, Snapshot, SnapshotMeta, header::write_snapshot,
 };
 use proptest::prelude::*;
 use uuid::Uuid;
-
-use super::fixtures::files::{parse_header, parse_record};
 
 fn id() -> impl Strategy<Value = Uuid> {
     any::<u128>()

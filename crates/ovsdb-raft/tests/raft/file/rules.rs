@@ -1,10 +1,9 @@
 //! The rules for sequences of records.
 
+use ovsdb_fixtures::raft::files::{data, header, servers, uuid};
+use ovsdb_fixtures::raft::replay::{CheckResult, replay_result};
 use ovsdb_raft::entry::{Entry, Payload};
 use ovsdb_raft::file::{FileMembership, LogStart, Position, RecordBody, Replay};
-
-use super::fixtures::files::{data, header, servers, uuid};
-use super::fixtures::replay::{CheckResult, replay_result};
 
 #[test]
 fn invalid_record_is_reported_with_its_number() {

@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
 use ovsdb_file::Options;
+use ovsdb_fixtures::raft::files::{done, entry, replay, servers, uuid};
+use ovsdb_fixtures::raft::replay::dump_data;
 use ovsdb_raft::entry::Payload;
 use ovsdb_raft::file::{StoreError, TermRecord};
 use ovsdb_testkit::wait::DEADLINE;
 
-use super::fixtures::files::{done, entry, replay, servers, uuid};
-use super::fixtures::in_use::{DelayedSnapshot, append, meta, rows, save, start, start_with};
-use super::fixtures::replay::dump_data;
+use super::in_use::{DelayedSnapshot, append, meta, rows, save, start, start_with};
 use super::ovsdb_tool::check_cluster;
 
 #[test]

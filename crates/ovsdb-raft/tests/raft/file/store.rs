@@ -4,6 +4,7 @@ use std::sync::{Arc, mpsc};
 
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_file::{Disk, Lock, Options};
+use ovsdb_fixtures::raft::files::{done, entry, header, read_all, replay, servers, uuid};
 use ovsdb_raft::entry::{Entry, Payload};
 use ovsdb_raft::file::record::{LEFT, TRANSFER_LEADERSHIP};
 use ovsdb_raft::file::{
@@ -11,8 +12,7 @@ use ovsdb_raft::file::{
 };
 use ovsdb_testkit::wait::DEADLINE;
 
-use super::fixtures::files::{done, entry, header, read_all, replay, servers, uuid};
-use super::fixtures::in_use::{DelayedSnapshot, append, meta, rows, save, start};
+use super::in_use::{DelayedSnapshot, append, meta, rows, save, start};
 use super::ovsdb_tool::{check_cluster, check_output};
 
 #[test]

@@ -10,6 +10,9 @@ use ovsdb::{Error, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::testing::Faults;
 use ovsdb_file::{Lock, Options};
+use ovsdb_fixtures::raft::member_file::{DATA, new_log_file};
+use ovsdb_fixtures::raft::peer::Peer;
+use ovsdb_fixtures::raft::transport::{id, reserve, without_timeouts};
 use ovsdb_raft::database_snapshot::DatabaseSnapshot as Data;
 use ovsdb_raft::entry::{Entry, Index, ServerId};
 use ovsdb_raft::file::ClusterFile;
@@ -22,9 +25,6 @@ use ovsdb_testkit::wait::wait_until;
 use serde_json::{Value, json};
 
 use self::disk::SlowDisk;
-use crate::fixtures::member_file::{DATA, new_log_file};
-use crate::fixtures::peer::Peer;
-use crate::fixtures::transport::{id, reserve, without_timeouts};
 
 /// Replica without clients.
 #[derive(Default)]

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use ovsdb_fixtures::raft::transport::*;
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::wire::message::{AddServerRequest, HelloRequest};
 use ovsdb_raft::wire::transport::{ConnectionEvent, PeerRejection, TransportConfig};
@@ -12,8 +13,6 @@ use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-
-use crate::fixtures::transport::*;
 
 /// Limit of incoming connections. The other member uses one.
 const MAX_ACCEPTED: usize = 8;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use ovsdb_fixtures::raft::transport::*;
 use ovsdb_raft::entry::Servers;
 use ovsdb_raft::wire::Body;
 use ovsdb_raft::wire::message::*;
@@ -11,7 +12,6 @@ use ovsdb_raft::wire::transport::{ConnectionEvent, SendError, TransportConfig};
 use tokio::net::TcpListener;
 
 use super::memory_network::MemoryNetwork;
-use crate::fixtures::transport::*;
 
 fn snapshot(term: u64, data: Bytes) -> Body {
     Body::InstallSnapshotRequest(InstallSnapshotRequest {

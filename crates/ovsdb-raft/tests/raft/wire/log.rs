@@ -4,12 +4,11 @@ use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use ovsdb_fixtures::raft::transport::*;
 use ovsdb_raft::entry::Servers;
 use ovsdb_raft::wire::transport::{ConnectionEvent, LocalMember};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-
-use crate::fixtures::transport::*;
 
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use ovsdb_fixtures::raft::transport::*;
 use ovsdb_raft::entry::Servers;
 use ovsdb_raft::wire::extension::PRE_VOTE;
 use ovsdb_raft::wire::message::*;
@@ -17,7 +18,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::memory_network::MemoryNetwork;
-use crate::fixtures::transport::*;
 
 #[tokio::test]
 async fn members_exchange_messages_and_announcements() {

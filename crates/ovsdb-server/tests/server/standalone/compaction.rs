@@ -7,12 +7,14 @@ use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::convert::convert;
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_file::{Options, SyncPolicy};
+use ovsdb_fixtures::standalone::{
+    POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, schema,
+};
 use ovsdb_server::commit_log::CommitLog;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_testkit::wait::{DEADLINE, wait_until};
 
 use super::failing_disk::{FailingDisk, Switches};
-use super::writer::{POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data};
 
 /// Replaces the file by one with the writer's current version. The result arrives on the channel.
 fn replace(writer: &Writer) -> mpsc::Receiver<Result<(), Error>> {
@@ -191,7 +193,7 @@ fn conversion_completes_when_rename_is_durable() {
     let path = dir.path().join("a.db");
     for recovers in [true, false] {
         let disk = SimulatedDisk::new(1, Writeback::InOrder);
-        let file = DatabaseFile::create_on(disk.mount(), &path, super::writer::schema()).unwrap();
+        let file = DatabaseFile::create_on(disk.mount(), &path, schema()).unwrap();
         let mut writer = Writer::start(file, options(SyncPolicy::Always));
         writer.insert(0);
         writer.wait_for(1);
@@ -223,7 +225,7 @@ fn conversion_fails_while_a_transaction_is_unwritten() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     let disk = SimulatedDisk::new(1, Writeback::InOrder);
-    let file = DatabaseFile::create_on(disk.mount(), &path, super::writer::schema()).unwrap();
+    let file = DatabaseFile::create_on(disk.mount(), &path, schema()).unwrap();
     let mut writer = Writer::start(file, options(SyncPolicy::OnRequest));
     disk.set_faults(Faults {
         dir_sync: 100,

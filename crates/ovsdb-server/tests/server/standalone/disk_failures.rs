@@ -6,15 +6,15 @@ use std::time::Duration;
 use ovsdb::{Schema, Tag};
 use ovsdb_engine::Version;
 use ovsdb_file::SyncPolicy;
+use ovsdb_fixtures::standalone::{
+    POLICIES, SCHEMA, Writer, data_in_file, insert, options, persistent_data, schema,
+};
 use ovsdb_server::commit_log::CommitLog;
 use ovsdb_server::database::Database;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_testkit::wait::wait_until;
 
 use super::failing_disk::{FailingDisk, Switches};
-use super::writer::{
-    POLICIES, SCHEMA, Writer, data_in_file, insert, options, persistent_data, schema,
-};
 use crate::jobs::{Callbacks, job};
 
 #[test]

@@ -9,4 +9,3 @@ mod power_cut;
 mod resume;
 mod resume_steps;
 mod resuming_client;
-mod writer;

@@ -10,14 +10,13 @@ use ovsdb::{Schema, Uuid};
 use ovsdb_engine::convert::convert;
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_file::{LogError, SyncPolicy};
+use ovsdb_fixtures::standalone::{SCHEMA, Writer, execute, options, persistent_data, schema};
 use ovsdb_server::commit_log::{CommitLog, Proposal};
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
 use ovsdb_testkit::wait::wait_until;
 use parking_lot::Mutex;
 use proptest::array::uniform5;
 use proptest::prelude::*;
-
-use super::writer::{SCHEMA, Writer, execute, options, persistent_data, schema};
 
 #[derive(Clone, Debug)]
 enum Step {

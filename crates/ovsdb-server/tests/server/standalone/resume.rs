@@ -11,6 +11,7 @@ use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::SyncPolicy;
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
+use ovsdb_fixtures::standalone::{POLICIES, SCHEMA, Writer, options, schema};
 use ovsdb_server::commit_log::{CommitCallback, CommitLog};
 use ovsdb_server::database::Database;
 use ovsdb_server::listener::Listener;
@@ -25,7 +26,6 @@ use tokio::runtime::Runtime;
 
 use super::resume_steps::{CLIENTS, Meanwhile, Step, Stop, step};
 use super::resuming_client::ResumingClient;
-use super::writer::{SCHEMA, Writer, options, schema};
 
 const DURABLE: &str = r#"{"op":"insert","table":"t","row":{}},{"op":"commit","durable":true}"#;
 
@@ -292,7 +292,7 @@ proptest! {
     fn id_names_one_content_and_clients_resume_from_it(
         steps in prop::collection::vec(step(), 1..60),
         seed in any::<u64>(),
-        policy in prop::sample::select(super::writer::POLICIES.to_vec()),
+        policy in prop::sample::select(POLICIES.to_vec()),
     ) {
         let mut test = ResumeTest::new(seed, policy);
         steps.iter().for_each(|step| test.run(step));

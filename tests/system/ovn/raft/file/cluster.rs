@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 
 use ovsdb_file::{Disk, Lock, Options};
+use ovsdb_fixtures::raft::files::{done, read_all, replay};
+use ovsdb_fixtures::raft::replay::{dump_data, version_of};
 use ovsdb_raft::entry::{Entry, Payload};
 use ovsdb_raft::file::record::LEFT;
 use ovsdb_raft::file::{
@@ -15,8 +17,6 @@ use ovsdb_raft::file::{
 use test_harness::server::Members;
 use test_harness::wait::wait_until;
 
-use super::fixtures::files::{done, read_all, replay};
-use super::fixtures::replay::{dump_data, version_of};
 use super::ovsdb_tool::{dump_standalone, ovsdb_tool, text};
 use crate::ovn::raft::ovs_cluster::{self, DATABASE, exit, insert, settle, shorten_timer};
 

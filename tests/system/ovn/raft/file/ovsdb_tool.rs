@@ -8,9 +8,8 @@ use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
 use ovsdb_file::{Disk, Magic, Reader};
+use ovsdb_fixtures::raft::replay::dump;
 use test_harness::programs::tool;
-
-use super::fixtures::replay::dump;
 
 pub fn text(path: &Path) -> &str {
     path.to_str().unwrap()
@@ -28,24 +27,12 @@ pub fn rejection(file: &Path) -> Option<String> {
     Some(error.to_string().trim_end().to_owned())
 }
 
-#[track_caller]
-pub fn check_cluster(file: &Path) {
-    check_cluster_except(file, &[]);
-}
-
 /// Checks that `check-cluster` accepts a file, or fails with one of the `harmless` texts.
 #[track_caller]
 pub fn check_cluster_except(file: &Path, harmless: &[&str]) {
     if let Some(why) = rejection(file) {
         assert!(harmless.iter().any(|words| why.contains(words)), "{why}");
     }
-}
-
-/// Checks that the output of a command contains `expected`.
-#[track_caller]
-pub fn check_output(command: &str, file: &Path, expected: &str) {
-    let output = ovsdb_tool(&[command, text(file)]);
-    assert!(output.contains(expected), "{output}");
 }
 
 /// Returns the data of a standalone file that the tool has written.

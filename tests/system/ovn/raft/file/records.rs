@@ -1,10 +1,10 @@
 //! Invalid headers and records get the errors of `ovsdb-tool`.
 
+use ovsdb_fixtures::raft::files::{header, parse_header, parse_record, write_texts};
 use ovsdb_raft::file::LogStart;
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 
-use super::fixtures::files::{header, parse_header, parse_record, write_texts};
 use super::ovsdb_tool::rejection;
 
 const ID: &str = "0a0b0c0d-0000-4000-8000-000000000001";

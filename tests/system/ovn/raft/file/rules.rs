@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use ovsdb_file::{Appender, Disk, Lock, Magic};
+use ovsdb_fixtures::raft::files::{data, header, servers, uuid};
+use ovsdb_fixtures::raft::replay::{CheckResult, replay_result};
 use ovsdb_raft::entry::{Entry, Payload};
 use ovsdb_raft::file::{NewLogFile, Record, RecordBody};
 use proptest::prelude::*;
 
-use super::fixtures::files::{data, header, servers, uuid};
-use super::fixtures::replay::{CheckResult, replay_result};
 use super::ovsdb_tool::rejection;
 
 fn bodies() -> impl Strategy<Value = Vec<RecordBody>> {

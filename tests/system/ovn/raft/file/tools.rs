@@ -7,14 +7,14 @@ use ovsdb::json::Document;
 use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
 use ovsdb_file::{Disk, Lock, Options};
+use ovsdb_fixtures::raft::files::{SCHEMA, read_all, replay, schema, uuid};
+use ovsdb_fixtures::raft::replay::dump_data;
+use ovsdb_fixtures::raft::transport::reserve;
 use ovsdb_raft::file::{
     Address, ClusterFile, FileMembership, Header, Identity, LogStart, NewClusterSpec, NewLogFile,
     Position, TermRecord, same_address,
 };
 
-use super::fixtures::files::{SCHEMA, read_all, replay, schema, uuid};
-use super::fixtures::replay::dump_data;
-use super::fixtures::transport::reserve;
 use super::ovsdb_tool::{check_cluster_except, dump_standalone, ovsdb_tool, text};
 use crate::ovn::raft::ovs_cluster::{LONG_TIMER, exit, insert, raft_address, serve, settle};
 

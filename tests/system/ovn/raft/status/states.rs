@@ -1,5 +1,6 @@
 //! Compares the status of members in all states that tests can produce.
 
+use ovsdb_fixtures::raft::transport::{Endpoint, id, local, reserve, without_timeouts};
 use ovsdb_raft::admin::checks;
 use ovsdb_raft::entry::{ServerId, Servers};
 use ovsdb_raft::status::*;
@@ -11,7 +12,6 @@ use test_harness::server::Options;
 use test_harness::wait::{wait_for, wait_until};
 
 use super::cluster::{ComparedCluster, IPS};
-use crate::ovn::raft::fixtures::transport::{Endpoint, id, local, reserve, without_timeouts};
 use crate::ovn::raft::ovs_cluster::{DATABASE, id_of, insert, raft_address, shorten_timer};
 
 #[test]
