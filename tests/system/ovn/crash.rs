@@ -1,15 +1,15 @@
 //! After a kill at any moment, the file has every acknowledged transaction, as read by ovn-ic-db and by Debian's
 //! `ovsdb-tool`.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
+use test_harness::cluster::check::{NAME_PREFIX, against_contents};
+use test_harness::cluster::history::{Action, Contents, Operation, Outcome};
 use test_harness::programs::{Program, tool};
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
@@ -18,28 +18,30 @@ use test_harness::witness::SCHEMA;
 const ROUNDS: u64 = 12;
 const WRITERS: i64 = 4;
 
-/// Records the writes of all rounds.
+/// The writer and the outcome of each transaction of all rounds, by the number of its row.
 #[derive(Debug, Default)]
-struct WriteLog {
-    /// Numbers of the rows whose insert was sent.
-    sent: Mutex<BTreeSet<i64>>,
-    /// Numbers of the rows whose insert was acknowledged.
-    acknowledged: Mutex<BTreeSet<i64>>,
-    /// For each writer, how many increments of its own row were sent and acknowledged.
-    counts: Mutex<[(i64, i64); WRITERS as usize]>,
-    next: AtomicI64,
+struct WriteLog(Mutex<Vec<(i64, Outcome)>>);
+
+fn row_name(number: impl std::fmt::Display) -> String {
+    format!("{NAME_PREFIX}{number}")
+}
+
+fn counter_name(writer: i64) -> String {
+    format!("the counter of writer {writer}")
 }
 
 impl WriteLog {
     /// Writes until the connection to the server is lost.
     fn write(&self, mut client: Client, writer: i64) -> Result<()> {
         loop {
-            let i = self.next.fetch_add(1, Ordering::Relaxed);
-            lock(&self.sent).insert(i);
-            lock(&self.counts)[writer as usize].0 += 1;
+            let i = {
+                let mut log = lock(&self.0);
+                log.push((writer, Outcome::Unknown("no reply".to_owned())));
+                log.len() - 1
+            };
             let own = -1 - writer;
             let operations = [
-                json!({"op": "insert", "table": "t", "row": {"i": i, "s": "y".repeat(i as usize % 3000)}}),
+                json!({"op": "insert", "table": "t", "row": {"i": i, "s": "y".repeat(i % 3000)}}),
                 json!({"op": "mutate", "table": "c", "where": [["w", "==", own]], "mutations": [["n", "+=", 1]]}),
             ];
             let Ok(results) = client.transact("d", &operations) else {
@@ -49,51 +51,75 @@ impl WriteLog {
                 results[0]["uuid"].is_array() && results[1]["count"] == 1,
                 "{results:?}"
             );
-            lock(&self.acknowledged).insert(i);
-            lock(&self.counts)[writer as usize].1 += 1;
+            lock(&self.0)[i].1 = Outcome::Done;
         }
+    }
+
+    fn acknowledged(&self) -> usize {
+        let log = lock(&self.0);
+        log.iter().filter(|it| it.1 == Outcome::Done).count()
+    }
+
+    /// Returns the two operations of each transaction. Only steps need their times, and this test has none.
+    fn operations(&self) -> Vec<Operation> {
+        let log = lock(&self.0);
+        let mut operations = Vec::new();
+        for (i, (writer, outcome)) in log.iter().enumerate() {
+            let actions = [
+                Action::Insert(row_name(i)),
+                Action::Add(counter_name(*writer)),
+            ];
+            operations.extend(actions.map(|action| Operation {
+                client: writer.to_string(),
+                action,
+                sent: Duration::ZERO,
+                known: Duration::ZERO,
+                outcome: outcome.clone(),
+            }));
+        }
+        operations
     }
 
     /// Compares the rows with the sent and the acknowledged writes. Returns the number of rows.
     fn check(&self, results: &[Value]) -> Result<usize> {
-        let rows = results[0]["rows"].as_array().context("rows of t")?;
-        let found: BTreeSet<i64> = rows.iter().filter_map(|row| row["i"].as_i64()).collect();
-        ensure!(found.len() == rows.len(), "a row is there twice");
-        let lost: Vec<_> = lock(&self.acknowledged)
-            .difference(&found)
-            .copied()
-            .collect();
-        ensure!(lost.is_empty(), "acknowledged and lost: {lost:?}");
-        let unexpected: Vec<_> = found.difference(&lock(&self.sent)).copied().collect();
-        ensure!(unexpected.is_empty(), "never sent: {unexpected:?}");
-        let mut total = 0;
-        for row in results[1]["rows"].as_array().context("rows of c")? {
-            let writer = -1 - row["w"].as_i64().context("w")?;
-            let count = row["n"].as_i64().context("n")?;
-            let (sent, acknowledged) = lock(&self.counts)[writer as usize];
-            ensure!(
-                (acknowledged..=sent).contains(&count),
-                "counted {count}, sent {sent}, acknowledged {acknowledged}"
-            );
-            total += count;
-        }
+        let contents = contents(results)?;
+        let violations = against_contents(&self.operations(), &contents);
+        ensure!(violations.is_empty(), "{violations:#?}");
         // Each transaction has executed both of its operations, or neither.
+        let inserted = contents.names.len();
+        let total: i64 = contents.counters.values().sum();
         ensure!(
-            total == found.len() as i64,
-            "{total} counted, {} inserted",
-            found.len()
+            total == inserted as i64,
+            "{total} counted, {inserted} inserted"
         );
-        // Rows that are in the file without an acknowledgment must stay from now on.
-        let mut counts = lock(&self.counts);
-        for row in results[1]["rows"].as_array().context("rows of c")? {
-            let writer = (-1 - row["w"].as_i64().context("w")?) as usize;
-            let count = row["n"].as_i64().context("n")?;
-            counts[writer] = (count, count);
+        // The file has decided the transactions without a reply, and their outcomes must not change from now on.
+        let mut log = lock(&self.0);
+        for (i, (_, outcome)) in log.iter_mut().enumerate() {
+            *outcome = if contents.names.contains_key(&row_name(i)) {
+                Outcome::Done
+            } else {
+                Outcome::Refused("not in the file after the kill".to_owned())
+            };
         }
-        *lock(&self.sent) = found.clone();
-        *lock(&self.acknowledged) = found.clone();
-        Ok(found.len())
+        Ok(inserted)
     }
+}
+
+/// Returns the rows and counters in the results of [`selects`].
+fn contents(results: &[Value]) -> Result<Contents> {
+    let mut contents = Contents::default();
+    for row in results[0]["rows"].as_array().context("rows of t")? {
+        let name = row_name(row["i"].as_i64().context("i")?);
+        *contents.names.entry(name).or_default() += 1;
+    }
+    let counters = results[1]["rows"].as_array().context("rows of c")?;
+    ensure!(counters.len() as i64 == WRITERS, "{counters:?}");
+    for row in counters {
+        let name = counter_name(-1 - row["w"].as_i64().context("w")?);
+        let count = row["n"].as_i64().context("n")?;
+        contents.counters.insert(name, count);
+    }
+    Ok(contents)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
@@ -149,7 +175,7 @@ fn killed_server_loses_no_acknowledged_transaction() -> Result<()> {
     let mut random = fastrand::Rng::new();
     println!("seed {}", random.get_seed());
     for round in 1..=ROUNDS {
-        let acknowledged = lock(&log.acknowledged).len();
+        let acknowledged = log.acknowledged();
         std::thread::scope(|scope| -> Result<()> {
             let mut writers = Vec::new();
             for writer in 0..WRITERS {
@@ -160,7 +186,7 @@ fn killed_server_loses_no_acknowledged_transaction() -> Result<()> {
                 }));
             }
             wait_for("some acknowledgments", || {
-                Ok((lock(&log.acknowledged).len() > acknowledged + 20).then_some(()))
+                Ok((log.acknowledged() > acknowledged + 20).then_some(()))
             })?;
             if round % 4 == 0 {
                 // The kill can then hit a compaction.

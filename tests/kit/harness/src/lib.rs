@@ -7,6 +7,7 @@
 //! | another command of ovn-ic-db | [`cli::Cli`] |
 //! | the command line of `ovsdb-server`, with either program | [`server::Server`], [`server::Members`] |
 //! | a private network, or private mounts | [`namespace::Namespace`] |
+//! | a zone without a datapath, for any server and without root | [`world::zone::Zone`] |
 //! | zones whose pods ping each other | [`packets::World`] |
 //!
 //! The harness does not use the product's crates, so it sees only what a client sees. If a program is missing, the test

@@ -1,13 +1,13 @@
 //! The central part of a complete OVN: servers for the Northbound and the Southbound database, and two `ovn-northd`.
 //! One of them is active, and the other one waits for the lock.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::ctl::Ctl;
+use super::daemons::{central_daemon, control_socket};
 use super::database::{Database, text, uuid};
 use super::home::{Bound, Home};
 use crate::client::Client;
@@ -39,20 +39,11 @@ struct Northd {
 
 impl Northd {
     fn new(name: &str, dir: &Path, home: &dyn Home) -> Result<Self> {
-        let file = |end: &str| dir.join(format!("{name}{end}"));
-        let arguments = [
-            format!("--ovnnb-db={}", home.remotes(Bound::North)),
-            format!("--ovnsb-db={}", home.remotes(Bound::South)),
-            format!("--unixctl={}", file(".ctl").display()),
-            format!("--pidfile={}", file(".pid").display()),
-            format!("--log-file={}", file(".log").display()),
-            "-vconsole:off".to_owned(),
-        ];
+        let (nb, sb) = (home.remotes(Bound::North), home.remotes(Bound::South));
         let program = require("ovn-northd", "ovn-central")?;
-        let arguments = arguments.map(OsString::from).to_vec();
         Ok(Self {
-            daemon: Daemon::new(program, arguments, file(".out")),
-            control: file(".ctl"),
+            daemon: central_daemon(program, name, dir, [nb.as_str(), sb.as_str()], Vec::new()),
+            control: control_socket(name, dir),
         })
     }
 

@@ -11,6 +11,7 @@ pub mod central;
 pub mod chassis;
 pub mod checks;
 pub mod ctl;
+mod daemons;
 pub mod database;
 pub mod guarded;
 pub mod home;

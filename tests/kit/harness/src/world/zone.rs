@@ -1,6 +1,5 @@
 //! One availability zone: its two databases, `ovn-northd` and `ovn-ic`.
 
-use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
 
@@ -8,6 +7,7 @@ use anyhow::Result;
 use serde_json::json;
 
 use super::ctl::Ctl;
+use super::daemons::central_daemon;
 use super::database::{Database, Row, entry, text};
 use super::interconnect::{Side, debian_schema};
 use crate::daemon::Daemon;
@@ -51,21 +51,9 @@ impl Zone {
         let servers = [serve("ovn-nb.ovsschema")?, serve("ovn-sb.ovsschema")?];
         let [nb, sb] = servers.each_ref().map(remote);
         let client = |program: &str, package: &str, more: Vec<String>| -> Result<Daemon> {
-            let file = |end: &str| dir.join(format!("{program}{end}")).display().to_string();
-            let mut arguments = vec![
-                format!("--ovnnb-db={nb}"),
-                format!("--ovnsb-db={sb}"),
-                format!("--unixctl={}", file(".ctl")),
-                format!("--pidfile={}", file(".pid")),
-                format!("--log-file={}", file(".log")),
-                "-vconsole:off".to_owned(),
-            ];
-            arguments.extend(more);
-            Ok(Daemon::new(
-                require(program, package)?,
-                arguments.into_iter().map(OsString::from).collect(),
-                file(".out").into(),
-            ))
+            let executable = require(program, package)?;
+            let databases = [nb.as_str(), sb.as_str()];
+            Ok(central_daemon(executable, program, dir, databases, more))
         };
         let interconnection = vec![
             format!("--ic-nb-db={}", remotes(Side::Northbound)),
