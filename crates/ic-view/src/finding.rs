@@ -13,7 +13,7 @@ use crate::view::{Command, Finding, FindingKind, Severity, Subject, Timestamp};
 const MAX_KEY_NAME: usize = 64;
 /// Maximum number of hashes in a fingerprint. More are replaced by one hash of all of them.
 const MAX_HASHES: usize = 64;
-/// Maximum number of sentences in a remedy, including those that are added to it later.
+/// Maximum number of sentences in a remedy. Only the report of a failed connection may precede them.
 pub const MAX_SENTENCES: usize = 3;
 
 /// Something that is wrong now. It becomes a [`crate::view::Finding`] once it has lasted for `grace`.

@@ -103,8 +103,8 @@ impl<'a> Failures<'a> {
     }
 
     /// Adds to each issue the last connection failure of its zones' and nodes' hosts, unless the failure predates the
-    /// issue. The terminal does not show the evidence, so the newest failures are prepended to the remedy while it has
-    /// room for them. The others go into the evidence.
+    /// issue. The terminal does not show the evidence, so the newest failure is always prepended to the remedy, and
+    /// older ones while it has room for them. The others go into the evidence.
     pub fn add_to(&self, now: Timestamp, zones: &ZoneList, issues: &mut [Issue]) {
         if self.0.is_empty() {
             return;
@@ -130,15 +130,16 @@ impl<'a> Failures<'a> {
             let failures: BTreeMap<_, _> = failures.filter(|(_, it)| it.last >= start).collect();
             let mut failures: Vec<&HostFailure> = failures.into_values().collect();
             failures.sort_by_key(|it| std::cmp::Reverse(it.last));
-            for failure in failures.into_iter().take(MAX_NAMED) {
-                add_failure(now, failure, issue);
+            for (position, failure) in failures.into_iter().take(MAX_NAMED).enumerate() {
+                add_failure(now, failure, position == 0, issue);
             }
         }
     }
 }
 
-fn add_failure(now: Timestamp, failure: &HostFailure, issue: &mut Issue) {
-    match MAX_SENTENCES.saturating_sub(issue.remedy.sentences()) {
+fn add_failure(now: Timestamp, failure: &HostFailure, is_newest: bool, issue: &mut Issue) {
+    let room: usize = MAX_SENTENCES.saturating_sub(issue.remedy.sentences());
+    match room.max(usize::from(is_newest)) {
         0 if issue.evidence.is_empty() => issue.evidence = explanation(now, failure),
         0 => issue.evidence = text!("{} {}", issue.evidence, explanation(now, failure)),
         1 => issue.remedy = text!("{} {}", sentence(now, failure), issue.remedy),
@@ -237,10 +238,9 @@ mod tests {
         failures.add_to(now, &zones, &mut issues);
         assert!(format!("{:?}", issues[0].remedy).contains("10.0.0.1"));
 
-        let full = text!("Stop it. Repair it. Start it.");
-        issues[0].remedy = full.clone();
+        // The cause stays visible even before a remedy of full length.
+        issues[0].remedy = text!("Stop it. Repair it. Start it.");
         failures.add_to(now, &zones, &mut issues);
-        assert_eq!(issues[0].remedy, full);
-        assert!(issues[0].evidence.to_string().contains("10.0.0.1"));
+        assert!(issues[0].remedy.to_string().contains("10.0.0.1"));
     }
 }
