@@ -169,6 +169,10 @@ impl Databases {
         let mut ticks = ticks::every(MAINTENANCE_INTERVAL);
         loop {
             ticks.tick().await;
+            // An idle member would otherwise start a thread each second for nothing.
+            if self.all_standalone().is_empty() {
+                continue;
+            }
             let databases = Arc::clone(&self);
             // The writer may hold its lock for a long time.
             let run = tokio::task::spawn_blocking(move || databases.maintain_once());
