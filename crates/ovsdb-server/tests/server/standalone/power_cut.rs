@@ -191,7 +191,7 @@ impl PowerCutTest {
         let other = usize::from(self.writer.head.schema().version == "1.0.0");
         let schema = self.schemas[other].clone();
         self.writer.head = convert(&self.writer.head, schema, &mut Uuid::new_v4).unwrap();
-        let number = self.writer.replace();
+        let number = replace(&mut self.writer);
         self.add_attempt(number, true);
         // Every other time, a write follows without waiting for the conversion.
         if number.is_multiple_of(2) {
@@ -265,13 +265,11 @@ impl PowerCutTest {
     }
 }
 
-impl Writer {
-    /// Proposes to replace the file by one with the current version.
-    fn replace(&mut self) -> u32 {
-        let (done, number) = self.next_callback();
-        self.log.replace(0, self.head.clone(), done);
-        number
-    }
+/// Proposes to replace the file by one with the current version.
+fn replace(writer: &mut Writer) -> u32 {
+    let (done, number) = writer.next_callback();
+    writer.log.replace(0, writer.head.clone(), done);
+    number
 }
 
 fn config() -> ProptestConfig {
