@@ -63,7 +63,8 @@ pub const VARIABLES: &[Variable] = variables! {
         "Schema version: an OVN release from `22.03` to `26.03`, `latest` or `incus`. If unset, `latest` is used, or \
          `incus` if Incus is detected.";
     files: "OVN_IC_DB_SCHEMA_UPGRADE", Some("--schema-upgrade"), "true",
-        "Whether to convert databases to the selected schemas. Set it to false if a zone runs OVN older than 22.12.";
+        "Whether to convert databases to the selected schemas. If false, new databases default to `22.09`, which \
+         zones before OVN 22.12 need.";
     files: "OVN_IC_DB_DB_DIR", Some("--db-dir"), "/etc/ovn",
         "Database directory.";
     files: "OVN_IC_DB_RUN_DIR", Some("--run-dir"), "/var/run/ovn",
@@ -115,12 +116,13 @@ pub const VARIABLES: &[Variable] = variables! {
     tls: "OVN_IC_DB_CA_CERT", Some("--ca-cert"), "/var/run/tls/cacert",
         "CA certificates used to verify TLS peers.";
     tls: "OVN_IC_DB_PLAINTEXT", Some("--plaintext"), "allow",
-        "Whether to `allow` or `refuse` plaintext clients when TLS is enabled. It overrides the `Connection` table.";
+        "Whether to `allow` or `refuse` plaintext clients when TLS is enabled. If neither this nor `ENABLE_SSL` is set, \
+         the `SSL` and `Connection` tables can require TLS.";
     tls: "OVN_IC_DB_RAFT_TLS", Some("--raft-tls"), "as ENABLE_SSL",
         "Whether to use TLS between members. It applies only when this node creates or joins a cluster.";
     clients: "ENABLE_BIND_LOCAL_IP", None, "by POD_IP",
-        "Whether a member listens for clients only on `POD_IP`, or else `LOCAL_IP`. It defaults to true if `POD_IP` is \
-         set.";
+        "If true, a member listens for clients only on `POD_IP` (or `LOCAL_IP` if that is unset) instead of on all \
+         addresses. It defaults to true if `POD_IP` is set.";
     cluster: "POD_IP", None, "unset",
         "This node's address if `LOCAL_IP` is unset.";
     pods: "POD_NAME", None, "unset",

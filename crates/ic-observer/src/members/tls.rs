@@ -146,8 +146,8 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
     if let Some((host, error)) = key_error {
         if begins {
             remedy = text!(
-                "Before any restart, either add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`, or \
-                 else install the key files and move all clients to TLS."
+                "Before any restart, install the key files and move all clients to TLS, or, to keep \
+                 accepting clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`."
             );
         }
         remedy = text!(

@@ -152,7 +152,7 @@ finding_kinds! {
     ZoneGone,
     /// Sessions: A zone has been disconnected for 30 s, but the server cannot tell which one.
     ///
-    /// Fix: Run `doctor --roll-call`.
+    /// Fix: Check the `ovn-ic` log in each zone, or run [`doctor --roll-call`](commands.md#doctor).
     SessionsMissing,
     /// Sessions: An `ovn-ic` is connected only to the southbound database.
     ///
