@@ -41,7 +41,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.database }} has no leader"
-          description: "Nothing can be written. A majority of the members must be running and able to reach each other. `ovn-ic-db doctor` shows which members to start. If they are lost permanently, see docs/user/lost-majority.md."
+          description: "Nothing can be written. A majority of the members must be running and able to reach each other. `ovn-ic-db doctor` shows which members to start. Check on every node, and only if a majority is lost permanently, see docs/user/lost-majority.md."
 
       - alert: OvnIcDbZoneGone
         expr: max by (job, zone) (ovn_ic_db_zone_connected) == 0 unless on (job, zone) ovn_ic_db_zone_gone_accepted == 1

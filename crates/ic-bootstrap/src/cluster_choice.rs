@@ -19,6 +19,8 @@ pub(super) struct KnownMember {
     pub(super) data: ClusterData,
     pub(super) has_leader: bool,
     pub(super) connected: BTreeSet<Host>,
+    /// See [`NodeReport::members`](crate::NodeReport::members).
+    pub(super) members: Option<BTreeSet<Host>>,
     /// Whether it lists the choosing node, or `None` if it does not report its list.
     pub(super) lists_own: Option<bool>,
 }
@@ -45,9 +47,10 @@ pub(super) struct ClusterChoice<'a> {
 impl ClusterChoice<'_> {
     /// Returns the decision to join, or the reason to wait.
     pub(super) fn decide(mut self) -> Decision {
-        let all: Vec<ClusterId> = self.members.iter().filter_map(|it| it.cluster).collect();
-        let is_replaced = |old: ClusterId| all.iter().any(|new| replaces(*new, old));
-        (self.members).retain(|member| !member.cluster.is_some_and(is_replaced));
+        let clusters = self.members.iter().filter_map(|it| it.cluster);
+        let replaced: Vec<ClusterId> = clusters.filter(|it| self.is_replaced(*it)).collect();
+        self.members
+            .retain(|member| member.cluster.is_none_or(|it| !replaced.contains(&it)));
         let cluster: Option<ClusterId> = match self.choose() {
             Ok(cluster) => cluster,
             Err(reason) => return Decision::Wait(reason),
@@ -64,6 +67,23 @@ impl ClusterChoice<'_> {
             connected: connected.into_iter().map(|member| member.node).collect(),
             disconnected: disconnected.into_iter().map(|member| member.node).collect(),
         }
+    }
+
+    /// Returns whether a node has a successor of `old`, and is not known to be outside of `old`.
+    fn is_replaced(&self, old: ClusterId) -> bool {
+        let may_be_member = |node: &Host| {
+            let of_old = self.members.iter().filter(|it| it.cluster == Some(old));
+            let mut lists = of_old.filter_map(|it| it.members.as_ref());
+            lists.all(|members| members.contains(node))
+        };
+        self.members.iter().any(|other| {
+            other.cluster.is_some_and(|new| replaces(new, old))
+                && other
+                    .connected
+                    .iter()
+                    .chain([&other.node])
+                    .any(may_be_member)
+        })
     }
 
     /// Chooses the cluster with the majority of the nodes; else the one of the node that `LEADER_IP` names; else the only

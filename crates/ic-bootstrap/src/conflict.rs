@@ -5,8 +5,9 @@
 //! members report the nodes that are connected ([`ConflictDetector::reported`]), and all other nodes are asked
 //! ([`ConflictDetector::replied`]).
 //!
-//! An administrator's `cluster recover` overrules the majority: the new cluster stays, and the one that it has
-//! [replaced](crate::lineage) stops serving permanently.
+//! An administrator's `cluster recover` on a member overrules the majority: the new cluster stays, and the one that it
+//! has [replaced](crate::lineage) stops serving until an administrator undoes that. A recovery on any other node, such
+//! as a removed one, only makes a second cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -31,6 +32,8 @@ const STATEMENT_MEMORY: Duration = Duration::from_secs(60);
 /// How long clients are rejected after the other cluster's majority was last seen. Its nodes may be restarting, and
 /// what clients wrote here meanwhile would be lost.
 const SUSPENSION_TIME: Duration = Duration::from_secs(60);
+/// How long after a node has become a member its statements can still be about its previous cluster.
+const MAX_STATEMENT_DELAY: Duration = Duration::from_secs(8);
 
 /// A member's own cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,8 +77,13 @@ pub struct ConflictDetector {
     nodes: Option<BTreeSet<Host>>,
     statements: BTreeMap<Host, Statement>,
     majority: Option<Majority>,
-    /// Whether a cluster that has replaced the own one was ever seen.
-    is_replaced: bool,
+    /// The members, each with the time when it was added, or `None` if that was before the first decision.
+    members: BTreeMap<Host, Option<Instant>>,
+    /// The members that were seen in a successor of the own cluster. Empty if only an earlier process saw one, and
+    /// `None` unless the cluster is replaced.
+    replaced_by: Option<BTreeSet<Host>>,
+    /// When the replacement was last undone. Reports up to then no longer count.
+    undone_at: Option<Instant>,
 }
 
 /// The last statement of a node.
@@ -83,6 +91,8 @@ pub struct ConflictDetector {
 struct Statement {
     cluster: ClusterId,
     connected: BTreeSet<Host>,
+    /// The nodes of all members of that cluster, or `None` if they were not reported.
+    members: Option<BTreeSet<Host>>,
     /// Whether it is a member's report. Otherwise it is a reply.
     is_report: bool,
     at: Instant,
@@ -118,24 +128,49 @@ impl ConflictDetector {
             nodes,
             statements: BTreeMap::new(),
             majority: None,
-            is_replaced: false,
+            members: BTreeMap::new(),
+            replaced_by: None,
+            undone_at: None,
         }
     }
 
     /// Records that an earlier process has seen a cluster that has replaced the own one.
     pub fn set_replaced(&mut self) {
-        self.is_replaced = true;
+        self.replaced_by.get_or_insert_default();
+    }
+
+    /// Returns whether a recovery has replaced the own cluster.
+    pub fn is_replaced(&self) -> bool {
+        self.replaced_by.is_some()
+    }
+
+    /// Returns whether none of the nodes that have replaced the own cluster is a member by now. A member that was down
+    /// while they were removed takes them for members until it has caught up.
+    pub fn was_replaced_by_removed_nodes(&self, own: &ClusterSummary) -> bool {
+        self.replaced_by.as_ref().is_some_and(|nodes| {
+            !nodes.is_empty() && !own.members.is_empty() && nodes.is_disjoint(&own.members)
+        })
+    }
+
+    /// Forgets the replacement and its evidence. A successor that still runs replaces the own cluster again.
+    pub fn undo_replacement(&mut self, now: Instant) {
+        self.statements.clear();
+        (self.replaced_by, self.majority, self.undone_at) = (None, None, Some(now));
     }
 
     /// Records a message of another cluster's member. `connected` contains the nodes that it reports as connected, or
-    /// `None` if its version does not report them.
+    /// `None` if its version does not report them. The same applies to `members`.
     pub fn reported(
         &mut self,
         node: Host,
         cluster: ClusterId,
         connected: Option<BTreeSet<Host>>,
+        members: Option<BTreeSet<Host>>,
         at: Instant,
     ) {
+        if self.undone_at.is_some_and(|undone| at <= undone) {
+            return;
+        }
         let known = self.statements.get(&node);
         // A reply contains more than such a message.
         let is_known = |known: &Statement| known.cluster == cluster && known.is_valid(at);
@@ -147,6 +182,7 @@ impl ConflictDetector {
                 cluster,
                 is_report: connected.is_some(),
                 connected: connected.unwrap_or_default(),
+                members,
                 at,
             };
             self.statements.insert(node, statement);
@@ -158,6 +194,7 @@ impl ConflictDetector {
         let statement = Statement {
             cluster,
             connected: BTreeSet::from_iter(connected.then(|| node.clone())),
+            members: None,
             is_report: false,
             at,
         };
@@ -167,14 +204,20 @@ impl ConflictDetector {
     /// Returns the nodes to ask for their clusters. A cluster with the majority asks too, as a node that it misses may
     /// have been recovered.
     pub fn nodes_to_ask(&self, own: &ClusterSummary, now: Instant) -> Vec<Host> {
-        let nodes = self.nodes(own);
         let reports = |node: &Host| {
             let statement = self.statements.get(node);
             statement.is_some_and(|it| it.is_report && it.is_valid(now))
         };
+        let mut nodes = self.missed_nodes(own);
+        nodes.retain(|node| !reports(node));
+        nodes
+    }
+
+    /// Returns the other nodes and members that are not known to be connected members of the own cluster.
+    pub fn missed_nodes(&self, own: &ClusterSummary) -> Vec<Host> {
         let is_missed = |node: &&Host| **node != self.own && !own.connected.contains(node);
-        let others = nodes.iter().filter(is_missed);
-        others.filter(|node| !reports(node)).cloned().collect()
+        let all = self.nodes(own).union(&own.members);
+        all.filter(is_missed).cloned().collect()
     }
 
     /// Returns the member's action. Has to be called at least every second.
@@ -188,16 +231,51 @@ impl ConflictDetector {
         });
         let mut clusters = self.statements.values().map(|it| it.cluster);
         let successor: Option<ClusterId> = clusters.find(|other| replaces(*other, own.id));
-        self.is_replaced |= successor.is_some();
+        self.update_replacement(own, now);
         let mut valid = self.statements.values().filter(|it| it.is_valid(now));
-        let predecessor: Option<ClusterId> =
-            (valid.find(|it| replaces(own.id, it.cluster))).map(|it| it.cluster);
+        let predecessor: Option<ClusterId> = valid
+            .find(|it| self.has_replaced(own, it.cluster))
+            .map(|it| it.cluster);
         match (self.decide_by_majority(own, &nodes, now), predecessor) {
-            (ConflictAction::Discard(other), _) => ConflictAction::Discard(other),
-            _ if self.is_replaced => ConflictAction::Replaced(successor),
+            (action @ ConflictAction::Discard(_), _) => action,
+            // The other nodes were rebuilt after the recovery, so their cluster is the one to decide about.
+            (action @ ConflictAction::AskAdministrator(_), _) if successor.is_none() => action,
+            _ if self.is_replaced() => ConflictAction::Replaced(successor),
             (ConflictAction::Keep, Some(old)) => ConflictAction::Outlive(old),
             (action, _) => action,
         }
+    }
+
+    /// Records the members that have a successor of the own cluster.
+    ///
+    /// A statement counts only if its node was a member at that time. Otherwise a removed node that gives up its
+    /// recovered cluster would replace this one by joining it.
+    fn update_replacement(&mut self, own: &ClusterSummary, now: Instant) {
+        // A member whose file fails lists no members.
+        if own.members.is_empty() {
+            return;
+        }
+        let added = (!self.members.is_empty()).then_some(now);
+        self.members.retain(|node, _| own.members.contains(node));
+        for node in &own.members {
+            let added = *self.members.entry(node.clone()).or_insert(added);
+            if let Some(statement) = self.statements.get(node)
+                && replaces(statement.cluster, own.id)
+                && added.is_none_or(|added| statement.at >= added + MAX_STATEMENT_DELAY)
+            {
+                self.replaced_by
+                    .get_or_insert_default()
+                    .insert(node.clone());
+            }
+        }
+    }
+
+    /// Returns whether the own cluster is a successor of `other`, and is not known to lack all of its members.
+    fn has_replaced(&self, own: &ClusterSummary, other: ClusterId) -> bool {
+        let of_other = self.statements.values().filter(|it| it.cluster == other);
+        let mut lists = of_other.filter_map(|it| it.members.as_ref());
+        replaces(own.id, other)
+            && lists.all(|members| own.members.is_empty() || !members.is_disjoint(&own.members))
     }
 
     /// Decides as if the clusters that the own one has replaced did not exist, and as if it had not been replaced.
@@ -211,9 +289,12 @@ impl ConflictDetector {
             self.majority = None;
             return ConflictAction::Keep;
         }
-        self.update_majority(self.find_majority(own.id, nodes, now), now);
+        self.update_majority(self.find_majority(own, nodes, now), now);
         let Some(majority) = &self.majority else {
-            let mut rivals = (self.statements.values()).filter(|it| !replaces(own.id, it.cluster));
+            let mut rivals = self
+                .statements
+                .values()
+                .filter(|it| !self.has_replaced(own, it.cluster));
             let other: Option<&Statement> = rivals.find(|it| it.is_valid(now));
             return other.map_or(ConflictAction::Keep, |other| {
                 ConflictAction::NoMajority(other.cluster)
@@ -252,12 +333,13 @@ impl ConflictDetector {
     /// Returns the cluster that has the majority of the nodes, and until when the statements prove it.
     fn find_majority(
         &self,
-        own: ClusterId,
+        own: &ClusterSummary,
         nodes: &BTreeSet<Host>,
         now: Instant,
     ) -> Option<(ClusterId, Instant)> {
         let clusters = self.statements.values().map(|it| it.cluster);
-        let clusters: BTreeSet<ClusterId> = clusters.filter(|it| !replaces(own, *it)).collect();
+        let clusters: BTreeSet<ClusterId> =
+            clusters.filter(|it| !self.has_replaced(own, *it)).collect();
         clusters.into_iter().find_map(|cluster| {
             let others = nodes.iter().filter(|node| **node != self.own);
             let last = others.filter_map(|node| self.last_connected(node, cluster, now));
@@ -313,6 +395,10 @@ impl ConflictAction {
     }
 }
 
+/// Why a member without cluster settings cannot give up its cluster.
+pub const CANNOT_JOIN: &str =
+    "Without NODE_IPS and LOCAL_IP this node joins no other cluster: set them, or stop it";
+
 /// The description of two conflicting clusters for the log and `status`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterConflict {
@@ -324,8 +410,10 @@ pub struct ClusterConflict {
     pub nodes: BTreeSet<Host>,
     /// The data in the local file.
     pub contents: String,
-    /// The command that keeps the local data, and the one that discards it. `None` without `NODE_IPS`.
-    pub commands: Option<[String; 2]>,
+    /// The command that keeps the local data, and the one that discards it.
+    pub commands: [String; 2],
+    /// Whether the node has `NODE_IPS`, without which it cannot join the other cluster.
+    pub can_join: bool,
 }
 
 impl fmt::Display for ClusterConflict {
@@ -335,7 +423,8 @@ impl fmt::Display for ClusterConflict {
             own,
             nodes,
             contents,
-            commands,
+            commands: [keep, join],
+            can_join,
         } = self;
         let nodes: Vec<Host> = nodes.iter().cloned().collect();
         let nodes = NodeNames(&nodes);
@@ -350,7 +439,7 @@ impl fmt::Display for ClusterConflict {
             ConflictAction::Outlive(old) => {
                 return write!(
                     out,
-                    "cluster {old}, which `cluster recover` has replaced, still runs on {nodes}. Earlier versions serve its outdated data: stop them, and move their database files away"
+                    "cluster {old}, which `cluster recover` has replaced, still runs on {nodes}. Run `ovn-ic-db status` there: they keep serving if they run an earlier version, or if this node was not their member. Then stop the nodes whose data you do not want, and move their database files away"
                 );
             }
             ConflictAction::Replaced(new) => {
@@ -375,15 +464,22 @@ impl fmt::Display for ClusterConflict {
                 "cluster {own} here, which contains {contents}, and cluster {other} of {nodes} both lack the majority of the nodes, and stay as they are. Start the other nodes, or decide"
             )?,
         }
-        match commands {
-            Some([keep, join]) => write!(
+        match (action, can_join) {
+            (ConflictAction::Replaced(_), true) => write!(
                 out,
-                ". To keep the data here, and discard that of the others: `{keep}`. To discard the data here, and join the others: `{join}`. In a container, put docker exec NAME before the command"
+                ". To discard the data here, and join the new cluster while it runs: `{join}`. To keep the data here, which overwrites that of the new cluster, or undoes the recovery if that cluster is gone: `{keep}`"
             ),
-            None => out.write_str(
-                ". Without NODE_IPS and LOCAL_IP this node joins no other cluster: set them, or stop it",
+            (ConflictAction::Replaced(_), false) => write!(
+                out,
+                ". To join the new cluster, first set NODE_IPS and LOCAL_IP. If that cluster is gone, undo the recovery: `{keep}`"
             ),
-        }
+            (_, true) => write!(
+                out,
+                ". To keep the data here, and discard that of the others: `{keep}`. To discard the data here, and join the others: `{join}`"
+            ),
+            (_, false) => return write!(out, ". {CANNOT_JOIN}"),
+        }?;
+        out.write_str(". In a container, put docker exec NAME before the command")
     }
 }
 

@@ -29,7 +29,9 @@ mod wait_reason;
 pub use claim::{Claim, StandaloneData};
 pub use decision::{BootstrapEvent, BootstrapUpdate, Decision};
 pub use discovery::{Discovery, DiscoveryConfig, DiscoveryResult, DiscoveryStep};
-pub use node_report::{ClusterData, LISTED_FACT, NodeReport, PeerState, connected_nodes};
+pub use node_report::{
+    ClusterData, LISTED_FACT, NodeReport, PeerState, connected_nodes, member_nodes,
+};
 pub use nodes::{ClusterNodes, MemberAddresses};
 pub use obstacles::Obstacles;
 pub use state_machine::Bootstrap;

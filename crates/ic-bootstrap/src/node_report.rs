@@ -11,6 +11,8 @@
 //! | `led` | `no`: the member knows no leader, so that the cluster adds no server |
 //! | `connected` | the nodes of the connected members, its own included, while they are a quorum |
 //! | `listed` | the nodes in a member's `NODE_IPS`, those of `cluster add`, and the members |
+//! | `members` | the nodes of all members, while the member serves clients |
+//! | `recovery` | `replaced`: `cluster recover` has replaced the member's cluster; `undone`: `cluster keep-this` here has brought it back |
 //!
 //! A node is an IP address or a host name. Versions without host names ignore those.
 //!
@@ -73,6 +75,8 @@ pub struct NodeReport {
     pub standalone: StandaloneData,
     /// The nodes that a member lets join again after a removal. `None` if it does not report them.
     pub listed: Option<BTreeSet<Host>>,
+    /// The nodes of all members of its cluster. `None` if it does not serve clients, or does not report them.
+    pub members: Option<BTreeSet<Host>>,
     /// Whether it runs this program, which waits for the consent of other nodes and gives its own.
     pub is_ovn_ic_db: bool,
 }
@@ -106,6 +110,7 @@ impl NodeReport {
             leader: None,
             standalone: StandaloneData::None,
             listed: None,
+            members: None,
             is_ovn_ic_db: false,
         }
     }
@@ -142,6 +147,7 @@ impl NodeReport {
             ("leader-ip", self.leader.as_ref().map(Host::to_string)),
             ("standalone", self.standalone.word().map(str::to_owned)),
             (LISTED_FACT, self.listed.as_ref().map(listed_text)),
+            (MEMBERS, self.members.as_ref().and_then(members_text)),
         ];
         for (name, value) in facts {
             if let Some(value) = value {
@@ -171,6 +177,7 @@ impl NodeReport {
             leader: node("leader-ip"),
             standalone: StandaloneData::parse(fact("standalone")),
             listed: fact(LISTED_FACT).map(parse_nodes),
+            members: member_nodes(announcement),
             is_ovn_ic_db: true,
         }
     }
@@ -209,7 +216,11 @@ impl NodeReport {
             PeerState::Member { connected, .. } => Some(connected),
             _ => None,
         };
-        for set in connected.into_iter().chain(&mut self.listed) {
+        for set in connected
+            .into_iter()
+            .chain(&mut self.listed)
+            .chain(&mut self.members)
+        {
             *set = set.iter().map(|node| nodes.listed(node)).collect();
         }
         self
@@ -238,6 +249,20 @@ const CONNECTED: &str = "connected";
 /// member's version does not report them.
 pub fn connected_nodes(announcement: &Announcement) -> Option<BTreeSet<Host>> {
     announcement.fact(CONNECTED).map(parse_nodes)
+}
+
+/// The fact with [`NodeReport::members`].
+const MEMBERS: &str = "members";
+/// Maximum length of that fact in bytes. A longer one is omitted, as a part of it would make members look removed.
+const MAX_MEMBERS_BYTES: usize = 700;
+
+/// Returns [`NodeReport::members`] of an announcement.
+pub fn member_nodes(announcement: &Announcement) -> Option<BTreeSet<Host>> {
+    announcement.fact(MEMBERS).map(parse_nodes)
+}
+
+fn members_text(nodes: &BTreeSet<Host>) -> Option<String> {
+    Some(listed_text(nodes)).filter(|text| (1..=MAX_MEMBERS_BYTES).contains(&text.len()))
 }
 
 fn parse_nodes(text: &str) -> BTreeSet<Host> {
@@ -329,6 +354,7 @@ mod tests {
             leader: Host::parse("db1.test"),
             standalone: StandaloneData::Southbound,
             listed: Some(BTreeSet::from_iter(Host::parse("db2.test"))),
+            members: Some(BTreeSet::from_iter(Host::parse("db3.test"))),
             is_ovn_ic_db: true,
         };
         let states = [

@@ -112,6 +112,7 @@ impl Bootstrap {
             leader: self.leader.clone(),
             standalone: self.data,
             listed: None,
+            members: None,
             is_ovn_ic_db: true,
         }
     }
@@ -220,6 +221,7 @@ impl Bootstrap {
                     data: *data,
                     has_leader: *has_leader,
                     connected: connected.clone(),
+                    members: peer.report.as_ref()?.members.clone(),
                     lists_own: (peer.report.as_ref()?.listed.as_ref())
                         .map(|listed| listed.contains(&self.own)),
                 }),

@@ -1,5 +1,5 @@
-//! Marks a northbound database that was created empty or from a backup, and may therefore lack transit switches that
-//! the zones have.
+//! Marks a northbound database that was created empty, from a backup or by a recovery, and may therefore lack transit
+//! switches that the zones have.
 //!
 //! The mark is a key in the global row, so that all members agree on it and it survives restarts. Its value is random,
 //! and distinguishes this database from an earlier one in the same directory.
@@ -47,6 +47,16 @@ pub fn added_to(version: &Version, value: Option<&str>) -> anyhow::Result<Versio
     };
     pairs.push((KEY, value.unwrap_or(&new)));
     with_pairs(version.clone(), row, &pairs)
+}
+
+/// Returns the contents for a recovered cluster, which counts as created from a backup.
+///
+/// The value is always new, as the old cluster's members know transactions that these contents lack. A database that
+/// has yet to be filled stays one, because the hold of a backup would end by itself.
+pub fn added_after_recovery(version: &Version) -> anyhow::Result<Version> {
+    let is_unfilled = value(version).is_some() && !is_of_backup(version);
+    let value = is_unfilled.then(|| Uuid::new_v4().to_string());
+    added_to(version, value.as_deref())
 }
 
 /// Returns the value of the mark, or `None` if the database has none.

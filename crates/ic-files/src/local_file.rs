@@ -250,11 +250,11 @@ fn moved_file_hint(
         }
         Some(servers) if servers.keys().all(|server| server == server_id) => {
             format!(
-                "it is the only member of its cluster: {command} creates a cluster from its data at the new address"
+                "by this file, it is the only member of its cluster: unless other nodes have joined since, {command} creates a cluster from its data at the new address"
             )
         }
         Some(_) => format!(
-            "if other members are running, rename it (`mv {path} {path}.old`) and start again, so that this node joins them as a \
+            "check with `ovn-ic-db status` on another node: if other members are running, rename it (`mv {path} {path}.old`) and start again, so that this node joins them as a \
              new server; if no server has the old address any longer, first remove that member on one of them \
              (`ovn-ic-db cluster remove --only={} {}`). If all others are lost permanently, \
              {command} creates a new cluster from the data of this one",

@@ -26,3 +26,12 @@ pub fn create(fs: &dyn FileSystem, file: &Path, cluster: Uuid) -> io::Result<()>
         _ => fs.sync_dir(&parent_dir(file)),
     }
 }
+
+/// Removes the mark durably, if there is one. Blocks.
+pub fn remove(fs: &dyn FileSystem, file: &Path, cluster: Uuid) -> io::Result<()> {
+    if exists(fs, file, cluster)? {
+        fs.remove(&path(file, cluster))?;
+        fs.sync_dir(&parent_dir(file))?;
+    }
+    Ok(())
+}

@@ -4,6 +4,10 @@
 /// the path of the backup.
 pub const JOIN_OTHER: &str = "cluster/join-other";
 
+/// The control command that brings back a replaced cluster whose successor is gone. It replies with a text for the
+/// administrator. If there is another cluster to decide about, it changes nothing, and the reply is empty.
+pub const UNDO_RECOVERY: &str = "cluster/undo-recovery";
+
 /// The control command that replies with the path of the local file and the client addresses of the other cluster,
 /// in a line each. With TLS, lines with the paths of the key, the certificate and the CA certificate follow.
 pub const OTHER_SERVERS: &str = "cluster/other-servers";

@@ -30,8 +30,8 @@ pub fn dropped_entries(file: &Path, recovered: &Recovered) -> Option<String> {
     let kept = readable_log(file).ok()?.0.entries.last().index;
     (kept < usable).then(|| {
         format!(
-            "a repair drops the entries {} to {usable} after the damage, unless another member has them; if none has, \
-             stop all servers: `ovn-ic-db cluster recover --yes {}` keeps them",
+            "a repair drops the entries {} to {usable} after the damage, unless another member has them; check the other \
+             nodes first, and only if none has them or a quorum, stop all servers: `ovn-ic-db cluster recover --yes {}` keeps them",
             kept + 1,
             shell_word(file)
         )
@@ -43,8 +43,8 @@ pub fn advice(file: &Path) -> String {
     if is_clustered(file) {
         // The readable part does not tell: the entries that add other members may be among the lost ones.
         format!(
-            "if its cluster has other members, start it with NODE_IPS and LOCAL_IP, and it gets the data from them; if it \
-             is the only one, `ovn-ic-db cluster recover --yes {}` {EFFECT}",
+            "if its cluster has other members, start it with NODE_IPS and LOCAL_IP, and it gets the data from them; check \
+             the other nodes first, and only if it is the only member, `ovn-ic-db cluster recover --yes {}` {EFFECT}",
             shell_word(file)
         )
     } else {

@@ -1,4 +1,4 @@
-//! The hold: hides a northbound database that was created empty or from a backup from zones that used an earlier one.
+//! The hold: hides a northbound database that was created empty or from older data from zones that used an earlier one.
 //!
 //! `ovn-ic` deletes every transit switch that the database lacks, together with the zone's own ports on it, and no
 //! backup contains those ports. As long as `ovn-ic` receives no rows, it keeps using its cached copy. A client with
@@ -8,6 +8,7 @@
 
 mod unfilled;
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -19,6 +20,7 @@ use ic_observer::reports::clients::HeldHost;
 use ic_protocol::external_ids::mutation;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
+use ovsdb::Uuid;
 use ovsdb_engine::Version;
 use ovsdb_server::database::Database;
 use ovsdb_server::own_transaction;
@@ -26,13 +28,31 @@ use ovsdb_server::resume_check::ResumeRequest;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use self::unfilled::{Unfilled, short_id};
+use self::unfilled::{MAX_TRANSACTIONS, Unfilled, short_id};
 use crate::observed_server::ObservedServer;
-use crate::view::timestamp;
+use crate::view::{remembered, timestamp};
 
 const NORTHBOUND: IcDatabase = IcDatabase::Northbound;
 /// Pause after a failure to remove the mark.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Makes the next server of a northbound file with this mark serve the zones that resume from one of `transactions`,
+/// which start with the oldest. Blocks.
+///
+/// # Errors
+/// If they cannot be stored next to the file.
+pub fn store_known_transactions(
+    file: &Path,
+    mark: &str,
+    transactions: &[Uuid],
+) -> anyhow::Result<()> {
+    let newest = &transactions[transactions.len().saturating_sub(MAX_TRANSACTIONS)..];
+    let known = KnownTransactions {
+        mark: mark.to_owned(),
+        ids: newest.iter().copied().map(short_id).collect(),
+    };
+    remembered::set_transactions(file, known)
+}
 
 /// This node's state of the hold.
 pub(crate) struct Hold {
@@ -112,7 +132,7 @@ impl Hold {
             tracing::warn!(
                 db = NORTHBOUND.short(),
                 "{}: ovn-ic held back: it has the transit switches of an earlier database, and this one was created \
-                 empty or from a backup; do not restart it, and see `ovn-ic-db doctor`",
+                 empty or from older data; do not restart it, and see `ovn-ic-db doctor`",
                 request.host
             );
         }

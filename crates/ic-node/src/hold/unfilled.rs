@@ -14,7 +14,7 @@ use ovsdb_engine::{History, Row, Version};
 use crate::transit_switches::plan::generated_uuid;
 
 /// Maximum number of transaction IDs that are kept. The oldest ones are dropped.
-const MAX_TRANSACTIONS: usize = 2_048;
+pub(super) const MAX_TRANSACTIONS: usize = 2_048;
 
 /// The state for one mark.
 #[derive(Default)]

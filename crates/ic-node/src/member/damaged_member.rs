@@ -91,7 +91,7 @@ impl DamagedMember {
                 "If too many files are damaged for a quorum, run `{command}`, which {EFFECT}"
             ),
             (None, Some(_)) => format!(
-                "If no quorum is left and no other node has newer data, stop this server: \
+                "Run `ovn-ic-db status` on the other nodes. Only if none has a quorum or newer data, stop this server: \
                  `ovn-ic-db cluster recover --yes {file}` {EFFECT}"
             ),
             (None, None) if is_clustered(&self.path) => {

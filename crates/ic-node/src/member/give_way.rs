@@ -23,7 +23,7 @@ use ovsdb_util::blocking::spawn_blocking_work;
 
 use super::file::FileBuilder;
 use super::own_contents::cluster_data;
-use super::pending_decisions::RenamedFile;
+use super::pending_decisions::CommandReply;
 use super::{ClusterMember, MemberPhase};
 
 /// The reason why a file is renamed to a backup.
@@ -85,7 +85,7 @@ impl ClusterMember {
         &self,
         member: &Arc<ClusteredDatabase>,
         reason: BackupReason,
-        renamed: Option<RenamedFile>,
+        renamed: Option<CommandReply>,
     ) -> anyhow::Result<MemberPhase> {
         let name = self.database.database();
         // A second decision would discard the new file.
@@ -117,7 +117,7 @@ impl ClusterMember {
                 replace_with_joining(&builder, file.into_lock(), reason, Uuid::new_v4())?;
             if let Some(renamed) = renamed {
                 // The command that waits for the path may have timed out.
-                let _ = renamed.send(backup);
+                let _ = renamed.send(Ok(backup.display().to_string()));
             }
             Ok(file)
         };

@@ -40,6 +40,7 @@ use ovsdb_raft::file::{ClusterFile, FileMembership};
 use ovsdb_raft::node::JoinConnections;
 use ovsdb_raft::wire::extension::HAND_OVER;
 use ovsdb_raft::wire::{Announcement, ClusterId};
+use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
@@ -50,7 +51,7 @@ use crate::hints;
 use crate::member::file::FileBuilder;
 use crate::member::give_way::BackupReason;
 use crate::member::other_clusters::{ConflictContext, MembershipReply, Survey};
-use crate::member::pending_decisions::{Decisions, RenamedFile};
+use crate::member::pending_decisions::{CommandReply, Decisions};
 use crate::member::schema_upgrader::SchemaUpgrader;
 use crate::member::unjoined::UnjoinedMember;
 use crate::schemas::Schemas;
@@ -81,6 +82,8 @@ pub struct ClusterMember {
     client_port: u16,
     /// Whether TLS is configured, so that servers that only accept TLS can be queried.
     client_tls: bool,
+    /// Whether the settings refuse clients without TLS.
+    refuses_plaintext: bool,
     run_directory: PathBuf,
     /// Replies from members of other clusters, received before the current member was started.
     replies: Mutex<Vec<MembershipReply>>,
@@ -126,6 +129,10 @@ impl ClusterMember {
             standalone_data: StandaloneData::None,
             client_port: settings.port(database),
             client_tls: tls.is_some(),
+            refuses_plaintext: settings
+                .tls
+                .as_ref()
+                .is_some_and(|it| it.plaintext == Plaintext::Refuse),
             run_directory: directories.run.clone(),
             replies: Mutex::default(),
             tls,
@@ -244,6 +251,8 @@ impl ClusterMember {
             schemas: Arc::clone(&self.schemas),
             client_port: self.client_port,
             tls: self.client_tls,
+            refuses_plaintext: self.refuses_plaintext,
+            tls_rows: self.tls_rows.clone(),
             decisions: Arc::clone(&self.decisions),
             run_directory: self.run_directory.clone(),
             replies: self.replies.lock().clone(),
@@ -256,7 +265,7 @@ impl ClusterMember {
     async fn run_member(
         &self,
         member: &Arc<ClusteredDatabase>,
-    ) -> anyhow::Result<(BackupReason, Option<RenamedFile>)> {
+    ) -> anyhow::Result<(BackupReason, Option<CommandReply>)> {
         let conflicts = self.conflict_context();
         let mut following_rows = std::pin::pin!(async {
             if let Some(tls_rows) = &self.tls_rows {

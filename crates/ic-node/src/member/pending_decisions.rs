@@ -3,11 +3,11 @@
 //! While a member waits for such a decision, its control socket offers the commands below. `ovn-ic-db cluster
 //! join-other` and `keep-this` use them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS};
+use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS, UNDO_RECOVERY};
 use ic_schemas::IcDatabase;
 use ic_settings::key_list;
 use ovsdb_daemon::control::Commands;
@@ -17,33 +17,59 @@ use ovsdb_net::tls::{Files, Tls};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+/// The reply to a repeated [`UNDO_RECOVERY`].
+pub const ALREADY_UNDONE: &str = "the recovery is undone already";
+
 /// A decision that a member waits for.
 #[derive(Debug, Clone)]
 pub struct PendingDecision {
     /// The database file of this node.
     pub file: PathBuf,
-    /// The client addresses of the servers of the other cluster.
+    /// The client addresses of the servers of the other cluster. Empty if none is known.
     pub servers: Vec<Address>,
-    /// The channel that tells the member to join the other cluster.
-    pub join: mpsc::Sender<RenamedFile>,
+    /// The channel that takes the administrator's choice to the member.
+    pub choices: mpsc::Sender<(Choice, CommandReply)>,
 }
 
-/// The channel for the backup's path, sent once the member's file has been renamed.
-pub type RenamedFile = oneshot::Sender<PathBuf>;
+/// What an administrator tells a waiting member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// See [`JOIN_OTHER`].
+    JoinOther,
+    /// See [`UNDO_RECOVERY`].
+    UndoRecovery,
+}
 
-/// The pending decisions, by database name.
+/// The channel for the output or the error of a control command.
+pub type CommandReply = oneshot::Sender<Result<String, String>>;
+
+/// The decisions, by database name.
 #[derive(Debug, Default)]
-pub struct Decisions(Mutex<BTreeMap<&'static str, PendingDecision>>);
+pub struct Decisions {
+    pending: Mutex<BTreeMap<&'static str, PendingDecision>>,
+    /// The databases whose last decision has undone a recovery. All members ask for that decision and one command
+    /// settles it, so the same command on the next node must not fail.
+    undone: Mutex<BTreeSet<&'static str>>,
+}
 
 impl Decisions {
     /// Adds a decision that a member waits for.
     pub fn offer(&self, database: IcDatabase, decision: PendingDecision) {
-        self.0.lock().insert(database.database(), decision);
+        self.pending.lock().insert(database.database(), decision);
     }
 
     /// Removes the decision of a member that no longer waits for it.
     pub fn withdraw(&self, database: IcDatabase) {
-        self.0.lock().remove(database.database());
+        self.pending.lock().remove(database.database());
+    }
+
+    /// Sets whether a recovery was undone, and no conflict has followed.
+    pub fn set_undone(&self, database: IcDatabase, is_undone: bool) {
+        if is_undone {
+            self.undone.lock().insert(database.database());
+        } else {
+            self.undone.lock().remove(database.database());
+        }
     }
 
     /// Returns the two commands for the administrator: to keep the data of this node, and to discard it.
@@ -59,27 +85,37 @@ impl Decisions {
     }
 
     fn get(&self, database: &str) -> Result<PendingDecision, String> {
-        let pending = self.0.lock().get(database).cloned();
+        let pending = self.pending.lock().get(database).cloned();
         pending.ok_or_else(|| format!("{database}: this server does not wait for a decision"))
+    }
+
+    /// Passes a choice to the member of a database, and returns its reply.
+    async fn choose(&self, database: &str, choice: Choice) -> Result<String, String> {
+        if choice == Choice::UndoRecovery && self.undone.lock().contains(database) {
+            return Ok(ALREADY_UNDONE.to_owned());
+        }
+        let (reply, replied) = oneshot::channel();
+        // If the request cannot be sent, its reply channel is dropped, which causes the error below.
+        let _ = self.get(database)?.choices.try_send((choice, reply));
+        let failure = "the decision was not carried out; see the server's log";
+        replied.await.map_err(|_| failure)?
     }
 }
 
-/// Registers the control commands. They are only listed while a decision is pending.
+/// Registers the control commands. They are only listed while they can succeed.
 pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>, tls: Option<&Files>) {
     let configured = tls.cloned();
-    let all = Arc::clone(decisions);
-    commands.register(JOIN_OTHER, Some("DB"), 1, 1, move |names| {
-        let pending = all.get(names.first().map_or("", String::as_str));
-        async move {
-            let (reply, renamed) = oneshot::channel();
-            tracing::warn!("{JOIN_OTHER} {}: requested", names.join(" "));
-            // If the request cannot be sent, its reply channel is dropped, which causes the error below.
-            let _ = pending?.join.try_send(reply);
-            let path = renamed.await;
-            let path = path.map_err(|_| "the file was not renamed; see the server's log")?;
-            Ok(path.display().to_string())
-        }
-    });
+    for (name, choice) in [
+        (JOIN_OTHER, Choice::JoinOther),
+        (UNDO_RECOVERY, Choice::UndoRecovery),
+    ] {
+        let all = Arc::clone(decisions);
+        commands.register(name, Some("DB"), 1, 1, move |names| {
+            let (all, database) = (Arc::clone(&all), names.join(" "));
+            tracing::warn!("{name} {database}: requested");
+            async move { all.choose(&database, choice).await }
+        });
+    }
     let all = Arc::clone(decisions);
     commands.register(OTHER_SERVERS, Some("DB"), 1, 1, move |names| {
         let pending = all.get(names.first().map_or("", String::as_str));
@@ -95,8 +131,11 @@ pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>, tls: Option
             )
         }))
     });
-    for name in [JOIN_OTHER, OTHER_SERVERS] {
+    for name in [JOIN_OTHER, OTHER_SERVERS, UNDO_RECOVERY] {
         let all = Arc::clone(decisions);
-        commands.offer_while(name, Arc::new(move || !all.0.lock().is_empty()));
+        let is_offered = move || {
+            !all.pending.lock().is_empty() || name == UNDO_RECOVERY && !all.undone.lock().is_empty()
+        };
+        commands.offer_while(name, Arc::new(is_offered));
     }
 }

@@ -77,7 +77,8 @@ pub fn decide(own: &Host, last: (Term, Index), others: &[(Host, NodeFile)]) -> T
 
 impl fmt::Display for Turn {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const LAST_RESORT: &str = "see docs/user/lost-majority.md";
+        const LAST_RESORT: &str =
+            "check on the other nodes that none has a quorum, and see docs/user/lost-majority.md";
         match self {
             Turn::Continue => out.write_str("continuing with the readable part"),
             Turn::WaitForNodes(nodes) => write!(

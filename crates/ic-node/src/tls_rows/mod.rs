@@ -188,6 +188,12 @@ impl TlsRows {
         Ok(())
     }
 
+    /// Returns whether the rows make the port refuse clients without TLS.
+    pub fn refuses_plaintext(&self) -> bool {
+        let rules = self.port.row_admission();
+        rules.is_some_and(|rules| rules.plaintext == Plaintext::Refuse)
+    }
+
     /// Keeps the [list of keys](key_list) up to date, until it is cancelled.
     pub async fn keep_key_list(self: Arc<Self>) {
         // The first iteration also removes the list left by an earlier process.

@@ -19,7 +19,7 @@ mod own_report;
 mod peers;
 mod raft_report;
 mod recent_durations;
-mod remembered;
+pub(crate) mod remembered;
 mod schedule;
 pub(crate) mod sessions;
 mod spellings;
@@ -271,8 +271,8 @@ impl Driver {
             match answer {
                 PeerAnswer::Report(mut report) => {
                     self.spellings.apply(&mut report);
-                    // Trust only current members: a cluster that `cluster recover` has replaced has the same mark, but
-                    // different transactions.
+                    // Trust only current members: a cluster that `cluster recover` of 0.4.0 has replaced has the same
+                    // mark, but different transactions.
                     if let Some(known) = report.transactions_of_hold.take()
                         && self.members.contains(&host)
                     {

@@ -7,9 +7,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use ic_observer::remembered::Remembered;
+use ic_observer::remembered::{KnownTransactions, Remembered};
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
+use ovsdb_file::{Disk, FileSystem};
 use ovsdb_util::text::os_error_text;
 use serde_json::Value;
 
@@ -78,6 +79,21 @@ impl RememberedFile {
             }
         }
     }
+}
+
+/// Replaces the known transactions in the file next to a database file whose server is stopped. The file gets the
+/// database's owner, as the server may run as another user. Blocks.
+pub fn set_transactions(database: &Path, known: KnownTransactions) -> anyhow::Result<()> {
+    let path = database.with_file_name(NAME);
+    let text = serde_json::to_vec(&Remembered {
+        transactions: Some(known),
+        ..read(&path).ok().flatten().unwrap_or_default()
+    })?;
+    let new = path.with_added_extension("new");
+    let _ = fs::remove_file(&new);
+    let written = Disk.create_new(&new, Some(database))?.write_at(&text, 0)?;
+    ensure!(written == text.len(), "{}: incomplete write", new.display());
+    Ok(fs::rename(&new, &path)?)
 }
 
 /// Logs that a file in the database directory cannot be used.

@@ -18,7 +18,7 @@ const MAX_COMMANDS: usize = 20;
 /// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
 pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue {
     let what = text!(
-        "The northbound database was created empty or from a backup, so ovn-ic at {} is held back",
+        "The northbound database was created empty or from old data, so ovn-ic at {} is held back",
         listed(hosts, |it| text!("{:address}", it), "and")
     );
     let names = listed(switches, |it| text!("{:name}", it), "and");

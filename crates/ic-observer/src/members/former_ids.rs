@@ -75,7 +75,8 @@ pub(super) fn lost_quorum(members: &Members, now: Timestamp, database: &Database
         all
     );
     let remedy: Text = text!(
-        "Put the lost database files back if you have them. Otherwise make a new cluster from this node's data with \
+        "Put the lost database files back if you have them. Otherwise run `ovn-ic-db status` on the other nodes, as this \
+         node's list of members may be outdated. Only if none has a quorum, make a new cluster with \
          `ovn-ic-db cluster recover`, as docs/user/lost-majority.md describes."
     );
     let what: Text = addresses(what, &rebuilt, "and");

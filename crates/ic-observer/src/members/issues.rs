@@ -81,6 +81,13 @@ impl Members {
         let is_leader = [member.northbound, member.southbound].contains(&Some(Role::Leader));
         self.fresh(now, &member.host).is_none() && !is_heard && !is_leader
     }
+
+    /// Returns whether a server runs on a host, but ends this node's connections, as its guard does after a removal.
+    fn refuses_this_node(&self, host: &str) -> bool {
+        const SYMPTOMS: [&str; 4] = ["closed", "reset", "broken pipe", "certificate"];
+        let failure = self.servers.get(host).and_then(|it| it.failure.as_deref());
+        failure.is_some_and(|failure| SYMPTOMS.iter().any(|it| failure.contains(it)))
+    }
 }
 
 fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Member]) -> Issue {
@@ -93,7 +100,23 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let lacking = (database.voters / 2 + 1).saturating_sub(database.connected) as usize;
     let stalled = list.iter().filter(|member| member.takes_no_entries());
     let stalled: Vec<&str> = stalled.map(|member| member.host.as_str()).collect();
-    let (what, remedy) = if gone.is_empty() && !stalled.is_empty() && lacking > 0 {
+    let (refusing, silent): (Vec<&str>, Vec<&str>) = gone
+        .iter()
+        .partition(|host| members.refuses_this_node(host));
+    let is_refused = !refusing.is_empty() && lacking > 0;
+    let (what, remedy) = if is_refused {
+        let what = addresses(
+            Text::from("This node's connections are rejected by "),
+            &refusing,
+            "and",
+        );
+        let remedy = text!(
+            "Run `ovn-ic-db status` there, as the cluster may be healthy without this node. If this node was removed, \
+             stop it, or let it join again with `ovn-ic-db cluster add` on a member. Otherwise compare the nodes' TLS \
+             settings."
+        );
+        (what, remedy)
+    } else if gone.is_empty() && !stalled.is_empty() && lacking > 0 {
         let verb = if stalled.len() == 1 { "has" } else { "have" };
         let what = format!(
             "{} of {} members {verb} stopped replicating the Raft log",
@@ -138,19 +161,24 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         (
             Text::from(what),
             text!(
-                "{} If ovn-ic-db is already running, check the network.",
+                "Check on another node whether only this one is cut off. {} If ovn-ic-db is already running, check the network.",
                 remedy
             ),
         )
     };
     let kind = FindingKind::NoQuorum;
     let mut issue = Issue::critical(kind, "quorum".to_owned(), what, remedy);
-    issue.effect = Text::from(WITHOUT_QUORUM);
-    let first = Text::from(
-        "If the other members are lost permanently, you can start a new cluster from this member's data: ",
-    );
-    issue.evidence = text!("{}`ovn-ic-db cluster recover`.", first);
-    issue.commands = gone
+    if is_refused {
+        issue.effect =
+            Text::from("The node serves no zones, and does not know the state of the members.");
+    } else {
+        issue.effect = Text::from(WITHOUT_QUORUM);
+        issue.evidence = text!(
+            "The others may have a quorum without this node, so check with `ovn-ic-db status` on another node first. \
+             Only if most members are lost permanently, start a new cluster with `ovn-ic-db cluster recover`."
+        );
+    }
+    issue.commands = silent
         .iter()
         .flat_map(|host| members.service_commands(host, "start"))
         .collect();

@@ -174,7 +174,7 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
             issue.evidence = super::joining::evidence(wait);
         }
         if members.outside.contains_key(host) {
-            issue.remedy = text!("The node has the database files of another cluster, such as one that `ovn-ic-db cluster recover` has replaced. Stop it, move those files away, and start it again.");
+            issue.remedy = text!("The node has the database files of another cluster, such as one that `ovn-ic-db cluster recover` has replaced. If you need its data, run `ovn-ic-db cluster keep-this` there. Otherwise stop it, move those files away, and start it again.");
             let steps = ["set-aside", "start"].into_iter();
             issue.commands = steps.filter_map(|it| members.script_command(host, it)).collect();
         }

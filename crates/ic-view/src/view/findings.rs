@@ -170,7 +170,7 @@ finding_kinds! {
     /// Fix: Correct a wrong port. After a rebuild, **first restore a backup or recreate the transit switches**, and
     /// then restart `ovn-ic`. A restarted `ovn-ic` deletes its zone's copy of any missing switch.
     StaleData,
-    /// Sessions: The server [started empty or from a backup](files.md#starting-with-an-empty-database), and blocks the
+    /// Sessions: The server [started empty or from old data](files.md#starting-with-an-empty-database), and blocks the
     /// earlier zones so that they do not delete their transit switches.
     ///
     /// Fix: Restore a backup or recreate the switches. **Until then, do not restart any `ovn-ic`**, because it would no
@@ -318,7 +318,7 @@ finding_kinds! {
     DecisionNeeded,
     /// Nodes: The cluster has no quorum and accepts no writes. Traffic keeps flowing.
     ///
-    /// Fix: Start the missing members. If they are permanently lost, [recover the cluster](../lost-majority.md).
+    /// Fix: Check on another node, and start the missing members. If a majority is lost, [recover](../lost-majority.md).
     NoQuorum,
     /// Nodes: A member is unreachable or [not replicating](cluster.md#which-members-count-toward-the-quorum), or its
     /// former server IDs still have votes.

@@ -39,13 +39,15 @@ pub enum ClusterCommand {
     TransferLeader(TransferLeaderFlags),
     /// Recover from permanent quorum loss by creating a new cluster from one server's files
     ///
-    /// Stop the server first. The old files are renamed to FILE.old-cluster-DATE.
+    /// Stop the server first. The command refuses if another member still has a quorum. The old files are renamed to
+    /// FILE.old-cluster-DATE.
     #[command(alias = "found-from")]
     Recover(RecoverFlags),
     /// Resolve a conflict between two clusters by replacing the other cluster's data with this server's data
     ///
     /// Use this when `status` shows that the server is waiting for a decision. The other cluster's data is saved next
-    /// to this server's database file as FILE.backupVERSION-CKSUM.
+    /// to this server's database file as FILE.backupVERSION-CKSUM. If `cluster recover` has replaced this server's
+    /// cluster and the new cluster is gone, the command brings the old one back.
     KeepThis(DecisionFlags),
     /// Resolve a conflict between two clusters by discarding this server's data and joining the other cluster
     ///
@@ -146,4 +148,7 @@ pub struct RecoverFlags {
     /// Skip the confirmation prompt
     #[arg(long)]
     pub yes: bool,
+    /// Recover without asking the other members whether they have a quorum; they then stop serving
+    #[arg(long)]
+    pub force: bool,
 }

@@ -89,7 +89,8 @@ fn request_repair(path: &Path) -> anyhow::Result<String> {
         "repair requested; the log is readable up to index {}{dropped}\n  \
          Run this command on each node with a damaged file, and start all nodes. The servers then continue with the \
          newest data that any of them can read. Each saves its damaged file as FILE.damaged-DATE.\n  \
-         If a node is lost permanently, see docs/user/lost-majority.md.",
+         If they wait for a node that is lost permanently, and `ovn-ic-db status` shows a quorum on no other node, see \
+         docs/user/lost-majority.md.",
         log.entries.last().index
     ))
 }

@@ -130,7 +130,8 @@ fn former_ids(file: &ExistingFile) -> Option<String> {
         format!(
             "{name} has {} voters on {} hosts, as former server IDs of {} still count. Remove them before you stop a \
              server: `ovn-appctl -t /var/run/ovn/{control} cluster/status {name}` on the leader shows which IDs are \
-             silent, and `cluster/kick {name} ID` removes one. Without a quorum, only `ovn-ic-db cluster recover` helps",
+             silent, and `cluster/kick {name} ID` removes one. If all nodes run and none of them shows a leader, see \
+             docs/user/lost-majority.md",
             servers.len(),
             hosts.len(),
             Vec::from_iter(rebuilt).join(", ")

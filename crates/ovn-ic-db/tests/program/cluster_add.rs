@@ -13,7 +13,7 @@ use test_harness::world::Side;
 use crate::cluster_commands::LONG_TIMER;
 
 /// Starts the nodes of a list, and makes the guard enforce. Also returns the directory of their keys.
-fn start(numbers: &[usize], election_timer: Option<u32>) -> Result<(TempDir, Cluster)> {
+pub fn start(numbers: &[usize], election_timer: Option<u32>) -> Result<(TempDir, Cluster)> {
     let keys = tempfile::tempdir()?;
     create_pki(keys.path())?;
     let tls = tls_variables(keys.path());

@@ -202,3 +202,27 @@ fn all_members_hold_zones_until_they_are_released() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn recovered_database_holds_only_zones_with_newer_data() -> Result<()> {
+    for (mut node, address) in [
+        (Node::new()?.single_member()?, ""),
+        (Node::new()?, "--local-address=tcp:127.0.0.1:0"),
+    ] {
+        node.start()?;
+        node.cli().wait("zone release", 0, "All zones are served")?;
+        let earlier = resume(&node, ZERO)?.context("a new zone is held")?;
+        node.add_switch("red")?;
+        let current = resume(&node, ZERO)?.context("a new zone is held")?;
+        node.stop()?;
+        let line = format!("cluster recover --yes --only=nb {address}");
+        node.container_cli().expect(&line, 0, "OVN 26.03")?;
+        node.start()?;
+        node.cli().wait("health", 0, "healthy")?;
+        ensure!(resume(&node, FOREIGN)?.is_none());
+        ensure!(resume(&node, &current)?.is_some());
+        ensure!(!address.is_empty() || resume(&node, &earlier)?.is_some());
+        wait_until_served(&mut node, "70000")?;
+    }
+    Ok(())
+}

@@ -25,6 +25,7 @@ mod lost_replies;
 mod no_room;
 mod operator;
 mod pod_labels;
+mod recovery;
 mod refusals;
 mod release_version;
 mod removed_files;

@@ -92,6 +92,14 @@ impl RunningMember {
             AddDecision::AlreadyMember => {
                 self.reply_to_joining_server(link, true, addresses(&members), "already a member");
             }
+            AddDecision::Add if self.core.lock().leadership.is_suspended => {
+                self.warn_limited(|| {
+                    format!(
+                        "{address}: not added: this cluster has stopped serving for another one"
+                    )
+                });
+                self.reply_to_joining_server(link, false, addresses(&members), "not serving");
+            }
             AddDecision::Add => self.start_adding(instance, link, from, address),
         }
     }

@@ -253,6 +253,11 @@ impl Node {
         self.member.wire.peers.set_announcement(announcement);
     }
 
+    /// Sends the announcement to the members, which otherwise get it only when they connect.
+    pub fn repeat_announcement(&self) {
+        self.member.wire.peers.repeat_announcement();
+    }
+
     /// Reports an issue to administrators. It replaces the previous one with the same subject.
     pub fn report_issue(&self, subject: &str, text: String) {
         self.member.report_issue(subject, text);

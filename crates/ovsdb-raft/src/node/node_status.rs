@@ -162,7 +162,8 @@ impl Node {
         member.instance()?.is_leader().then(|| is_recent(last))
     }
 
-    /// Sets whether this member is reported to clients as disconnected, so that they use other servers.
+    /// Sets whether this member is reported to clients as disconnected, so that they use other servers. A suspended
+    /// leader adds no server.
     pub fn suspend(&self, suspended: bool) {
         self.member.core.lock().leadership.is_suspended = suspended;
         self.member.wake.notify_one();

@@ -1,13 +1,12 @@
 //! `cluster recover` creates a new cluster from the file of the last node of an old one.
 
-use std::process::{Command, Output};
+use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::cluster::contents::converged;
 use test_harness::cluster::status::announced;
 use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
-use test_harness::programs::{Program, executable};
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 
@@ -15,13 +14,13 @@ const SURVIVOR: usize = 0;
 const WIPED: [usize; 2] = [1, 2];
 
 fn found_from(cluster: &Cluster, arguments: &[&str]) -> Result<Output> {
-    let folder = cluster.node(SURVIVOR).path("db");
-    let output = Command::new(executable(Program::OvnIcDb)?)
-        .args(["cluster", "recover", "--db-dir"])
-        .arg(folder)
-        .args(arguments)
-        .output()?;
-    Ok(output)
+    // The node's variables have the ports at which the command asks the other members.
+    let script = format!("ovn-ic-db cluster recover {}", arguments.join(" "));
+    Ok(cluster
+        .node(SURVIVOR)
+        .container_cli()
+        .command(&script)?
+        .output()?)
 }
 
 fn index(cluster: &Cluster, node: usize, side: Side) -> Result<i64> {
@@ -44,6 +43,7 @@ fn cluster_is_recreated_from_one_surviving_node() -> Result<()> {
                     cluster.insert_unique(side, table, &[row])?;
                 }
             }
+            cluster.wait(SURVIVOR, "zone release", 0, "")?;
             cluster.wait_until_even()?;
             let before = [
                 converged(cluster, Side::Northbound)?,
@@ -87,6 +87,8 @@ fn cluster_is_recreated_from_one_surviving_node() -> Result<()> {
             cluster.start(SURVIVOR)?;
             cluster.wait_until_whole()?;
             cluster.wait_for_servers(3)?;
+            // The hold's key is the only change that the recovery makes.
+            cluster.wait(SURVIVOR, "zone release", 0, "")?;
             for (side, before) in Side::BOTH.into_iter().zip(&before) {
                 let after = converged(cluster, side)?;
                 ensure!(after == *before, "{}: {after:?}", side.database());

@@ -40,6 +40,8 @@ pub enum Action {
     BlankHost,
     LateZone,
     OutdatedBackup,
+    RefusedRecovery,
+    UndoneRecovery,
 }
 
 /// What an action takes out of service between its beginning and its end.
@@ -55,7 +57,7 @@ pub enum Scope {
 use Action::*;
 
 impl Action {
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 38] = [
         Crash,
         Stop,
         PowerCut,
@@ -92,10 +94,19 @@ impl Action {
         BlankHost,
         LateZone,
         OutdatedBackup,
+        RefusedRecovery,
+        UndoneRecovery,
     ];
 
     /// The slips of an operator during a recovery.
-    pub const SLIPS: [Self; 4] = [ReturnOldFiles, BlankHost, LateZone, OutdatedBackup];
+    pub const SLIPS: [Self; 6] = [
+        ReturnOldFiles,
+        BlankHost,
+        LateZone,
+        OutdatedBackup,
+        RefusedRecovery,
+        UndoneRecovery,
+    ];
 
     /// The actions that start a server without its data, and so without its rules.
     pub const EMPTY: [Self; 3] = [StartEmpty, BlankHost, LateZone];
@@ -107,11 +118,10 @@ impl Action {
         match self {
             Crash | Stop | PowerCut | Freeze | FullDisk | LoseDisk | Isolate | Partition
             | DropIncoming | DropOutgoing | DropOneLink | CloseRaftPorts | ReplaceNode
-            | RemoveRunningNode | BlankHost => Scope::Node,
+            | RemoveRunningNode | BlankHost | RefusedRecovery => Scope::Node,
             StopZone | CutZone | CutZoneNorthbound => Scope::Zone,
-            Recover | Rebuild | Grow | StartEmpty | ReturnOldFiles | LateZone | OutdatedBackup => {
-                Scope::Cluster
-            }
+            Recover | Rebuild | Grow | StartEmpty | ReturnOldFiles | LateZone | OutdatedBackup
+            | UndoneRecovery => Scope::Cluster,
             SlowDisk | SlowDisks | CrashAll | TransferLeader | Compact | Restore | AddSwitch
             | ChangeRules | SuspendGuard | RenewCertificates | MoveAddress => Scope::Nothing,
         }
@@ -121,7 +131,9 @@ impl Action {
         match self {
             SlowDisks | LoseDisk | CrashAll | Partition | DropIncoming | DropOutgoing
             | DropOneLink | CloseRaftPorts | TransferLeader | ReplaceNode | RemoveRunningNode
-            | Recover | ReturnOldFiles | BlankHost => setup.clustered,
+            | Recover | ReturnOldFiles | BlankHost | RefusedRecovery | UndoneRecovery => {
+                setup.clustered
+            }
             Grow | StartEmpty => !setup.clustered,
             // Without the rows that turn TLS on, no zone reaches the server to show what it lacks.
             LateZone => !setup.clustered && setup.tls != Tls::Rows,

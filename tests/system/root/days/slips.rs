@@ -9,9 +9,11 @@ use test_harness::packets::Ovn;
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
+use super::action::Action;
 use super::day::Day;
 use super::hosts::{NODES, ZONES, address};
-use super::steps::BACKUP;
+use super::plan::Step;
+use super::steps::{BACKUP, dropped_packets};
 
 /// A transit switch that is newer than the backup, and the port that only one zone has on it.
 const SWITCH: &str = "recent";
@@ -31,12 +33,53 @@ impl Day {
             self.hosts.move_address(survivor)?;
         }
         self.launch_the_others()?;
-        for node in others {
-            let cli = self.nodes.all[node].container_cli();
-            cli.wait("health", 1, "has replaced cluster")?;
-            self.wait_until_zones_are_turned_away(node)?;
-        }
+        self.wait_until_replaced(others)?;
         self.restart_ovn_ic(0)
+    }
+
+    /// Runs `cluster recover` on a stopped node, while the other two serve.
+    pub fn try_needless_recovery(&mut self, node: usize) -> Result<()> {
+        self.nodes.all[node].stop()?;
+        self.nodes.run((node + 1) % 3, "health")?;
+        let cli = self.nodes.all[node].container_cli();
+        cli.expect("cluster recover --yes", 1, "still serves with a quorum")
+            .map(drop)
+    }
+
+    /// Recovers a node that is cut off, which stops the other two when the partition ends. Then discards that node's
+    /// files, and brings the old cluster back with all its writes.
+    pub fn recover_in_partition_and_undo(&mut self, owner: usize, target: usize) -> Result<()> {
+        let action = Action::Partition;
+        let packets = dropped_packets(Step { action, target }, true);
+        self.hosts.set_dropped(owner, &packets, true)?;
+        self.nodes.all[target].stop()?;
+        let cli = self.nodes.all[target].container_cli();
+        cli.expect("cluster recover --yes", 0, "could not be asked")?;
+        self.launch(target)?;
+        self.hosts.set_dropped(owner, &packets, false)?;
+        let others = [1, 2].map(|offset| (target + offset) % 3);
+        self.wait_until_replaced(others)?;
+        if self.hosts.address_holder.is_some_and(|it| it != target) {
+            self.hosts.move_address(target)?;
+        }
+        self.wait_for_new_subnets()?;
+
+        self.wipe(target)?;
+        self.nodes.try_run(others[0], "cluster keep-this")?;
+        // The zones have seen the recovered cluster's higher index, so the command asks for this.
+        (0..3).try_for_each(|zone| self.restart_ovn_ic(zone))
+    }
+
+    fn wait_until_replaced(&self, nodes: [usize; 2]) -> Result<()> {
+        nodes.into_iter().try_for_each(|node| {
+            let cli = self.nodes.all[node].container_cli();
+            eventually(|| {
+                let said = cli.expect("health", 1, "")?;
+                ensure!(said.matches("has replaced cluster").count() >= 2, "{said}");
+                Ok(())
+            })?;
+            self.wait_until_zones_are_turned_away(node)
+        })
     }
 
     pub fn set_old_files_aside(&mut self, survivor: usize) -> Result<()> {

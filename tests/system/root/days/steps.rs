@@ -16,7 +16,7 @@ pub const BACKUP: &str = "backup --overwrite \"$DAY/backup\"";
 const RESTORE: &str = "restore \"$DAY/backup\"";
 
 /// Returns the packets that a step drops, as selectors of `ip rule`.
-fn dropped_packets(Step { action, target }: Step, is_clustered: bool) -> Vec<String> {
+pub fn dropped_packets(Step { action, target }: Step, is_clustered: bool) -> Vec<String> {
     let (node, zone) = (address(target), address(ZONES[target]));
     let others = [1, 2].map(|offset| address((target + offset) % 3));
     let incoming = others.map(|other| format!("from {other} to {node}"));
@@ -102,6 +102,8 @@ impl Day {
             BlankHost => self.start_blank_host(owner, target)?,
             LateZone => self.return_zone_late(owner)?,
             OutdatedBackup => self.start_from_outdated_backup()?,
+            RefusedRecovery => self.try_needless_recovery(target)?,
+            UndoneRecovery => self.recover_in_partition_and_undo(owner, target)?,
         }
         Ok(())
     }
@@ -115,7 +117,7 @@ impl Day {
             Isolate | Partition | DropIncoming | DropOutgoing | DropOneLink | CloseRaftPorts
             | CutZone | CutZoneNorthbound | LoseDisk | CrashAll | TransferLeader | Compact
             | RenewCertificates | MoveAddress => Ok(()),
-            Crash | PowerCut | Stop => self.launch(target),
+            Crash | PowerCut | Stop | RefusedRecovery | UndoneRecovery => self.launch(target),
             Freeze => self.nodes.all[target].thaw(),
             FullDisk => self.nodes.all[target].free_disk(),
             SlowDisk | SlowDisks => self.nodes.set_slow_disks(&[]),

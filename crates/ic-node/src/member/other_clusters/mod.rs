@@ -3,6 +3,7 @@
 //! [`ConflictDetector`] decides which cluster wins. This module collects its input and executes its decisions.
 
 mod queries;
+mod replacement;
 mod reports;
 
 use std::collections::BTreeSet;
@@ -11,12 +12,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ic_bootstrap::conflict::{ClusterSummary, ConflictAction, ConflictDetector};
-use ic_bootstrap::{ClusterData, connected_nodes};
+use ic_bootstrap::{ClusterData, connected_nodes, member_nodes};
 use ic_schemas::IcDatabase;
 use ovsdb_net::address::{Address, Host};
 use ovsdb_net::names;
 use ovsdb_raft::node::Node;
-use ovsdb_raft::wire::{Announcement, ClusterId};
+use ovsdb_raft::wire::Announcement;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::{block_if_many_rows, spawn_blocking_work};
 use ovsdb_util::ticks;
@@ -25,18 +26,19 @@ use tokio::task::JoinSet;
 
 pub use self::queries::{MembershipReply, NoReply, Survey};
 use ic_files::inspection::inspect_on;
-use ic_files::replaced_mark;
 use ic_protocol::added_nodes::AddedNodes;
 use ic_protocol::membership_query::Membership;
 use ic_settings::ClusterSettings;
 use ic_settings::switches::DesiredSwitches;
 
+use self::replacement::Replacement;
 use self::reports::ReportedState;
 use crate::member::give_way::BackupReason;
 use crate::member::member_list::MemberList;
 use crate::member::own_contents::{cluster_data, describe};
-use crate::member::pending_decisions::{Decisions, RenamedFile};
+use crate::member::pending_decisions::{Choice, CommandReply, Decisions};
 use crate::schemas::Schemas;
+use crate::tls_rows::TlsRows;
 
 /// Interval between two checks for other clusters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -59,6 +61,10 @@ pub struct ConflictContext {
     pub client_port: u16,
     /// Whether TLS is configured, so that servers that only accept TLS can be queried.
     pub tls: bool,
+    /// Whether the settings refuse clients without TLS.
+    pub refuses_plaintext: bool,
+    /// The rows that can refuse them too, or `None` without a client port.
+    pub(crate) tls_rows: Option<Arc<TlsRows>>,
     /// The decisions that wait for an administrator.
     pub decisions: Arc<Decisions>,
     /// The directory of the control socket, for the commands that log lines recommend.
@@ -80,7 +86,7 @@ impl ConflictContext {
     pub(super) async fn watch(
         &self,
         member: &Arc<ClusteredDatabase>,
-    ) -> (BackupReason, Option<RenamedFile>) {
+    ) -> (BackupReason, Option<CommandReply>) {
         let mut ticks = ticks::every(CHECK_INTERVAL);
         let mut reported = ReportedState {
             // `ClusterMember` has started the node with these addresses avoided.
@@ -93,16 +99,16 @@ impl ConflictContext {
         // entries that were never committed.
         let mut file_data: Option<FileData> = None;
         let mut conflicts: Option<ConflictDetector> = None;
-        // Whether the cluster is marked as replaced on disk, or `None` until the mark has been read.
-        let mut is_marked: Option<bool> = None;
+        let mut replacement = Replacement::load(self, member).await;
+        replacement.apply(&mut reported);
         let mut queries = JoinSet::new();
         let mut next_query = Instant::now();
-        let (join_other, mut decisions) = mpsc::channel(1);
+        let (choices, mut chosen) = mpsc::channel(1);
         loop {
-            tokio::select! {
-                _ = ticks.tick() => {}
-                Some(renamed) = decisions.recv() => return (BackupReason::AdminDecision, Some(renamed)),
-            }
+            let choice = tokio::select! {
+                _ = ticks.tick() => None,
+                choice = chosen.recv() => choice,
+            };
             let (Some(node), Some(database)) = (member.node(), member.database()) else {
                 continue;
             };
@@ -149,19 +155,24 @@ impl ConflictContext {
             let Some(conflicts) = self.conflicts(&mut conflicts, node) else {
                 continue;
             };
-            if is_marked.is_none() {
-                is_marked = Some(self.is_marked_as_replaced(id).await);
-            }
-            if is_marked == Some(true) {
-                conflicts.set_replaced();
-            }
-            for foreign in node.foreign_members() {
-                if let Some(host) = Host::of_address(&foreign.address) {
-                    let nodes = foreign.announcement.as_ref().and_then(connected_nodes);
-                    let nodes = nodes.map(|it| it.iter().map(|it| self.listed(it)).collect());
-                    conflicts.reported(self.listed(&host), foreign.cluster, nodes, foreign.at);
+            replacement.update(conflicts, &own).await;
+            match choice {
+                Some((Choice::JoinOther, reply)) => {
+                    match replacement.check_join(conflicts, &own).await {
+                        Ok(()) => return (BackupReason::AdminDecision, Some(reply)),
+                        Err(refusal) => drop(reply.send(Err(refusal.to_owned()))),
+                    }
                 }
+                Some((Choice::UndoRecovery, reply)) => {
+                    replacement.undo_on_request(conflicts, &own, reply).await;
+                }
+                None => {}
             }
+            if replacement.take_undone() {
+                // Their replies may be from before the successor was stopped.
+                queries = JoinSet::new();
+            }
+            self.record_reports(node, conflicts);
             while let Some(reply) = queries.try_join_next() {
                 if let Ok(Some((host, membership))) = reply {
                     let Membership { cluster, connected } = membership;
@@ -171,20 +182,14 @@ impl ConflictContext {
             if self.cluster.is_some() && next_query <= now {
                 next_query = now + QUERY_INTERVAL;
                 for host in conflicts.nodes_to_ask(&own, now) {
-                    queries.spawn(self.query(host));
+                    queries.spawn(self.query(host, id));
                 }
             }
             let action = conflicts.decide(&own, now);
-            if let ConflictAction::Replaced(_) = action {
-                // Suspend now: the conflict is reported only after the file has been read, and clients must not be
-                // served meanwhile.
-                if !std::mem::replace(&mut reported.suspended, true) {
-                    node.suspend(true);
-                }
-                if is_marked == Some(false) {
-                    is_marked = Some(self.mark_as_replaced(id).await);
-                }
-            }
+            // The conflict is reported only after the file has been read, and clients must not be served meanwhile.
+            replacement.set_action(action, conflicts);
+            replacement.apply(&mut reported);
+            replacement.store(id).await;
             if let ConflictAction::Discard(_)
             | ConflictAction::AskAdministrator(_)
             | ConflictAction::Replaced(_)
@@ -217,7 +222,7 @@ impl ConflictContext {
                 conflicts,
                 description,
                 &mut reported,
-                &join_other,
+                &choices,
             );
             if let ConflictAction::Discard(_) = action {
                 return (BackupReason::Discarded, None);
@@ -281,17 +286,18 @@ impl ConflictContext {
         conflicts.as_mut()
     }
 
-    async fn is_marked_as_replaced(&self, cluster: ClusterId) -> bool {
-        let (fs, path) = (self.host.file_system(), self.path.clone());
-        let exists = spawn_blocking_work(move || replaced_mark::exists(&*fs, &path, cluster));
-        matches!(exists.await, Ok(Ok(true)))
-    }
-
-    /// Returns whether the mark is on the disk. After a failure, the next check tries again.
-    async fn mark_as_replaced(&self, cluster: ClusterId) -> bool {
-        let (fs, path) = (self.host.file_system(), self.path.clone());
-        let create = spawn_blocking_work(move || replaced_mark::create(&*fs, &path, cluster));
-        matches!(create.await, Ok(Ok(())))
+    /// Passes the messages of other clusters' members to the detector.
+    fn record_reports(&self, node: &Node, conflicts: &mut ConflictDetector) {
+        for foreign in node.foreign_members() {
+            if let Some(host) = Host::of_address(&foreign.address) {
+                let [connected, members] = [connected_nodes, member_nodes].map(|read| {
+                    let nodes = foreign.announcement.as_ref().and_then(read)?;
+                    Some(nodes.iter().map(|it| self.listed(it)).collect())
+                });
+                let host = self.listed(&host);
+                conflicts.reported(host, foreign.cluster, connected, members, foreign.at);
+            }
+        }
     }
 
     /// Reads the database file with all entries of its log, including those that are not known to be committed.

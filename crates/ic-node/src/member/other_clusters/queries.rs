@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_bootstrap::lineage::replaces;
 use ic_protocol::membership_query::{Membership, is_unreachable, query_membership};
 use ovsdb_net::address::{Address, Host, Transport};
 use ovsdb_net::client::{CallError, Client, keys};
@@ -59,7 +60,7 @@ impl ConflictContext {
             others.cloned()
         });
         let mut queries: JoinSet<Option<MembershipReply>> =
-            nodes.map(|node| self.query(node)).collect();
+            nodes.map(|node| self.query(node, own)).collect();
         let mut survey: Survey = Survey::default();
         let deadline = tokio::time::Instant::now() + MAX_START_DELAY;
         while let Ok(Some(reply)) = tokio::time::timeout_at(deadline, queries.join_next()).await {
@@ -78,13 +79,29 @@ impl ConflictContext {
     }
 
     /// Asks the server on a node which cluster it belongs to. Returns `None` if it does not reply or has no cluster.
+    ///
+    /// A successor of `own` stops this member, so a node that refuses plaintext accepts that reply only over TLS.
     pub(super) fn query(
         &self,
         node: Host,
+        own: ClusterId,
     ) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
         let database: &str = self.database.database();
-        let asking = self.ask(&node, move |client| query_membership(client, database));
-        async move { Some((node, asking.await.ok()??)) }
+        let query = move |client| query_membership(client, database);
+        let asking = self.ask(&node, query);
+        let needs_tls = self.refuses_plaintext
+            || self
+                .tls_rows
+                .as_ref()
+                .is_some_and(|it| it.refuses_plaintext());
+        let with_tls = needs_tls.then(|| self.ask_at(vec![self.server(&node, true)], query));
+        async move {
+            let membership = asking.await.ok()??;
+            match with_tls.filter(|_| replaces(membership.cluster, own)) {
+                Some(asking) => Some((node, asking.await.ok()??)),
+                None => Some((node, membership)),
+            }
+        }
     }
 
     /// Connects to the client port of a node, and runs `query` there.
@@ -100,7 +117,19 @@ impl ConflictContext {
         // Try TLS first. If this node has keys, the others probably log or refuse each plaintext connection, and
         // operators would go looking for a client without a certificate.
         let remotes = self.has_keys().then_some(true).into_iter().chain([false]);
-        let remotes: Vec<Address> = remotes.map(|tls| self.server(node, tls)).collect();
+        self.ask_at(remotes.map(|tls| self.server(node, tls)).collect(), query)
+    }
+
+    /// Runs `query` at the first of one port's addresses that works.
+    fn ask_at<T, Q, F>(
+        &self,
+        remotes: Vec<Address>,
+        query: Q,
+    ) -> impl Future<Output = Result<T, NoReply>> + Send + use<T, Q, F>
+    where
+        Q: Fn(Client) -> F + Send + Sync,
+        F: Future<Output = Result<T, CallError>> + Send,
+    {
         let host = Arc::clone(&self.host);
         async move {
             let mut failure: NoReply = NoReply::Unreachable;

@@ -15,7 +15,8 @@ use ovsdb_server::clustered::ClusteredDatabase;
 use tokio::sync::mpsc;
 
 use super::ConflictContext;
-use crate::member::pending_decisions::{PendingDecision, RenamedFile};
+use super::replacement::RECOVERY_FACT;
+use crate::member::pending_decisions::{Choice, CommandReply, PendingDecision};
 
 /// Subject of the issue that `status` reports.
 const ISSUE_SUBJECT: &str = "another cluster";
@@ -24,6 +25,8 @@ const ISSUE_SUBJECT: &str = "another cluster";
 #[derive(Default)]
 pub(super) struct ReportedState {
     pub(super) announcement: Option<Announcement>,
+    /// The value of [`RECOVERY_FACT`] for the next announcement, if any.
+    pub(super) recovery: Option<&'static str>,
     /// Whether this member connects to all configured nodes, members or not.
     pub(super) dials: bool,
     /// The nodes that this member does not connect to.
@@ -64,13 +67,27 @@ impl ConflictContext {
         let connected = connected.iter().filter_map(|it| Host::of_address(it));
         let report = NodeReport {
             listed: self.listed_nodes(own, added),
+            // Only a member that has caught up knows the current members.
+            members: (leadership.connected && !reported.suspended).then(|| {
+                let members = node.members();
+                members
+                    .values()
+                    .filter_map(|it| Host::of_address(it))
+                    .collect()
+            }),
             ..NodeReport::member(own.id, data, has_leader, connected.collect())
         };
         let announcement = report.announce(self.features.clone());
-        let announcement = self.schemas.announce(announcement);
+        let mut announcement = self.schemas.announce(announcement);
+        if let Some(recovery) = reported.recovery {
+            announcement = announcement.with_fact(RECOVERY_FACT, recovery);
+        }
         if reported.announcement.as_ref() != Some(&announcement) {
             node.announce(announcement.clone());
-            reported.announcement = Some(announcement);
+            let previous = reported.announcement.replace(announcement);
+            if previous.as_ref().and_then(|it| it.fact(RECOVERY_FACT)) != reported.recovery {
+                node.repeat_announcement();
+            }
         }
         if reported.dials != has_majority {
             reported.dials = has_majority;
@@ -102,7 +119,7 @@ impl ConflictContext {
         conflicts: &ConflictDetector,
         description: &str,
         reported: &mut ReportedState,
-        join_other: &mpsc::Sender<RenamedFile>,
+        choices: &mpsc::Sender<(Choice, CommandReply)>,
     ) {
         if reported.suspended != action.rejects_clients() {
             reported.suspended = action.rejects_clients();
@@ -136,15 +153,14 @@ impl ConflictContext {
         if reported_conflict.is_some_and(|reported_conflict| reported_conflict.action == action) {
             return;
         }
-        let commands = self.cluster.as_ref();
-        let commands =
-            commands.map(|_| self.decisions.commands(self.database, &self.run_directory));
+        self.decisions.set_undone(self.database, false);
         let conflict = ClusterConflict {
             action,
             own: own.id,
             nodes: nodes.clone(),
             contents: description.to_owned(),
-            commands,
+            commands: self.decisions.commands(self.database, &self.run_directory),
+            can_join: self.cluster.is_some(),
         };
         let text = conflict.to_string();
         match action {
@@ -156,7 +172,7 @@ impl ConflictContext {
         node.set_decision(needs_administrator.then(|| text.clone()));
         node.report_issue(ISSUE_SUBJECT, text);
         reported.conflict = Some(conflict);
-        if needs_administrator && self.cluster.is_some() {
+        if needs_administrator {
             self.decisions.offer(
                 self.database,
                 PendingDecision {
@@ -165,7 +181,7 @@ impl ConflictContext {
                         .into_iter()
                         .map(|node| self.server(&node, self.has_keys()))
                         .collect(),
-                    join: join_other.clone(),
+                    choices: choices.clone(),
                 },
             )
         } else {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use anyhow::{anyhow, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
 use serde_json::{Value, json};
 
-use super::local_members::{LocalMembers, Standalone, find_member};
+use super::local_members::{LocalMembers, Standalone, check_has_leader, find_member};
 use super::{permissions, print_step};
 use crate::command_line::AddNodeFlags;
 
@@ -29,12 +29,7 @@ pub async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<V
     let host = &member.map_or_else(|| host.clone(), |it| client_host(&it.address));
     let (mut members, mut is_member) = (Vec::new(), true);
     for (database, status) in &all {
-        ensure!(
-            status.leader.is_some(),
-            "{}: no quorum, so no node can be added; start the other members, or if they are lost permanently, run \
-             ovn-ic-db cluster recover",
-            database.database()
-        );
+        check_has_leader(status).context(database.database())?;
         let hosts = status.servers.iter().map(|it| client_host(&it.address));
         let hosts: Vec<String> = hosts.collect();
         is_member &= hosts.contains(host);

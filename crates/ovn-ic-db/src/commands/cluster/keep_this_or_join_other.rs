@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use ic_client::view_query::record;
 use ic_client::{ServerAddresses, call_once, exit, local_socket};
 use ic_files::backup::before_conversion;
 use ic_files::inspection::inspect;
-use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS};
+use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS, UNDO_RECOVERY};
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::{Environment, KeyFlags};
 use ovsdb_daemon::program;
-use ovsdb_net::address::Address;
-use ovsdb_net::client::CallError;
+use ovsdb_net::address::{Address, Host};
+use ovsdb_net::client::{CallError, source};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::command_line::{DatabaseFilter, DecisionFlags};
@@ -25,6 +25,20 @@ use crate::commands::{backup, run_directory};
 
 /// Pause before the server is queried again, as it may have been started just now.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Time that the server takes to look for the other cluster, and to wait for its own members. It is added to the timeout.
+const DECISION_TIME: Duration = Duration::from_secs(10);
+
+/// What is left to do after a recovery was undone.
+const AFTER_UNDO: &str = "\
+    Move the database files of the recovered node away before it starts again, or it replaces this cluster again.\n\
+    Zones that have reached that node now log \"stale data\". Add any transit switch that only the recovered cluster had, \
+    and then restart their ovn-ic.\n";
+
+/// The error of a server that does not offer a control command.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}: this server is not waiting for a decision")]
+struct NotWaiting(&'static str);
 
 /// The data to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +54,7 @@ struct UndecidedDatabase {
     database: IcDatabase,
     /// The file with the data of this server.
     file: PathBuf,
-    /// The client addresses of the other cluster's servers.
+    /// The client addresses of the other cluster's servers. Empty if none is known.
     servers: Vec<Address>,
     /// The TLS files of this server, as the shell may not have its variables.
     keys: KeyFlags,
@@ -52,19 +66,67 @@ pub fn main(flags: &DecisionFlags, decision: Decision) -> Result<ExitCode, ExitC
     let limit = Duration::from_secs(flags.timeout);
     let databases = DatabaseFilter::databases(flags.only);
     exit::block_on(async move {
-        for undecided in wait_for_undecided(&directory, &databases, limit).await? {
-            let report = match decision {
-                Decision::KeepThis => keep_this(&directory, &undecided, limit).await,
-                Decision::JoinOther => join_other(&directory, undecided.database, limit)
-                    .await
-                    .map(|saved| joined(undecided.database, &saved)),
-            };
-            let name = undecided.database.database();
-            program::print(&report.with_context(|| name.to_owned())?);
-            record_decision(&undecided, decision).await;
+        let deadline = Instant::now() + limit;
+        // A server that was started just now has not contacted the other cluster yet.
+        while let Some(reason) = decide_all(&directory, &databases, decision, limit).await? {
+            if Instant::now() + RETRY_INTERVAL > deadline {
+                return Err(reason);
+            }
+            sleep(RETRY_INTERVAL).await;
         }
         Ok(ExitCode::SUCCESS)
     })
+}
+
+/// Decides for each database that waits for it. If none does, returns the reason.
+async fn decide_all(
+    directory: &Path,
+    databases: &[IcDatabase],
+    decision: Decision,
+    limit: Duration,
+) -> anyhow::Result<Option<anyhow::Error>> {
+    let (mut has_decided, mut has_undone, mut failure) = (false, false, None);
+    for &database in databases {
+        let name = database.database();
+        let waiting = run_control_command(directory, database, OTHER_SERVERS, limit).await;
+        if decision == Decision::KeepThis {
+            let time = if waiting.is_ok() {
+                limit + DECISION_TIME
+            } else {
+                limit
+            };
+            match run_control_command(directory, database, UNDO_RECOVERY, time).await {
+                Ok(report) if !report.trim().is_empty() => {
+                    program::print(&format!("{name}: {report}"));
+                    has_undone = true;
+                    continue;
+                }
+                // A server of 0.4.0 lacks the command.
+                Err(error) if waiting.is_ok() && !error.is::<NotWaiting>() => return Err(error),
+                _ => {}
+            }
+        }
+        let undecided = match waiting {
+            Ok(reply) => parse_reply(database, &reply)?,
+            Err(error) => {
+                failure = Some(error);
+                continue;
+            }
+        };
+        let report = match decision {
+            Decision::KeepThis => keep_this(directory, &undecided, limit).await,
+            Decision::JoinOther => join_other(directory, database, limit)
+                .await
+                .map(|saved| joined(database, &saved)),
+        };
+        program::print(&report.context(name)?);
+        record_decision(&undecided, decision).await;
+        has_decided = true;
+    }
+    if has_undone {
+        program::print(AFTER_UNDO);
+    }
+    Ok(failure.filter(|_| !has_decided && !has_undone))
 }
 
 /// Adds the decision to the events of the other cluster, which this server joins.
@@ -75,34 +137,11 @@ async fn record_decision(undecided: &UndecidedDatabase, decision: Decision) {
         Decision::JoinOther => format!("made a server with other data join, for {name}"),
     };
     let servers = undecided.servers.clone();
-    if let Ok(servers) =
-        ServerAddresses::from_addresses(servers, &undecided.keys, &Environment::of_process())
+    if !servers.is_empty()
+        && let Ok(servers) =
+            ServerAddresses::from_addresses(servers, &undecided.keys, &Environment::of_process())
     {
         record(&servers, &event).await;
-    }
-}
-
-/// Returns the databases that wait for a decision. Waits until there is one, as a server that was started just now has
-/// not contacted the other cluster yet.
-async fn wait_for_undecided(
-    directory: &Path,
-    databases: &[IcDatabase],
-    limit: Duration,
-) -> anyhow::Result<Vec<UndecidedDatabase>> {
-    let deadline = Instant::now() + limit;
-    loop {
-        let (mut undecided, mut failure) = (Vec::new(), None);
-        for database in databases {
-            match run_control_command(directory, *database, OTHER_SERVERS, limit).await {
-                Ok(reply) => undecided.push(parse_reply(*database, &reply)?),
-                Err(error) => failure = Some(error),
-            }
-        }
-        match failure {
-            _ if !undecided.is_empty() => return Ok(undecided),
-            Some(error) if Instant::now() + RETRY_INTERVAL > deadline => return Err(error),
-            _ => sleep(RETRY_INTERVAL).await,
-        }
     }
 }
 
@@ -112,7 +151,7 @@ fn parse_reply(database: IcDatabase, reply: &str) -> anyhow::Result<UndecidedDat
     let (Some(file), Some(servers)) = (lines.next(), lines.next()) else {
         bail!("{}: incomplete reply of the server", database.database());
     };
-    let servers = servers.split(',').map(str::parse);
+    let servers = servers.split_terminator(',').map(str::parse);
     Ok(UndecidedDatabase {
         database,
         file: file.into(),
@@ -131,7 +170,7 @@ async fn join_other(
     database: IcDatabase,
     limit: Duration,
 ) -> anyhow::Result<PathBuf> {
-    let reply = run_control_command(directory, database, JOIN_OTHER, limit).await?;
+    let reply = run_control_command(directory, database, JOIN_OTHER, limit + DECISION_TIME).await?;
     // Replies on the control socket end with a newline.
     Ok(reply.trim_end_matches('\n').into())
 }
@@ -143,6 +182,10 @@ async fn keep_this(
     limit: Duration,
 ) -> anyhow::Result<String> {
     let UndecidedDatabase { database, file, .. } = undecided;
+    ensure!(
+        !undecided.servers.is_empty(),
+        "nothing was changed: the server knows no node of the other cluster yet; repeat the command"
+    );
     let at = |servers| {
         ServerAddresses::from_addresses(servers, &undecided.keys, &Environment::of_process())
     };
@@ -209,10 +252,16 @@ fn joined(database: IcDatabase, renamed: &Path) -> String {
     )
 }
 
-/// Reads the file of this machine's server as a backup.
+/// Reads the file of this machine's server as a backup. Later connections come from its member's address, by which the
+/// other cluster's guard knows this node.
 fn read_file(database: IcDatabase, path: &Path) -> anyhow::Result<BackupFile> {
     let inspected = inspect(path, &|_| {});
     let inspected = inspected.map_err(|problem| anyhow!("{}: {problem}", path.display()))?;
+    if let Some(member) = &inspected.member
+        && let Some(own) = Host::of_address(&member.header.identity.local_address)
+    {
+        source::share(own);
+    }
     let version = inspected.version;
     Ok(BackupFile {
         database,
@@ -235,10 +284,7 @@ async fn run_control_command(
     let reply = match timeout(limit, call).await {
         Ok(Ok(reply)) => reply,
         Ok(Err(CallError::Rejected(why))) if why.contains("is not a valid command") => {
-            bail!(
-                "{}: this server is not waiting for a decision",
-                database.database()
-            )
+            return Err(NotWaiting(database.database()).into());
         }
         Ok(Err(error)) => bail!("{}: {error}", socket.display()),
         Err(_) => bail!(

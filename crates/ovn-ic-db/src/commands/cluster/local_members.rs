@@ -19,7 +19,7 @@ use ovsdb_net::address::{Address, Host};
 use ovsdb_net::client::CallError;
 use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
-use ovsdb_raft::status::{MemberStatus, ServerStatus};
+use ovsdb_raft::status::{MemberState, MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseStatus};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -203,6 +203,26 @@ impl LocalMembers {
             let seconds = self.limit.as_secs();
             Err(CallError::Rejected(format!("no answer within {seconds} s")))
         })
+    }
+}
+
+/// Checks that this machine's member can change its cluster.
+///
+/// # Errors
+/// If it knows no leader, which says nothing about the other members.
+pub fn check_has_leader(status: &MemberStatus) -> anyhow::Result<()> {
+    match status.state {
+        MemberState::Left => bail!(
+            "this node was already removed from its cluster; to change the cluster, run the command on a member"
+        ),
+        _ if status.leader.is_some() => Ok(()),
+        MemberState::Joining => {
+            bail!("this node has not joined a cluster; run the command on a member")
+        }
+        _ => bail!(
+            "this node reaches no quorum, but the others may have one; run the command on another node. If it fails on \
+             all nodes, see `ovn-ic-db doctor`"
+        ),
     }
 }
 

@@ -12,7 +12,7 @@ use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
 
-use super::local_members::{LocalMembers, canonical, find_member};
+use super::local_members::{LocalMembers, canonical, check_has_leader, find_member};
 use super::permissions;
 use super::{print_step, quorum};
 use crate::command_line::RemoveMemberFlags;
@@ -144,7 +144,10 @@ async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> any
         }
     }
     if revoked.is_empty() {
-        for (_, status) in &all {
+        for (database, status) in &all {
+            if status.servers.is_empty() || status.state == MemberState::Left {
+                check_has_leader(status).context(database.database())?;
+            }
             find_member(status, &flags.host)?;
         }
         bail!("{host} has joined just now; repeat the command");
@@ -191,11 +194,7 @@ async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result
 
 /// Checks that the cluster can be changed.
 fn check(status: &MemberStatus) -> anyhow::Result<()> {
-    if status.leader.is_none() {
-        bail!(
-            "no quorum, so members cannot be removed; start the others, or if they are lost permanently, run ovn-ic-db cluster recover"
-        );
-    }
+    check_has_leader(status)?;
     if status.servers.len() == 1 {
         bail!("this is the only member, which cannot be removed");
     }

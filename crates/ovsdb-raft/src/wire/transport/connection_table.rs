@@ -151,21 +151,21 @@ impl ConnectionTable {
     }
 
     /// Repeats the hello_request to ovn-ic-db servers that are not members, as its announcement can determine which
-    /// cluster they join.
-    pub(super) fn resend_hello_to_nonmembers(&mut self) {
+    /// cluster they join. With `to_members`, the members that run ovn-ic-db get it too.
+    pub(super) fn resend_hello(&mut self, to_members: bool) {
         let ConnectionTable {
             local,
             connections,
             members,
             ..
         } = self;
-        let nonmembers = connections.values_mut().filter(|connection| {
+        let receivers = connections.values_mut().filter(|connection| {
             let is_member = connection
                 .server
                 .is_some_and(|id| members.contains_key(&id));
-            connection.hello_sent && connection.has_extensions() && !is_member
+            connection.hello_sent && connection.has_extensions() && (to_members || !is_member)
         });
-        for connection in nonmembers {
+        for connection in receivers {
             connection.hello_sent = false;
             connection.send_hello(local);
         }

@@ -169,7 +169,12 @@ impl PeerConnections {
     pub fn set_announcement(&self, announcement: Announcement) {
         let mut state = self.shared.state.lock();
         state.local.announcement = announcement;
-        state.resend_hello_to_nonmembers();
+        state.resend_hello(false);
+    }
+
+    /// Sends the announcement to all connected ovn-ic-db servers, including the members.
+    pub fn repeat_announcement(&self) {
+        self.shared.state.lock().resend_hello(true);
     }
 
     /// Sets the inactivity probe interval. `ovsdb-server` uses the election timer plus one second.

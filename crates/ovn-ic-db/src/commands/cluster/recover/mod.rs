@@ -1,5 +1,6 @@
 //! `ovn-ic-db cluster recover`: creates a new cluster from the files of one server of a lost cluster.
 
+mod old_cluster;
 mod recovery_plan;
 
 use std::io::{BufRead, IsTerminal, Write};
@@ -9,21 +10,36 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context, bail};
+use futures_util::future::try_join_all;
 use ic_client::exit;
 use ic_files::backup_name;
 use ic_files::inspection::{Recovered, recover};
+use ic_node::hold;
+use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::{Environment, SettingError, Settings};
+use ovsdb::Uuid;
 use ovsdb_daemon::program;
 use ovsdb_file::{Disk, FileSystem, Lock, sync_parent_dir};
 use ovsdb_raft::file::ClusterFile;
+use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 
 use crate::command_line::{DatabaseFilter, RecoverFlags};
 use crate::progress::Progress;
+use old_cluster::OldCluster;
 use recovery_plan::RecoveryPlan;
 
 /// The part of a saved file's name that says why the file was saved: `FILE.old-cluster-DATE`.
 const BACKUP_REASON: &str = "old-cluster";
+
+/// A locked file, and what is to become of it.
+struct Recovery<'a> {
+    path: &'a Path,
+    lock: Lock,
+    plan: RecoveryPlan,
+    /// `None` if there are no members to ask.
+    old: Option<OldCluster>,
+}
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &RecoverFlags) -> Result<ExitCode, ExitCode> {
@@ -49,19 +65,82 @@ fn create_clusters(flags: &RecoverFlags) -> anyhow::Result<()> {
         if path.is_dir() {
             bail!("{}: is a directory; name it with --db-dir", path.display());
         }
+        let last_transaction = last_standalone_transaction(path);
         let (lock, recovered) = lock_and_read(path)?;
-        let plan = RecoveryPlan::new(&recovered, flags.local_address.as_deref(), now)
+        let mut plan = RecoveryPlan::new(&recovered, flags.local_address.as_deref(), now)
             .with_context(|| path.display().to_string())?;
-        program::print(&format!("{}: {}\n", path.display(), plan.description));
-        prepared.push((lock, plan));
+        plan.transactions.extend(last_transaction);
+        let old = OldCluster::of(&recovered.file)?;
+        prepared.push(Recovery {
+            path,
+            lock,
+            plan,
+            old,
+        });
     }
-    if !flags.yes && !is_confirmed()? {
-        bail!("nothing was changed");
+    for (Recovery { path, plan, .. }, effects) in prepared.iter().zip(check(&prepared, flags)?) {
+        program::print(&format!(
+            "{}: {}\n{effects}",
+            path.display(),
+            plan.description
+        ));
     }
-    for (lock, plan) in prepared {
+    if !flags.yes {
+        if !is_confirmed()? {
+            bail!("nothing was changed");
+        }
+        // The members may have returned while the prompt waited.
+        check(&prepared, flags)?;
+    }
+    for Recovery {
+        path, lock, plan, ..
+    } in prepared
+    {
+        store_transactions(path, &plan);
         replace(lock, &plan, now)?;
     }
     Ok(())
+}
+
+/// Runs [`OldCluster::check`] for all files at once, so that silent members cost one timeout.
+fn check(prepared: &[Recovery<'_>], flags: &RecoverFlags) -> anyhow::Result<Vec<String>> {
+    let address = flags.local_address.as_deref();
+    let checks = prepared.iter().map(|recovery| async move {
+        match &recovery.old {
+            Some(old) => old.check(recovery.path, address, flags.force).await,
+            None => Ok(String::new()),
+        }
+    });
+    program::block_on(try_join_all(checks))?
+}
+
+/// Returns whether a server would use this file as its northbound database. A copy under another name may be in the
+/// directory of a running server.
+fn is_northbound_file(path: &Path) -> bool {
+    path.ends_with(Directories::database_name(IcDatabase::Northbound))
+}
+
+/// Returns the last transaction ID of an intact standalone northbound file, which only a server's replay derives.
+fn last_standalone_transaction(path: &Path) -> Option<Uuid> {
+    if !is_northbound_file(path) || !path.exists() {
+        return None;
+    }
+    let (policy, ids) = (BadRecordPolicy::None, TransactionIds::Derived);
+    let file = DatabaseFile::open_with(Arc::new(Disk), path, policy, ids).ok()?;
+    Some(file.version().id())
+}
+
+/// Exempts the zones that have seen nothing newer from the hold. A failure only delays them.
+fn store_transactions(path: &Path, plan: &RecoveryPlan) {
+    if let Some(mark) = &plan.mark
+        && is_northbound_file(path)
+        && let Err(error) = hold::store_known_transactions(path, mark, &plan.transactions)
+    {
+        let warning = format!(
+            "warning: all zones are held back at first, as the transaction IDs cannot be saved: {error:#}"
+        );
+        program::fail(&warning, ExitCode::SUCCESS);
+    }
 }
 
 /// Returns the files that the flags select.
@@ -96,7 +175,7 @@ fn lock_and_read(path: &Path) -> anyhow::Result<(Lock, Recovered)> {
 }
 
 fn is_confirmed() -> anyhow::Result<bool> {
-    print!("Type \"yes\" to replace the old cluster permanently: ");
+    print!("Type \"yes\" to replace the old cluster: ");
     std::io::stdout().flush()?;
     let mut line = String::new();
     std::io::stdin().lock().read_line(&mut line)?;

@@ -5,18 +5,24 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use ic_bootstrap::lineage;
+use ic_files::empty_mark;
 use ic_files::inspection::{Recovered, TransactionFacts};
 use ic_protocol::added_nodes::AddedNodes;
 use ic_settings::NEW_CLUSTER_TIMER;
 use ovsdb::Uuid;
 use ovsdb_net::address::Host;
+use ovsdb_raft::entry::Payload;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
-use ovsdb_raft::file::{FileMembership, NewClusterSpec, NewLogFile, Position, Replayed};
+use ovsdb_raft::file::{FileMembership, LogStart, NewClusterSpec, NewLogFile, Position, Replayed};
 
 /// Number of log indexes between the end of the old log and the start of the new one. Clients remember the highest
 /// index that they have seen, and disconnect from a server below it as outdated. The lost servers may have had more
 /// entries than the surviving one.
 const INDEX_GAP: u64 = 1_000_000;
+
+const HOLD_WARNING: &str = "\n  Zones that have seen newer data are held back: do not restart their ovn-ic, and see `ovn-ic-db doctor`.\
+    \n  WARNING: zones of OVN 26.03 or later do not show which transit switches they need, so their hold ends after a \
+    minute or less. Add any newer switch as soon as the server has started, or they delete their ports on it.";
 
 /// The first file of a new cluster, not yet written.
 #[derive(Debug)]
@@ -25,6 +31,10 @@ pub struct RecoveryPlan {
     pub file: NewLogFile,
     /// What is recovered and what is lost, for the person who has to confirm it.
     pub description: String,
+    /// The value of the hold's mark, or `None` for a southbound database.
+    pub mark: Option<String>,
+    /// The IDs of the recovered transactions, oldest first.
+    pub transactions: Vec<Uuid>,
 }
 
 impl RecoveryPlan {
@@ -96,11 +106,35 @@ impl RecoveryPlan {
             comment: Some("recovered from the file of one server".to_owned()),
             start_after,
         };
+        // The raised index defeats the zones' own check for stale data, so the hold has to protect them.
+        let marked = empty_mark::added_after_recovery(version)?;
+        let mark = empty_mark::value(&marked).map(str::to_owned);
+        if mark.is_some() {
+            description.push_str(HOLD_WARNING);
+        }
         Ok(RecoveryPlan {
-            file: NewLogFile::new_cluster(spec, version)?,
+            file: NewLogFile::new_cluster(spec, &marked)?,
             description,
+            mark,
+            transactions: file.member.iter().flat_map(transactions).collect(),
         })
     }
+}
+
+/// Returns the transaction IDs of a member's snapshot and entries.
+fn transactions(member: &Replayed) -> impl Iterator<Item = Uuid> {
+    let snapshot = match &member.header.origin {
+        LogStart::Snapshot(snapshot) => Some(snapshot.meta.eid),
+        LogStart::Joining { .. } => None,
+    };
+    let entries = member
+        .entries
+        .iter()
+        .filter_map(|entry| match &entry.payload {
+            Payload::Data { eid, .. } => Some(*eid),
+            _ => None,
+        });
+    snapshot.into_iter().chain(entries)
 }
 
 /// Describes what is recovered from a cluster member's file, and which servers are lost.
@@ -139,8 +173,5 @@ fn describe_member(member: &Replayed, rows: usize, last_transaction: &Transactio
     for (server, address) in servers.filter(|(server, _)| **server != identity.server_id) {
         let _ = write!(text, "\n    {server} at {address}");
     }
-    text.push_str(
-        "\n  If they return, they stop serving as soon as they reach the new cluster, unless they run a version before 0.4.0. To let them join it, move their database files away.",
-    );
     text
 }

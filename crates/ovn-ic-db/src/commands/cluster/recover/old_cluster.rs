@@ -1,0 +1,256 @@
+//! Asks the other members of a file's cluster whether it still has a quorum, because a recovery would stop them.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::bail;
+use futures_util::future::join_all;
+use ic_bootstrap::NodeNames;
+use ic_bootstrap::lineage::replaces;
+use ic_files::inspection::Inspected;
+use ic_protocol::membership_query::{Membership, is_unreachable, query_membership};
+use ic_schemas::IcDatabase;
+use ic_settings::tls_rows::TlsConfig;
+use ic_settings::{Environment, KeyFlags};
+use ovsdb::Uuid;
+use ovsdb_daemon::settings::{Sources, hosts};
+use ovsdb_net::address::{Address, Host, Transport};
+use ovsdb_net::client::{Client, keys, source};
+use ovsdb_net::names;
+use ovsdb_net::tls::Tls;
+use ovsdb_util::text::{line, shell_word};
+use tokio::time::{Instant, sleep, timeout};
+
+/// Time for a node to reply. A slower one counts as having no quorum.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for the members' names to resolve. Otherwise they are compared by their spelling.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for which members that are enough for a quorum are asked again, as they may be electing a leader.
+const ELECTION_TIME: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A node's membership, if it has one, or why it could not be asked.
+type Answer = Result<Option<Membership>, String>;
+
+/// The cluster that a recovery replaces.
+pub struct OldCluster {
+    database: IcDatabase,
+    id: Uuid,
+    /// The host of the file's own member.
+    own: Host,
+    /// The Raft addresses of all members, including the file's own.
+    members: Vec<Address>,
+    /// The nodes to ask. They include `NODE_IPS`, as an old or damaged file may lack members.
+    others: BTreeSet<Host>,
+    client_port: u16,
+}
+
+impl OldCluster {
+    /// Returns the cluster of a file, or `None` unless it is an interconnection database's cluster on a network. Sets
+    /// the keys and the source address that the file's server would use. Blocks.
+    ///
+    /// # Errors
+    /// If a variable is invalid.
+    pub fn of(file: &Inspected) -> anyhow::Result<Option<OldCluster>> {
+        let Some((member, version)) = file.member.as_ref().zip(file.version.as_ref()) else {
+            return Ok(None);
+        };
+        let identity = &member.header.identity;
+        let database = IcDatabase::BOTH
+            .into_iter()
+            .find(|it| it.database() == identity.name);
+        let own = Host::of_address(&identity.local_address);
+        let (Some(database), Some(id), Some(own)) = (database, identity.cluster_id, own) else {
+            return Ok(None);
+        };
+        let environment = &Environment::of_process();
+        let sources = Sources { environment };
+        let variable = match database {
+            IcDatabase::Northbound => "OVN_IC_DB_NB_PORT",
+            IcDatabase::Southbound => "OVN_IC_DB_SB_PORT",
+        };
+        let client_port = sources.port(variable, &None, variable, database.default_port())?;
+
+        let files = ic_settings::key_files(&KeyFlags::default(), environment)?;
+        let of_settings = Tls::load(files).ok();
+        let of_rows = TlsConfig::read(database, version.clone()).load_keys().ok();
+        // The shell may lack `ENABLE_SSL`, so the keys are tried even without it.
+        let tls = if ic_settings::tls_enabled(environment)? {
+            of_settings.or(of_rows)
+        } else {
+            of_rows.or(of_settings)
+        };
+        if let Some(tls) = tls {
+            keys::share_for_port(client_port, tls.into());
+            // The TLS library seeds its random generator on first use, which takes seconds on a busy host. During a
+            // handshake, that time would make healthy members look silent.
+            drop(rcgen::KeyPair::generate());
+        }
+        source::share(own.clone());
+
+        let servers = member.servers().into_iter().flat_map(|it| it.values());
+        let addresses: BTreeSet<&String> = servers.chain([&identity.local_address]).collect();
+        let members: Vec<Address> = addresses.iter().filter_map(|it| it.parse().ok()).collect();
+        let listed = sources
+            .variable("NODE_IPS")?
+            .map(|it| hosts(&it))
+            .transpose()?;
+        let others = members.iter().filter_map(Address::host).cloned();
+        let others = others.chain(listed.unwrap_or_default());
+        Ok(Some(OldCluster {
+            database,
+            id,
+            others: others.filter(|it| *it != own).collect(),
+            own,
+            members,
+            client_port,
+        }))
+    }
+
+    /// Returns the lines that say what a recovery of `path` at `new_address` does to the other members.
+    ///
+    /// # Errors
+    /// If one of them has a quorum, unless `force` is set.
+    pub async fn check(
+        &self,
+        path: &Path,
+        new_address: Option<&str>,
+        force: bool,
+    ) -> anyhow::Result<String> {
+        if let Some(address) = new_address
+            && self.is_outside(&address.parse()?).await
+        {
+            return Ok(format!(
+                "  {address} is outside the old cluster, whose members keep serving if they have a quorum.\n"
+            ));
+        }
+        let answers = if force {
+            let skipped = |node| (node, Err("skipped by --force".to_owned()));
+            self.others.iter().map(skipped).collect()
+        } else {
+            self.ask_others().await
+        };
+        let serving = answers
+            .iter()
+            .filter(|(_, it)| self.has_quorum(it) == Some(true));
+        let serving: Vec<Host> = serving.map(|(node, _)| (*node).clone()).collect();
+        if !serving.is_empty() {
+            let file = shell_word(path);
+            bail!(
+                "{}: nothing was changed: its cluster still serves with a quorum on {}, and a recovery would stop it.\n  \
+                 To rejoin, start this server, and it catches up. If it does not, stop it, run `mv {file} {file}.old` here \
+                 and `ovn-ic-db cluster add {}` on a member, and start it with the settings that this prints.\n  \
+                 If only the other database has lost its quorum, select that one with --only. To replace the cluster \
+                 anyway and lose its newer data, add --force.",
+                path.display(),
+                NodeNames(&serving),
+                self.own
+            );
+        }
+        Ok(self.describe(&answers))
+    }
+
+    /// Returns whether a server at this address is not taken for a member.
+    async fn is_outside(&self, new: &Address) -> bool {
+        let Some(host) = new.host() else {
+            return true;
+        };
+        let all = self.members.iter().filter_map(Address::host).chain([host]);
+        names::resolve_all(all.collect(), RESOLVE_TIMEOUT).await;
+        if !self.has_member_on(host) {
+            return true;
+        }
+        // Members recognize each other by the host, so another port helps only beside that host's running member.
+        !self.members.iter().any(|it| names::is_same_socket(it, new))
+            && self.has_quorum(&self.ask(host).await).is_some()
+    }
+
+    fn has_member_on(&self, node: &Host) -> bool {
+        let mut hosts = self.members.iter().filter_map(Address::host);
+        hosts.any(|host| names::is_same_host(host, node))
+    }
+
+    /// Returns whether a node has a quorum, or `None` unless it has answered as a member of this cluster.
+    fn has_quorum(&self, answer: &Answer) -> Option<bool> {
+        let membership = (*answer.as_ref().ok()?)?;
+        (membership.cluster == self.id).then_some(membership.connected)
+    }
+
+    async fn ask_others(&self) -> Vec<(&Host, Answer)> {
+        let deadline = Instant::now() + ELECTION_TIME;
+        loop {
+            let answers = join_all(self.others.iter().map(|node| self.ask(node))).await;
+            let running: Vec<bool> = answers
+                .iter()
+                .filter_map(|it| self.has_quorum(it))
+                .collect();
+            let may_elect = running.len() * 2 > self.members.len() && !running.contains(&true);
+            if !may_elect || deadline <= Instant::now() {
+                return self.others.iter().zip(answers).collect();
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Asks with TLS first. A reply without it is good enough, as it can only prevent a change.
+    async fn ask(&self, node: &Host) -> Answer {
+        let query = async |transport| {
+            let (host, port) = (node.clone(), self.client_port);
+            let client = Client::connect(&Address::Network {
+                transport,
+                host,
+                port,
+            })
+            .await?;
+            query_membership(client, self.database.database()).await
+        };
+        let asking = async {
+            if keys::of_port(self.client_port).is_none() {
+                return query(Transport::Tcp).await;
+            }
+            match query(Transport::Ssl).await {
+                Err(error) if !is_unreachable(&error) => query(Transport::Tcp).await.or(Err(error)),
+                result => result,
+            }
+        };
+        let result = match timeout(REPLY_TIMEOUT, asking).await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(_) => Err(format!("no answer within {} s", REPLY_TIMEOUT.as_secs())),
+        };
+        result.map_err(|why| format!("port {}: {why}", self.client_port))
+    }
+
+    fn describe(&self, answers: &[(&Host, Answer)]) -> String {
+        let (mut stopping, mut rivals) = (String::new(), String::new());
+        for (node, answer) in answers {
+            let _ = match answer {
+                Err(why) if self.has_member_on(node) => {
+                    writeln!(stopping, "    {node}: could not be asked ({})", line(why))
+                }
+                Ok(Some(other)) if other.cluster == self.id => {
+                    writeln!(
+                        stopping,
+                        "    {node}: runs, but does not serve with a quorum"
+                    )
+                }
+                Ok(Some(other)) if replaces(other.cluster, self.id) => writeln!(
+                    rivals,
+                    "  WARNING: {node} has recovered this cluster already, and this recovery makes a second one. To join \
+                     that node instead, move the file here away, and start the server."
+                ),
+                _ => Ok(()),
+            };
+        }
+        if stopping.is_empty() {
+            return rivals;
+        }
+        format!(
+            "  WARNING: these members will stop serving if they are still running, or when they return:\n{stopping}  \
+             Run `ovn-ic-db status` on them before you start this server. They keep serving if they have removed this \
+             node, or run ovsdb-server or a version before 0.4.0. To let them join the new cluster, move their database \
+             files away.\n{rivals}"
+        )
+    }
+}

@@ -1,0 +1,195 @@
+//! Tests of what `cluster recover` does to the other members, and of the ways back.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use test_harness::cluster::{Cluster, STEADY_TIMER};
+use test_harness::keys::{create_pki, tls_variables};
+use test_harness::wait::eventually;
+use test_harness::world::Side;
+
+use crate::cluster_add::start as start_guarded;
+use crate::cluster_commands::start_three;
+
+const RECOVER: &str = "cluster recover --yes";
+const REPLACED: &str = "has replaced cluster";
+
+/// Waits until both members of a node report an issue with these words.
+fn wait_for_issue(cluster: &Cluster, node: usize, words: &str) -> Result<()> {
+    Side::BOTH.into_iter().try_for_each(|side| {
+        eventually(|| {
+            let issues = cluster.troubles(node, side)?.concat();
+            ensure!(issues.contains(words), "node {node}: {issues}");
+            Ok(())
+        })
+    })
+}
+
+/// Recovers node 2 while the others serve. It lacks their switch `blue`.
+fn force_recovery(cluster: &mut Cluster) -> Result<()> {
+    cluster.node_mut(2).stop()?;
+    eventually(|| match cluster.node(0).switches()? {
+        names if names.contains("blue") => Ok(()),
+        _ => cluster.node(0).add_switch("blue"),
+    })?;
+    cluster.expect(2, &format!("{RECOVER} --force"), 0, "will stop serving")?;
+    cluster.node_mut(2).launch()
+}
+
+fn wait_until_all_have_blue(cluster: &Cluster) -> Result<()> {
+    cluster.wait_for_members(&[0, 1, 2])?;
+    (0..3).try_for_each(|node| {
+        cluster.wait(node, "health", 0, "healthy")?;
+        eventually(|| {
+            ensure!(cluster.node(node).switches()?.contains("blue"));
+            Ok(())
+        })
+    })
+}
+
+fn has_mark(cluster: &Cluster, node: usize) -> Result<bool> {
+    let mut files = fs::read_dir(cluster.node(node).path("db"))?.flatten();
+    Ok(files.any(|it| it.file_name().to_string_lossy().contains(".replaced-")))
+}
+
+#[test]
+fn recovery_is_refused_only_while_it_would_stop_a_quorum() -> Result<()> {
+    let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
+    cluster.node_mut(2).stop()?;
+    let file = cluster.node(2).file("nb");
+    let before = fs::read(&file)?;
+    // Members that stall for seconds count as silent, so each attempt starts from the original file.
+    let refusal = eventually(|| {
+        fs::write(&file, &before)?;
+        cluster.expect(
+            2,
+            &format!("{RECOVER} --only=nb"),
+            1,
+            "still serves with a quorum",
+        )
+    })?;
+    ensure!(fs::read(&file)? == before);
+
+    let copy = cluster.node(2).path("drill.db");
+    fs::write(&copy, &before)?;
+    let drill = format!("{RECOVER} --local-address=tcp:@3:6647 {}", copy.display());
+    cluster.expect(2, &drill, 0, "outside the old cluster")?;
+
+    // The northbound member takes the printed way back, and the southbound one just starts.
+    let command = |position| refusal.split('`').nth(position).context("no command");
+    ensure!(cluster.node(2).cli().shell(command(1)?)?.0 == 0);
+    cluster.wait(0, command(3)?.trim_start_matches("ovn-ic-db "), 0, "")?;
+    cluster.node_mut(2).launch()?;
+    cluster.wait_for_members(&[0, 1, 2])?;
+
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    cluster.node_mut(0).launch()?;
+    cluster.wait(0, "cluster add @3", 1, "run the command on another node")?;
+    cluster.expect(2, RECOVER, 0, "@1: could not be asked")?;
+    Ok(())
+}
+
+#[test]
+fn recovery_is_undone_when_the_new_cluster_is_gone() -> Result<()> {
+    let mut cluster = start_three(None)?;
+    force_recovery(&mut cluster)?;
+    (0..2).try_for_each(|node| wait_for_issue(&cluster, node, REPLACED))?;
+    cluster.node_mut(2).kill9();
+    cluster.node_mut(2).lose_disk()?;
+    // Node 0 then has only its mark, while node 1 still remembers the new cluster.
+    cluster.node_mut(0).stop()?;
+    cluster.node_mut(0).launch()?;
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    cluster.node_mut(2).launch()?;
+    eventually(|| {
+        ensure!((0..2).any(|node| cluster.node(node).said().contains("not added")));
+        Ok(())
+    })?;
+    for node in 0..2 {
+        cluster.expect(node, "cluster join-other", 1, "no other cluster answers")?;
+    }
+    cluster.expect(0, "cluster keep-this", 0, "the recovery is undone")?;
+    wait_until_all_have_blue(&cluster)?;
+    ensure!(!has_mark(&cluster, 0)? && !has_mark(&cluster, 1)?);
+    cluster.expect(1, "cluster keep-this", 0, "undone already")?;
+    Ok(())
+}
+
+#[test]
+fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
+    let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
+    force_recovery(&mut cluster)?;
+    (0..2).try_for_each(|node| wait_for_issue(&cluster, node, REPLACED))?;
+    // These shells lack the variables of their nodes.
+    cluster
+        .node(0)
+        .cli()
+        .expect("cluster keep-this", 0, "joining the other cluster")?;
+    cluster
+        .node(1)
+        .cli()
+        .expect("cluster join-other", 0, "joining the other cluster")?;
+    wait_until_all_have_blue(&cluster)
+}
+
+#[test]
+fn removed_node_replaces_no_cluster() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    cluster.node(2).add_switch("red")?;
+    cluster.expect(2, "cluster remove --force @2", 0, "")?;
+    cluster.wait(2, "cluster remove @2", 1, "already removed")?;
+    force_recovery(&mut cluster)?;
+    cluster.wait(2, "health", 1, "has the majority of the nodes, but")?;
+    cluster.wait(0, "health", 0, "healthy")?;
+    eventually(|| {
+        cluster
+            .node(2)
+            .cli()
+            .run("cluster join-other --timeout=1")?;
+        cluster.expect(0, "cluster members", 0, "Quorum: 3 of 3")
+    })?;
+    wait_until_all_have_blue(&cluster)?;
+    ensure!(!has_mark(&cluster, 0)? && !has_mark(&cluster, 1)?);
+    Ok(())
+}
+
+#[test]
+fn successor_without_tls_stops_only_members_that_allow_plaintext() -> Result<()> {
+    let keys = tempfile::tempdir()?;
+    create_pki(keys.path())?;
+    let mut cluster = start_three(None)?;
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    cluster.expect(2, RECOVER, 0, "")?;
+    cluster.node_mut(2).launch()?;
+    cluster.wait(2, "health", 0, "healthy")?;
+    for (number, plaintext) in [(0, "refuse"), (1, "allow")] {
+        let node = cluster.node_mut(number);
+        for (name, value) in tls_variables(keys.path()) {
+            node.set_variable(&name, &value);
+        }
+        node.set_variable("OVN_IC_DB_PLAINTEXT", plaintext);
+        node.launch()?;
+    }
+    wait_for_issue(&cluster, 1, REPLACED)?;
+    cluster.node_mut(0).wait_for_log("nb", "quorum available")?;
+    ensure!(!has_mark(&cluster, 0)?);
+    Ok(())
+}
+
+#[test]
+fn node_that_the_guard_rejects_advises_no_recovery() -> Result<()> {
+    let (_keys, mut cluster) = start_guarded(&[0, 1], Some(STEADY_TIMER))?;
+    cluster.wait(0, "cluster add @2", 0, "")?;
+    cluster.launch_with(2, "NODE_IPS=@0,@1,@2 LOCAL_IP=@2")?;
+    cluster.wait_for_members(&[0, 1, 2])?;
+    cluster.node_mut(2).kill9();
+    cluster.wait(0, "cluster remove @2", 0, "")?;
+    cluster.node_mut(2).launch()?;
+    let said = cluster.wait_shown(2, "doctor", "ovn-ic-db cluster add")?;
+    ensure!(
+        said.contains("rejected") && !said.contains("recover"),
+        "{said}"
+    );
+    cluster.wait(0, "cluster add @2", 0, "")?;
+    cluster.wait_for_members(&[0, 1, 2])
+}
