@@ -114,6 +114,19 @@ fn second_cluster_gives_way_or_waits_for_an_administrator() {
 }
 
 #[test]
+fn no_minority_stops_a_majority_that_serves() {
+    let tally = check_range("minority", 0..4);
+    for event in [
+        "majorities that must keep serving",
+        "recoveries on removed nodes",
+        "saved files that are put back",
+        "standalone files",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
+}
+
+#[test]
 fn cluster_with_ovsdb_server_recovers() {
     check_seeds("legacy");
 }

@@ -86,7 +86,7 @@ impl DatabaseFile {
         policy: BadRecordPolicy,
         ids: TransactionIds,
     ) -> Result<DatabaseFile, OpenError> {
-        let lock = Lock::acquire(path)?;
+        let lock = fs.lock(path)?;
         let Replayed {
             version,
             history,

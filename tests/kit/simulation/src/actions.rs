@@ -252,6 +252,10 @@ impl Cluster {
             | Action::CrashAtBackup { .. }
             | Action::Recover { .. }
             | Action::PutBackFirstFile { .. }
+            | Action::SaveFile { .. }
+            | Action::PutBackSavedFile { .. }
+            | Action::MakeStandalone { .. }
+            | Action::MustServe { .. }
             | Action::Retire { .. } => self.trace.note("skipped"),
         }
     }

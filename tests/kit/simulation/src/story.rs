@@ -157,7 +157,7 @@ pub enum Action {
     Date { seconds: i64 },
     /// Some whole nodes are disconnected from all others.
     Partition { side: Vec<usize>, time: u64 },
-    /// A whole node gets another `NODE_IPS` and `LEADER_IP` for its next start.
+    /// A whole node gets another `NODE_IPS` and `LEADER_IP` for its next start. Without nodes, it runs standalone.
     Configure {
         member: usize,
         nodes: Vec<usize>,
@@ -175,6 +175,14 @@ pub enum Action {
     Recover { member: usize },
     /// A whole node is stopped, and gets back the file that it had as the only member.
     PutBackFirstFile { member: usize },
+    /// The file of a whole node is copied.
+    SaveFile { member: usize },
+    /// A whole node is stopped, and gets that copy back.
+    PutBackSavedFile { member: usize },
+    /// A whole node is stopped, and its disk is replaced by one with a standalone database that has data.
+    MakeStandalone { member: usize },
+    /// These whole nodes are a majority, and must accept writes from now on. No later fault may hit them.
+    MustServe { side: Vec<usize> },
 }
 
 impl fmt::Display for Action {
@@ -300,6 +308,10 @@ impl fmt::Display for Action {
             Action::Retire { member } => write!(f, "{member} is shut down for good"),
             Action::Recover { member } => write!(f, "{member} recovers its cluster"),
             Action::PutBackFirstFile { member } => write!(f, "{member} gets its first file back"),
+            Action::SaveFile { member } => write!(f, "the file of {member} is saved"),
+            Action::PutBackSavedFile { member } => write!(f, "{member} gets its saved file back"),
+            Action::MakeStandalone { member } => write!(f, "{member} gets a standalone file"),
+            Action::MustServe { side } => write!(f, "{side:?} must keep accepting writes"),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Mixtures: kinds of actions and their frequencies, with the cluster settings that make their faults effective.
 
+mod minority;
 mod plots;
 mod slowness;
 mod table;

@@ -6,7 +6,7 @@ use crate::clients::TransactionKind;
 use crate::story::{Action, Step, Story};
 
 /// When the first cluster has usually formed, in milliseconds.
-const FORMED: u64 = 18_000;
+pub(super) const FORMED: u64 = 18_000;
 
 /// Adds the steps of one plot to a story.
 pub(super) fn add_second_cluster(story: &mut Story, random: &mut Random) {
@@ -35,9 +35,9 @@ pub(super) fn add_second_cluster(story: &mut Story, random: &mut Random) {
     story.steps.sort_by_key(|step| step.at);
 }
 
-struct Plot<'a> {
-    story: &'a mut Story,
-    random: &'a mut Random,
+pub(super) struct Plot<'a> {
+    pub(super) story: &'a mut Story,
+    pub(super) random: &'a mut Random,
 }
 
 impl Plot<'_> {
@@ -136,13 +136,15 @@ impl Plot<'_> {
                 },
             );
         }
+        let side = (1..self.story.members).collect();
+        self.add(2 * FORMED, Action::MustServe { side });
         let (member, down) = (0, 5_000 + self.random.below(5_000));
         self.add(2 * FORMED, Action::Restart { member, down });
         self.add(2 * FORMED + 2_000, Action::PutBackFirstFile { member });
     }
 
     /// Divides the nodes. The first side has at least one node, and at most half of them.
-    fn sides(&mut self) -> (Vec<usize>, Vec<usize>) {
+    pub(super) fn sides(&mut self) -> (Vec<usize>, Vec<usize>) {
         let count = self.story.members;
         let first = self.random.index(count);
         let mut side: Vec<usize> = (0..count).map(|node| (first + node) % count).collect();
@@ -176,7 +178,7 @@ impl Plot<'_> {
         }
     }
 
-    fn add(&mut self, at: u64, action: Action) {
+    pub(super) fn add(&mut self, at: u64, action: Action) {
         self.story.steps.push(Step { at, action });
     }
 }

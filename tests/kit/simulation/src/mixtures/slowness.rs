@@ -29,10 +29,6 @@ pub(super) fn make_slow(story: &mut Story, random: &mut Random) {
     if random.coin() {
         story.network = timer * 1000 / DELAYS_PER_TIMER;
     }
-    // A server that joins is in no node's `NODE_IPS`. A node that has lost its disk does not find it if it leads.
-    if story.bootstrap.is_some() {
-        story.steps.retain(|step| step.action != Action::Join);
-    }
     for step in &mut story.steps {
         // Slower disks need a longer story for the same number of writes and elections.
         step.at += step.at * sync / 2_000;

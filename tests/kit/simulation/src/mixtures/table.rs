@@ -1,6 +1,6 @@
 //! The ranges and the shares of actions in each mixture.
 
-use super::{Kind, Mixture, plots};
+use super::{Kind, Mixture, minority, plots};
 use crate::bootstrap::LeaderIp;
 use crate::legacy::PreVotes;
 
@@ -309,6 +309,19 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Wipe, 1),
         ],
         plot: Some(plots::add_second_cluster),
+        ..DEFAULTS
+    },
+    // Whole nodes, most of which have no fault and must keep serving.
+    Mixture {
+        name: "minority",
+        members: &[3, 3, 5],
+        bootstrap: &[Some(LeaderIp::Unset), Some(LeaderIp::First)],
+        election_timers: &[1000],
+        length: 100_000,
+        pause: 10_000,
+        max_fault: 1,
+        kinds: &[(Kind::Write, 1), (Kind::Compact, 1)],
+        plot: Some(minority::add_mishaps),
         ..DEFAULTS
     },
     // Links on which a transaction or a snapshot takes many election timers. Faults are rare, so that the leader mostly

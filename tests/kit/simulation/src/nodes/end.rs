@@ -52,11 +52,6 @@ impl Nodes {
             End::NoMajority => self.trace.count("stories that end without a majority"),
             End::NoQuorum => self.trace.count("stories that end without a quorum"),
         }
-        let mut running = self.nodes.iter().filter(|node| !node.is_retired());
-        if running.any(|node| self.cannot_find_leader(node)) {
-            self.trace
-                .count("replaced nodes that return and cannot find the leader");
-        }
         if self.nodes.iter().any(|node| self.is_rightly_out(node)) {
             self.trace.count("removed nodes that stay out");
         }
@@ -88,26 +83,13 @@ impl Nodes {
 
     fn in_service(&self) -> impl Iterator<Item = &Node> {
         let nodes = self.nodes.iter().filter(|node| !node.is_retired());
-        nodes.filter(|node| !self.cannot_find_leader(node) && !self.is_rightly_out(node))
+        nodes.filter(|node| !self.is_rightly_out(node))
     }
 
     /// Returns whether a removed node stays out, and no member has it in `NODE_IPS`.
     fn is_rightly_out(&self, node: &Node) -> bool {
         let mut members = self.nodes.iter().filter(|other| other.member().is_some());
         node.stays_out() && !members.any(|other| other.listed_nodes().contains(&node.number))
-    }
-
-    /// Returns whether a node without a member and the leader lack each other in `NODE_IPS`, as a replaced node and its
-    /// successor do. Such a node waits until another member leads: discovery asks only the nodes of its settings, and
-    /// not the leader that their replies name.
-    fn cannot_find_leader(&self, node: &Node) -> bool {
-        let lists = |one: &Node, other: &Node| one.listed_nodes().contains(&other.number);
-        let mut leaders = self.nodes.iter().filter(|other| {
-            let member = other.member();
-            member.is_some_and(|it| it.leadership().borrow().leading.is_some())
-        });
-        node.member().is_none()
-            && leaders.any(|leader| !lists(node, leader) && !lists(leader, node))
     }
 
     /// Returns the present state, or why the nodes may not stay in it.

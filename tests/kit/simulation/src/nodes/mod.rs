@@ -6,6 +6,7 @@
 mod end;
 mod host;
 mod ledger;
+mod majority;
 mod node;
 mod process;
 mod rows;
@@ -18,6 +19,7 @@ use ic_schemas::IcDatabase;
 use tokio::time::{Instant, sleep_until};
 
 use self::ledger::Ledger;
+use self::majority::SteadyMajority;
 use self::node::Node;
 use self::process::Variables;
 use self::watched_disk::CrashAtBackup;
@@ -40,6 +42,7 @@ struct Nodes {
     trace: Trace,
     /// When all faults of the network so far have ended.
     faults_end: Instant,
+    majority: Option<SteadyMajority>,
 }
 
 /// Plays a story, waits until its faults have ended, and checks how it ends.
@@ -86,6 +89,7 @@ impl Nodes {
             ledger,
             trace,
             faults_end: Instant::now(),
+            majority: None,
         }
     }
 
@@ -100,6 +104,12 @@ impl Nodes {
     fn maintain(&mut self) {
         for node in &mut self.nodes {
             node.maintain(&self.network);
+        }
+        if let Some(majority) = &mut self.majority
+            && let Err(fault) = majority.check(&self.nodes, &self.ledger)
+        {
+            self.trace.fault(fault);
+            self.majority = None;
         }
         for node in &self.nodes {
             if let Some(cluster) = self.majority_for(node) {
@@ -149,7 +159,16 @@ impl Nodes {
                 self.nodes[member].start_after(milliseconds(down));
             }
             Action::Retire { member } => self.nodes[member].retire(),
-            Action::Recover { member } => self.nodes[member].recover(),
+            Action::Recover { member } => self.recover(member),
+            Action::SaveFile { member } => self.nodes[member].save_file(),
+            Action::PutBackSavedFile { member } => self.nodes[member].put_back_saved_file(),
+            Action::MakeStandalone { member } => self.nodes[member].make_standalone(),
+            Action::MustServe { ref side } => {
+                self.majority = SteadyMajority::of(side, &self.nodes);
+                if self.majority.is_some() {
+                    self.trace.count("majorities that must keep serving");
+                }
+            }
             Action::PutBackFirstFile { member } => self.nodes[member].put_back_first_file(),
             Action::Wipe { member } => self.nodes[member].wipe(),
             Action::Configure {
@@ -164,6 +183,22 @@ impl Nodes {
             Action::Compact { member } => self.nodes[member].compact(),
             Action::Kick { member, by } => self.nodes[by].kick(member),
             _ => self.trace.note("skipped"),
+        }
+    }
+
+    /// A recovery on a member is decisive, so the command refuses it while a majority serves.
+    fn recover(&mut self, node: usize) {
+        let majority = self.majority.as_ref();
+        if majority.is_some_and(|it| it.has_member_on(node, &self.nodes)) {
+            return self.trace.note("skipped");
+        }
+        match (self.nodes[node].recover(), majority) {
+            (Some(cluster), None) => {
+                self.trace.count("recovered clusters");
+                self.ledger.recovered(cluster);
+            }
+            (Some(_), Some(_)) => self.trace.count("recoveries on removed nodes"),
+            (None, _) => {}
         }
     }
 

@@ -49,6 +49,7 @@ pub struct Node {
     first_file: Option<Vec<u8>>,
     /// Whether that file was put back.
     has_old_copy: bool,
+    saved_file: Option<Vec<u8>>,
     ledger: Arc<Ledger>,
     trace: Trace,
 }
@@ -77,6 +78,7 @@ impl Node {
             is_retired: false,
             first_file: None,
             has_old_copy: false,
+            saved_file: None,
             ledger,
             trace,
         }
@@ -196,14 +198,29 @@ impl Node {
         self.disk = empty_disk(self.seed, self.number, self.lost_disks, &self.disk_delay);
     }
 
-    /// Does what `ovn-ic-db cluster recover` does, if the node has a member's file.
-    pub fn recover(&mut self) {
+    /// Does what `ovn-ic-db cluster recover` does, if the node has a member's file. Returns the new cluster.
+    pub fn recover(&mut self) -> Option<Uuid> {
         self.crash(false);
         self.start_after(RESTART_DELAY);
-        if let Some(cluster) = rows::recover(self.disk.mount(), &database_file()) {
-            self.trace.count("recovered clusters");
-            self.ledger.recovered(cluster);
+        rows::recover(self.disk.mount(), &database_file())
+    }
+
+    pub fn save_file(&mut self) {
+        self.saved_file = self.disk.read(&database_file());
+    }
+
+    pub fn put_back_saved_file(&mut self) {
+        self.wipe();
+        if let Some(bytes) = &self.saved_file {
+            self.trace.count("saved files that are put back");
+            self.disk.put(&database_file(), bytes);
         }
+    }
+
+    pub fn make_standalone(&mut self) {
+        self.wipe();
+        self.trace.count("standalone files");
+        rows::create_standalone(self.disk.mount(), &database_file());
     }
 
     pub fn put_back_first_file(&mut self) {
@@ -255,11 +272,15 @@ impl Node {
         }
     }
 
+    /// Returns the member of this node's cluster on another node.
+    pub fn server_on(&self, node: usize) -> Option<Uuid> {
+        let mut members = self.raft()?.members().into_iter();
+        members.find_map(|(server, address)| is_on(&address, node).then_some(server))
+    }
+
     /// Removes the member on another node from this node's cluster.
     pub fn kick(&self, node: usize) {
-        let Some(raft) = self.raft() else { return };
-        let members = raft.members();
-        let Some((&server, _)) = members.iter().find(|(_, address)| is_on(address, node)) else {
+        let Some((raft, server)) = self.raft().zip(self.server_on(node)) else {
             return;
         };
         if !raft.ask_to_remove(server) {
@@ -304,6 +325,12 @@ impl Node {
 
     pub fn cluster(&self) -> Option<Uuid> {
         self.raft()?.cluster_id()
+    }
+
+    /// Returns whether the node's member reports itself as connected.
+    pub fn serves_zones(&self) -> bool {
+        self.member()
+            .is_some_and(|it| it.leadership().borrow().connected)
     }
 
     pub fn is_connected_to_majority(&self) -> bool {

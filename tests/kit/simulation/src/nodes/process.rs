@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ic_files::local_file;
+use ic_files::local_file::{self, LocalFile};
 use ic_node::member::ClusterMember;
 use ic_node::member::pending_decisions::{self, Decisions};
 use ic_settings::directories::Directories;
@@ -15,6 +15,7 @@ use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_daemon::remote_reconciler::RemoteReconciler;
 use ovsdb_daemon::tls_sources::TlsSources;
 use ovsdb_net::tls::SharedTls;
+use ovsdb_server::commit_log::InMemoryLog;
 use ovsdb_server::remotes::{DefaultOptions, RemoteManager, TcpAdmission};
 use ovsdb_server::service::Service;
 use tokio::task::JoinSet;
@@ -29,7 +30,7 @@ use crate::trace::Trace;
 
 /// The environment of a node's next process. Nodes are given by their numbers.
 pub struct Variables {
-    /// `NODE_IPS`.
+    /// `NODE_IPS`, or nothing for a standalone server.
     pub nodes: Vec<usize>,
     /// `LEADER_IP`.
     pub leader: Option<usize>,
@@ -52,6 +53,7 @@ impl Variables {
         let nodes: Vec<String> = self.nodes.iter().map(|it| ip(*it).to_string()).collect();
         let variable = |name: &str| {
             let value = match name {
+                _ if nodes.is_empty() => return None,
                 "LOCAL_IP" => ip(own).to_string(),
                 "NODE_IPS" => nodes.join(","),
                 "LEADER_IP" => ip(self.leader?).to_string(),
@@ -73,11 +75,14 @@ impl Process {
     ) -> Process {
         let (number, lifetime) = (disk.node, disk.lifetime.clone());
         let settings = variables.settings(number);
-        let cluster = settings.cluster.clone().expect("NODE_IPS");
-        let members = network.interface(number, &cluster.local_address(DATABASE), &lifetime);
+        let cluster = settings.cluster.clone();
         let client_port = SocketAddr::new(ip(number), settings.port(DATABASE));
         let clients = network.interface(number, &format!("tcp:{client_port}"), &lifetime);
         let incoming = clients.listen(&client_port.into()).expect("a free port");
+        let members = match &cluster {
+            Some(cluster) => network.interface(number, &cluster.local_address(DATABASE), &lifetime),
+            None => clients.clone(),
+        };
         let disk = Arc::new(disk);
         let host = Arc::new(SimulatedHost {
             disk: disk.clone(),
@@ -96,8 +101,20 @@ impl Process {
             context.clone(),
             host,
         );
+        let service = context.service.clone();
         let run = async move {
-            let local_file = local_file::open(disk, DATABASE, &database_file(), Some(&cluster))?;
+            let local_file = local_file::open(disk, DATABASE, &database_file(), cluster.as_ref())?;
+            let standalone = match &local_file {
+                LocalFile::Standalone(file) => Some(file.version()),
+                _ => None,
+            };
+            if cluster.is_none() {
+                // Only the other nodes' queries reach this server, so it needs no log.
+                if let Some(version) = standalone {
+                    service.add(version.clone(), Box::new(InMemoryLog));
+                }
+                return std::future::pending().await;
+            }
             anyhow::Ok(member.start(local_file).await?.await)
         };
         let own_lifetime = lifetime.clone();

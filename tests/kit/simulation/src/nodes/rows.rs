@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use ic_bootstrap::lineage;
 use ic_files::inspection::inspect_on;
-use ovsdb::Uuid;
+use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
-use ovsdb_file::FileSystem;
+use ovsdb_file::{Appender, FileSystem, Magic};
 use ovsdb_raft::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
 
 use super::DATABASE;
@@ -54,6 +54,18 @@ pub fn read_file(fs: &dyn FileSystem, path: &Path) -> Option<FileContents> {
         cluster: identity.cluster_id.filter(|_| inspected.version.is_some()),
         rows: inspected.version.as_ref().map(rows).unwrap_or_default(),
     })
+}
+
+/// Creates a standalone database with a transit switch that counts as data.
+pub fn create_standalone(fs: Arc<dyn FileSystem>, path: &Path) {
+    let schema = Schema::from_text(DATABASE.schema().as_bytes()).expect("a schema");
+    let record = serde_json::json!({TABLE: {Uuid::new_v4().to_string(): {"name": "leftover"}}});
+    let lock = fs.lock(path).expect("no process");
+    let created = Appender::create(fs, lock, Magic::Json, |writer| {
+        writer.record(|out| schema.write_json(out))?;
+        writer.record(|out| out.extend_from_slice(record.to_string().as_bytes()))
+    });
+    created.expect("a new file");
 }
 
 /// Replaces a member's file by that of a new cluster with its rows. Returns that cluster, or `None` if there is no such file.
