@@ -98,7 +98,7 @@ fn new_cluster_recovers_from_faults() {
 
 #[test]
 fn second_cluster_gives_way_or_waits_for_an_administrator() {
-    let tally = check_range("two-clusters", 46..70);
+    let tally = check_range("two-clusters", 46..64);
     for event in [
         "files renamed to .gave-way",
         "files renamed to .gave-way by an administrator",

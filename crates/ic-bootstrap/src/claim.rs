@@ -35,40 +35,101 @@ impl Claim {
     }
 }
 
-/// What a node's standalone files contain besides generated transit switches, least valuable first. It describes both
-/// files, so that one node creates the clusters of both databases.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// What a node's standalone files contain besides generated transit switches. It describes both files, so that one node
+/// creates the clusters of both databases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StandaloneData {
-    #[default]
     None,
-    /// Only southbound rows. Zones write these to any server that they reach, even to one that was started by mistake.
-    Southbound,
+    /// Only zones. They register at any server that they reach, even at one that was started by mistake.
+    Zones,
+    /// Only northbound rows, which may be left from a first try.
     Northbound,
+    Both,
 }
 
 impl StandaloneData {
-    /// Returns the value of the fact `standalone` in a node's report, or `None` if the report lacks it.
-    pub fn word(self) -> Option<&'static str> {
-        match self {
-            StandaloneData::None => None,
-            StandaloneData::Southbound => Some("southbound"),
-            StandaloneData::Northbound => Some("northbound"),
+    pub fn new(has_northbound: bool, has_zones: bool) -> StandaloneData {
+        match (has_northbound, has_zones) {
+            (false, false) => StandaloneData::None,
+            (false, true) => StandaloneData::Zones,
+            (true, false) => StandaloneData::Northbound,
+            (true, true) => StandaloneData::Both,
         }
     }
 
-    /// Parses [`StandaloneData::word`].
-    pub fn parse(word: Option<&str>) -> StandaloneData {
-        let all: [StandaloneData; 2] = [StandaloneData::Southbound, StandaloneData::Northbound];
-        (all.into_iter().find(|data| data.word() == word)).unwrap_or_default()
+    pub(super) fn has_zones(self) -> bool {
+        matches!(self, StandaloneData::Zones | StandaloneData::Both)
+    }
+
+    /// Returns the value of the fact `standalone` in a node's report, or `None` if the report lacks it. Version 0.4.0
+    /// would take any other word for a node without data.
+    pub(super) fn word(self) -> Option<&'static str> {
+        match self {
+            StandaloneData::None => None,
+            StandaloneData::Zones => Some("southbound"),
+            StandaloneData::Northbound | StandaloneData::Both => Some("northbound"),
+        }
+    }
+
+    /// Parses the facts `standalone` and `zones`.
+    pub(super) fn parse(word: Option<&str>, zones: Option<&str>) -> StandaloneData {
+        let has_zones = word == Some("southbound") || zones == Some("yes");
+        StandaloneData::new(word == Some("northbound"), has_zones)
     }
 }
 
-/// Returns the rank of a node's claim. All nodes compute the same order, so they agree on the highest one. Data comes
-/// before the settings, as the other nodes give up their files when they join.
-pub(super) fn rank(
-    data: StandaloneData,
-    claim: Claim,
-    node: &Host,
-) -> (StandaloneData, Claim, Reverse<Host>) {
-    (data, claim, Reverse(node.clone()))
+/// What the client ports of another node have shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StandaloneServer {
+    /// The first query has not ended yet.
+    Pending,
+    /// A server does not admit this node. It has rules or keys, so it is not new.
+    Closed,
+    /// The data of its standalone server when that last answered.
+    Has(StandaloneData),
+}
+
+impl StandaloneServer {
+    /// Returns whether the server on `node` may outrank the node `own` after its restart.
+    pub(super) fn may_outrank(self, node: &Host, own: &Candidate) -> bool {
+        let data = match self {
+            StandaloneServer::Has(data) => data,
+            // Its data is unknown, and a guess must not keep this node from its zones.
+            StandaloneServer::Closed => return !own.data.has_zones(),
+            StandaloneServer::Pending => StandaloneData::Both,
+        };
+        // If the settings select that node, this one waits for it anyway.
+        let (claim, node) = (Claim::Data, node.clone());
+        Candidate { data, claim, node }.rank(Ranking::Current) > own.rank(Ranking::Current)
+    }
+}
+
+/// The order of the candidates. Nodes that used different orders would wait for each other forever.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ranking {
+    /// Zones and northbound data count the same.
+    Current,
+    /// The order of version 0.4.0, which all nodes use while they are connected to such a node with data.
+    NorthboundFirst,
+}
+
+/// A node that may create the cluster.
+pub(super) struct Candidate {
+    pub(super) data: StandaloneData,
+    pub(super) claim: Claim,
+    pub(super) node: Host,
+}
+
+impl Candidate {
+    /// Returns the node's rank. Data comes before the settings, as the other nodes give up their files when they join.
+    /// If the settings select neither of two equals, the one with zones is more likely to be in use.
+    pub(super) fn rank(&self, ranking: Ranking) -> (u8, Claim, bool, Reverse<Host>) {
+        let value = match (self.data, ranking) {
+            (StandaloneData::None, _) => 0,
+            (StandaloneData::Zones, _) | (StandaloneData::Northbound, Ranking::Current) => 1,
+            (StandaloneData::Northbound | StandaloneData::Both, _) => 2,
+        };
+        let is_in_use = ranking == Ranking::Current && self.data.has_zones();
+        (value, self.claim, is_in_use, Reverse(self.node.clone()))
+    }
 }

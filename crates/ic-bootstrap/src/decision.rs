@@ -1,11 +1,12 @@
 //! The events and decisions of a node that has no cluster.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use ovsdb_net::address::Host;
 use ovsdb_raft::wire::ClusterId;
 
+use crate::claim::StandaloneServer;
 use crate::node_report::NodeReport;
 use crate::wait_reason::{NodeNames, WaitReason};
 
@@ -43,8 +44,8 @@ pub enum BootstrapEvent {
     },
     /// The last connection with a node was closed.
     Disconnected(Host),
-    /// These nodes, and no others, serve a standalone database with data at their client ports.
-    Serving(BTreeSet<Host>),
+    /// The client ports of the other nodes have shown these standalone servers.
+    Serving(BTreeMap<Host, StandaloneServer>),
     /// Time has passed.
     Tick,
 }

@@ -4,7 +4,7 @@
 //! `ovsdb-server`: a request to be added. The node sends this request to all nodes repeatedly, with its report in the
 //! request's comment.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::io;
 use std::time::{Duration, Instant};
@@ -20,11 +20,12 @@ use ovsdb_raft::wire::{Announcement, Body, ClusterId};
 use tokio::sync::{mpsc, watch};
 
 use crate::LocalFileState;
-use crate::claim::StandaloneData;
+use crate::claim::{StandaloneData, StandaloneServer};
 use crate::decision::{BootstrapEvent, Decision};
 use crate::nodes::{ClusterNodes, MemberAddresses};
 use crate::obstacles::Obstacles;
 use crate::peer_links::PeerLinks;
+use crate::referrals::Referrals;
 use crate::state_machine::Bootstrap;
 
 /// Time between two requests on a connection, as in `ovsdb-server`.
@@ -88,10 +89,13 @@ pub struct Discovery {
     address: String,
     bootstrap: Bootstrap,
     links: PeerLinks,
-    /// The nodes that are dialled.
+    /// The other nodes of the settings and of the local file.
     others: Vec<Host>,
+    referrals: Referrals,
+    /// The nodes that are dialled.
+    dialled: Vec<Host>,
     transports: watch::Sender<BTreeMap<Host, Transport>>,
-    serving: watch::Receiver<BTreeSet<Host>>,
+    serving: watch::Receiver<BTreeMap<Host, StandaloneServer>>,
     obstacles: watch::Sender<Obstacles>,
     peers: PeerConnections,
     events: mpsc::Receiver<transport::ConnectionEvent>,
@@ -129,12 +133,14 @@ impl Discovery {
         let decision = bootstrap.decision().clone();
         log(&config.db, &decision);
         let links = PeerLinks::new(nodes.clone());
-        let discovery = Discovery {
+        let mut discovery = Discovery {
             config,
             address,
             bootstrap,
             links,
             others,
+            referrals: Referrals::default(),
+            dialled: Vec::new(),
             transports: watch::Sender::default(),
             serving: watch::Sender::default().subscribe(),
             obstacles: watch::Sender::default(),
@@ -153,23 +159,30 @@ impl Discovery {
         self.transports.clone()
     }
 
-    /// Returns the set in which the caller enters the nodes that serve a standalone database with data.
-    pub fn serving_nodes(&mut self) -> watch::Sender<BTreeSet<Host>> {
-        let sender: watch::Sender<BTreeSet<Host>> = watch::Sender::default();
+    /// Returns the table in which the caller enters the standalone servers on other nodes.
+    pub fn serving_nodes(&mut self) -> watch::Sender<BTreeMap<Host, StandaloneServer>> {
+        let sender = watch::Sender::default();
         self.serving = sender.subscribe();
         sender
     }
 
-    fn dial(&self) {
+    fn dial(&mut self) {
         let (own, transports) = (self.config.addresses, self.transports.borrow());
         // A node with an outdated setting must not add a plain Raft port to a cluster that has none.
         let has_plain_member = transports.values().any(|it| *it == Transport::Tcp);
-        let dialled = Vec::from_iter(self.others.iter().map(|node| {
+        let known = self.others.iter().map(|node| {
             let learned = transports.get(node).filter(|_| has_plain_member);
             let transport = learned.copied().unwrap_or(own.transport);
             MemberAddresses { transport, ..own }.of(node)
-        }));
-        self.peers.set_members(&Servers::new(), &dialled);
+        });
+        // These keep the transport that a member has named. That member was reached by the rule above, so its reply
+        // came over TLS unless the cluster has a plain Raft port already.
+        let referred = self.referrals.besides(&self.others);
+        self.dialled = self.others.iter().chain(referred.keys()).cloned().collect();
+        let addresses: Vec<String> = known.chain(referred.into_values()).collect();
+        self.peers.set_members(&Servers::new(), &addresses);
+        self.obstacles
+            .send_modify(|it| it.0.retain(|node, _| self.dialled.contains(node)));
     }
 
     /// Returns the id that this server asks to be added by.
@@ -244,7 +257,7 @@ impl Discovery {
             let wake = tick.map_or(self.next_request, |tick| tick.min(self.next_request));
             tokio::select! {
                 Ok(()) = self.serving.changed() => {
-                    let nodes: BTreeSet<Host> = self.serving.borrow_and_update().clone();
+                    let nodes = self.serving.borrow_and_update().clone();
                     self.update(BootstrapEvent::Serving(nodes));
                 }
                 event = self.events.recv() => {
@@ -269,7 +282,7 @@ impl Discovery {
         }
         let raw = &event;
         if let Some(event) = self.links.translate(raw) {
-            let record = |obstacles: &mut Obstacles| obstacles.record(raw, &event, &self.others);
+            let record = |obstacles: &mut Obstacles| obstacles.record(raw, &event, &self.dialled);
             self.obstacles.send_modify(record);
             if let BootstrapEvent::ClosesConnections(node) = &event {
                 tracing::warn!(
@@ -286,11 +299,22 @@ impl Discovery {
         else {
             return;
         };
-        if let transport::ConnectionEvent::Received { message, .. } = &event
-            && is_from_leader(&message.body)
-            && let Some(cluster) = message.head.cluster
-            && Some(cluster) == *wanted
-        {
+        let transport::ConnectionEvent::Received { link, message, .. } = &event else {
+            return;
+        };
+        let Some(cluster) = wanted.filter(|it| message.head.cluster == Some(*it)) else {
+            return;
+        };
+        if let Body::AddServerReply(reply) = &message.body {
+            // Any program can connect to this node, so only the nodes that it has dialled may send it elsewhere.
+            if let Some(member) = self.links.dialled_node(*link)
+                && self
+                    .referrals
+                    .record(member, &reply.remote_addresses, &self.config.nodes)
+            {
+                self.dial();
+            }
+        } else if is_from_leader(&message.body) {
             self.steps
                 .push_back(DiscoveryStep::Added { cluster, event });
         }

@@ -21,12 +21,13 @@ mod nodes;
 mod obstacles;
 mod peer;
 mod peer_links;
+mod referrals;
 mod state_machine;
 #[cfg(test)]
 mod tests;
 mod wait_reason;
 
-pub use claim::{Claim, StandaloneData};
+pub use claim::{Claim, Ranking, StandaloneData, StandaloneServer};
 pub use decision::{BootstrapEvent, BootstrapUpdate, Decision};
 pub use discovery::{Discovery, DiscoveryConfig, DiscoveryResult, DiscoveryStep};
 pub use node_report::{

@@ -5,7 +5,8 @@
 //! | `standing` | `nothing`; `joining`: knows of a cluster; `member`; `damaged`, `left`: has the file of a cluster and cannot use it |
 //! | `founder` | the address of the node that it supports; its own address: it is about to create the cluster |
 //! | `claim` | why it may do that: `leader-ip`, `called`, `first` or `data` |
-//! | `standalone` | `northbound`, `southbound`: the more valuable of its standalone files that have data |
+//! | `standalone` | `northbound`: its standalone files have northbound data; `southbound`: they have only zones |
+//! | `zones` | `yes`, `no`: whether those files have zones. Version 0.4.0 reports `standalone` without it |
 //! | `leader-ip` | the address in its `LEADER_IP` |
 //! | `contents` | the data of a member's cluster: `own-switches`: only generated transit switches; `data` |
 //! | `led` | `no`: the member knows no leader, so that the cluster adds no server |
@@ -24,7 +25,7 @@ use std::collections::BTreeSet;
 use ovsdb_net::address::Host;
 use ovsdb_raft::wire::{Announcement, Body, ClusterId, Message};
 
-use crate::claim::{Claim, StandaloneData};
+use crate::claim::{Claim, Ranking, StandaloneData};
 use crate::nodes::ClusterNodes;
 
 /// Whether a node has a cluster.
@@ -73,6 +74,8 @@ pub struct NodeReport {
     pub leader: Option<Host>,
     /// What its standalone files contain, if it has no cluster.
     pub standalone: StandaloneData,
+    /// How it compares that data with the data of other nodes.
+    pub ranking: Ranking,
     /// The nodes that a member lets join again after a removal. `None` if it does not report them.
     pub listed: Option<BTreeSet<Host>>,
     /// The nodes of all members of its cluster. `None` if it does not serve clients, or does not report them.
@@ -109,6 +112,7 @@ impl NodeReport {
             claim: None,
             leader: None,
             standalone: StandaloneData::None,
+            ranking: Ranking::Current,
             listed: None,
             members: None,
             is_ovn_ic_db: false,
@@ -141,11 +145,17 @@ impl NodeReport {
                 announcement = announcement.with_fact(CONNECTED, &nodes.join(","));
             }
         }
+        let zones = if self.standalone.has_zones() {
+            "yes"
+        } else {
+            "no"
+        };
         let facts = [
             ("founder", self.supports.as_ref().map(Host::to_string)),
             ("claim", self.claim.map(|claim| claim.word().to_owned())),
             ("leader-ip", self.leader.as_ref().map(Host::to_string)),
             ("standalone", self.standalone.word().map(str::to_owned)),
+            ("zones", self.standalone.word().map(|_| zones.to_owned())),
             (LISTED_FACT, self.listed.as_ref().map(listed_text)),
             (MEMBERS, self.members.as_ref().and_then(members_text)),
         ];
@@ -175,7 +185,11 @@ impl NodeReport {
             supports: node("founder"),
             claim: fact("claim").and_then(Claim::parse),
             leader: node("leader-ip"),
-            standalone: StandaloneData::parse(fact("standalone")),
+            standalone: StandaloneData::parse(fact("standalone"), fact("zones")),
+            ranking: match (fact("standalone"), fact("zones")) {
+                (Some(_), None) => Ranking::NorthboundFirst,
+                _ => Ranking::Current,
+            },
             listed: fact(LISTED_FACT).map(parse_nodes),
             members: member_nodes(announcement),
             is_ovn_ic_db: true,
@@ -352,7 +366,8 @@ mod tests {
             supports: Host::parse("fd00::1"),
             claim: Some(Claim::Called),
             leader: Host::parse("db1.test"),
-            standalone: StandaloneData::Southbound,
+            standalone: StandaloneData::Both,
+            ranking: Ranking::Current,
             listed: Some(BTreeSet::from_iter(Host::parse("db2.test"))),
             members: Some(BTreeSet::from_iter(Host::parse("db3.test"))),
             is_ovn_ic_db: true,

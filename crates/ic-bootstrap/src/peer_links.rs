@@ -39,6 +39,12 @@ impl PeerLinks {
         }
     }
 
+    /// Returns the node at the other end of a connection, if this node has made it.
+    pub fn dialled_node(&self, link: ConnectionId) -> Option<Host> {
+        let link = self.links.get(&link).filter(|link| link.outgoing)?;
+        Some(link.node.clone())
+    }
+
     /// Translates an event, or returns `None` if it shows nothing about a cluster.
     pub fn translate(&mut self, event: &transport::ConnectionEvent) -> Option<BootstrapEvent> {
         match event {

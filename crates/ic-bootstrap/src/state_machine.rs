@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use ovsdb_net::address::Host;
 
-use crate::claim::{Claim, StandaloneData, rank};
+use crate::claim::{Candidate, Claim, Ranking, StandaloneData, StandaloneServer};
 use crate::cluster_choice::{ClusterChoice, KnownMember};
 use crate::conflict::are_majority;
 use crate::decision::{BootstrapEvent, BootstrapUpdate, Decision};
@@ -35,8 +35,8 @@ pub struct Bootstrap {
     expected: Host,
     file: LocalFileState,
     data: StandaloneData,
-    /// The nodes whose client ports serve a standalone database with data.
-    serving: BTreeSet<Host>,
+    /// What the client ports of the other nodes have shown.
+    serving: BTreeMap<Host, StandaloneServer>,
     peers: BTreeMap<Host, Peer>,
     /// Whether a peer expects this node to create the cluster.
     called: bool,
@@ -76,7 +76,7 @@ impl Bootstrap {
             expected: expected.clone(),
             file,
             data,
-            serving: BTreeSet::new(),
+            serving: BTreeMap::new(),
             peers: peers.collect(),
             called: false,
             supported: None,
@@ -111,6 +111,7 @@ impl Bootstrap {
                 .filter(|_| self.supported.as_ref() == Some(&self.own)),
             leader: self.leader.clone(),
             standalone: self.data,
+            ranking: Ranking::Current,
             listed: None,
             members: None,
             is_ovn_ic_db: true,
@@ -260,15 +261,35 @@ impl Bootstrap {
             let claim = report
                 .claim
                 .filter(|_| report.supports.as_ref() == Some(node))?;
-            Some((report.standalone, claim, node.clone()))
+            Some(Candidate {
+                data: report.standalone,
+                claim,
+                node: node.clone(),
+            })
         });
-        let own = self
-            .claim()
-            .map(|claim| (self.data, claim, self.own.clone()));
+        let reports = self.peers.values().filter_map(Peer::current_report);
+        let ranking = reports
+            .map(|it| it.ranking)
+            .find(|it| *it != Ranking::Current);
+        let ranking = ranking.unwrap_or(Ranking::Current);
         let best = others
-            .chain(own)
-            .max_by_key(|(data, claim, node)| rank(*data, *claim, node));
-        best.map(|(_, _, node)| node)
+            .chain(self.candidate())
+            .max_by_key(|it| it.rank(ranking));
+        best.map(|it| it.node)
+    }
+
+    fn candidate(&self) -> Option<Candidate> {
+        Some(Candidate {
+            data: self.data,
+            claim: self.claim()?,
+            node: self.own.clone(),
+        })
+    }
+
+    /// Returns whether a node has, or may have, a standalone server that ranks above this node.
+    fn is_outranked_by(&self, node: &Host) -> bool {
+        let both = self.serving.get(node).zip(self.candidate());
+        both.is_some_and(|(server, own)| server.may_outrank(node, &own))
     }
 
     /// Returns whether this node still supports another one. It supports itself only until a peer reports a stronger
@@ -331,8 +352,11 @@ impl Bootstrap {
             return Decision::Wait(WaitReason::UnusableFiles(unusable));
         }
         // A node whose Raft port answers has been restarted, or is judged below.
-        let mut serving: Vec<Host> = nodes(&|peer| !peer.connected && !peer.closes_connections);
-        serving.retain(|node| self.serving.contains(node));
+        let (pending, serving): (Vec<Host>, Vec<Host>) =
+            nodes(&|peer| !peer.connected && !peer.closes_connections)
+                .into_iter()
+                .filter(|node| self.is_outranked_by(node))
+                .partition(|node| self.serving.get(node) == Some(&StandaloneServer::Pending));
         if !serving.is_empty() {
             return Decision::Wait(WaitReason::StandaloneServers(serving));
         }
@@ -347,6 +371,9 @@ impl Bootstrap {
         let without_report = nodes(&|peer| !peer.connected && !peer.has_timed_out(now));
         if !without_report.is_empty() {
             return Decision::Wait(WaitReason::NoReport(without_report));
+        }
+        if !pending.is_empty() {
+            return Decision::Wait(WaitReason::NoReport(pending));
         }
         let timed_out = nodes(&|peer| peer.has_timed_out(now));
         let joining = nodes(&|peer| state(peer) == Some(&PeerState::Joining));

@@ -38,7 +38,7 @@ pub enum WaitReason {
         /// Why it does not report, or `None` if it does.
         reachability: Option<Reachability>,
     },
-    /// These nodes still serve standalone databases with data, which an empty cluster would replace.
+    /// These nodes run, or ran, standalone servers that outrank this node. A new cluster would replace their data.
     StandaloneServers(Vec<Host>),
     /// This node was removed from its cluster, and no member lists it.
     Removed(Host),
@@ -95,7 +95,7 @@ impl fmt::Display for WaitReason {
             }
             WaitReason::UnusableFiles(nodes) => write!(
                 out,
-                "not creating a cluster: unusable cluster file on {}; start a member of that cluster, or remove the file",
+                "not creating a cluster: unusable cluster file on {}; start a member of that cluster, or move the file away and restart that node",
                 NodeNames(nodes)
             ),
             WaitReason::UnusableLocalFile(state) => {
@@ -134,7 +134,7 @@ impl fmt::Display for WaitReason {
             }
             WaitReason::StandaloneServers(nodes) => write!(
                 out,
-                "not creating an empty cluster: a standalone server with data runs on {}, or one that does not admit this node; restart it with NODE_IPS and LOCAL_IP, and the cluster gets its data",
+                "not creating a cluster: a standalone server with data, or one that does not admit this node, was seen on {}; restart it with NODE_IPS and LOCAL_IP to keep its data, or else stop it and then restart this node",
                 NodeNames(nodes)
             ),
             WaitReason::Removed(own) => write!(

@@ -1,7 +1,8 @@
 //! Runs the scripts in `testdata`.
 //!
 //! `node VARIABLES...` starts a node: `NODE_IPS=A,B LOCAL_IP=A LEADER_IP=B`, and the state of its file:
-//! `file=standalone`, `joining`, `left` or `damaged`, and `data=northbound` or `southbound`. Each line `SECONDS EVENT` is an event:
+//! `file=standalone`, `joining`, `left` or `damaged`, and `data=northbound`, `zones` or `both`.
+//! Each line `SECONDS EVENT` is an event:
 //!
 //! | Event | |
 //! |---|---|
@@ -10,7 +11,7 @@
 //! | `reports A FACT...` | the report of an ovn-ic-db node; `cluster=ID` stands for the message's head |
 //! | `member A ID`, `calls A` | the hello of an `ovsdb-server` member, and the request of one that joins |
 //! | `sends A ID`, `evidence A` | another message of a member, and a failed TLS handshake |
-//! | `serving A...` | these nodes serve a standalone database with data |
+//! | `serving A=DATA...` | these nodes have standalone servers; also `A=none`, `A=closed` and `A=pending` |
 //! | `tick` | time has passed |
 //!
 //! The indented lines after an event are the new decision and, after `reports`, the new report. `UPDATE_EXPECT=1` replaces
@@ -24,7 +25,7 @@ use uuid::Uuid;
 
 use crate::{
     Bootstrap, BootstrapEvent, ClusterNodes, Decision, LocalFileState, NodeReport, PeerState,
-    StandaloneData, lineage,
+    StandaloneData, StandaloneServer, lineage,
 };
 
 #[test]
@@ -79,8 +80,28 @@ fn start_node<'a>(words: impl Iterator<Item = &'a str>, now: Instant) -> Bootstr
         all: all.map(address).collect(),
         leader: value("LEADER_IP").map(address),
     };
-    let data = StandaloneData::parse(value("data"));
+    let data = data(value("data").unwrap_or("none"));
     Bootstrap::new(&nodes, file, data, &[], now)
+}
+
+fn data(word: &str) -> StandaloneData {
+    match word {
+        "none" => StandaloneData::None,
+        "zones" => StandaloneData::Zones,
+        "northbound" => StandaloneData::Northbound,
+        "both" => StandaloneData::Both,
+        other => panic!("{other}"),
+    }
+}
+
+fn standalone_server(word: &str) -> (Host, StandaloneServer) {
+    let (node, state) = word.split_once('=').expect("NODE=DATA");
+    let server = match state {
+        "pending" => StandaloneServer::Pending,
+        "closed" => StandaloneServer::Closed,
+        _ => StandaloneServer::Has(data(state)),
+    };
+    (address(node), server)
 }
 
 fn address(text: &str) -> Host {
@@ -93,7 +114,7 @@ fn event<'a>(mut words: impl Iterator<Item = &'a str>) -> BootstrapEvent {
         return BootstrapEvent::Tick;
     }
     if what == "serving" {
-        return BootstrapEvent::Serving(words.map(address).collect());
+        return BootstrapEvent::Serving(words.map(standalone_server).collect());
     }
     let node = address(words.next().expect("a node"));
     let unreachable = |refused| BootstrapEvent::Unreachable {

@@ -80,6 +80,8 @@ pub struct ClusterMember {
     tls: Option<Arc<Tls>>,
     /// The client port, which is the same on all nodes.
     client_port: u16,
+    /// The client ports of the northbound and the southbound database.
+    client_ports: [u16; 2],
     /// Whether TLS is configured, so that servers that only accept TLS can be queried.
     client_tls: bool,
     /// Whether the settings refuse clients without TLS.
@@ -128,6 +130,7 @@ impl ClusterMember {
             protects_zones: settings.protects_zones,
             standalone_data: StandaloneData::None,
             client_port: settings.port(database),
+            client_ports: IcDatabase::BOTH.map(|it| settings.port(it)),
             client_tls: tls.is_some(),
             refuses_plaintext: settings
                 .tls
@@ -152,7 +155,7 @@ impl ClusterMember {
 
     /// Lets this node create the cluster if its standalone files have more data than those of the other nodes.
     #[must_use]
-    pub(crate) fn with_standalone_data(mut self, data: StandaloneData) -> Self {
+    pub fn with_standalone_data(mut self, data: StandaloneData) -> Self {
         self.standalone_data = data;
         self
     }
@@ -316,17 +319,12 @@ impl ClusterMember {
             }
         };
         let learning = self.learn_transports(cluster.nodes.others(), discovery.transports());
-        let own_data: StandaloneData = match database {
-            IcDatabase::Northbound => StandaloneData::Northbound,
-            IcDatabase::Southbound => StandaloneData::Southbound,
-        };
-        // A node that has data, or a file from a cluster, never creates an empty cluster.
-        let may_create_empty: bool = self.standalone_data < own_data
-            && !matches!(
-                local_file.state(),
-                LocalFileState::Left | LocalFileState::Damaged
-            );
-        let others = Some(cluster.nodes.others()).filter(|_| may_create_empty);
+        // A node with a file from a cluster never creates another one.
+        let may_create = !matches!(
+            local_file.state(),
+            LocalFileState::Left | LocalFileState::Damaged
+        );
+        let others = Some(cluster.nodes.others()).filter(|_| may_create);
         let watching =
             self.find_standalone_servers(others.unwrap_or_default(), discovery.serving_nodes());
         let search = discovery.run_until(|decision| unjoined.set_decision(decision), may_continue);

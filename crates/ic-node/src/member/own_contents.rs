@@ -11,6 +11,7 @@ use crate::transit_switches::reconciler::read_switches;
 /// Tables whose only row clients create automatically.
 const GLOBAL_TABLES: [&str; 2] = ["IC_NB_Global", "IC_SB_Global"];
 const SWITCH_TABLE: &str = "Transit_Switch";
+pub(super) const ZONE_TABLE: &str = "Availability_Zone";
 
 /// Classifies the data of a database.
 ///
@@ -55,13 +56,14 @@ pub fn standalone_data(
     wanted: &DesiredSwitches,
 ) -> StandaloneData {
     let has_data = |version: &Version| cluster_data(version, wanted) == ClusterData::Other;
-    if northbound.is_some_and(has_data) {
-        StandaloneData::Northbound
-    } else if southbound.is_some_and(has_data) {
-        StandaloneData::Southbound
-    } else {
-        StandaloneData::None
-    }
+    let has_zones = |version: &Version| {
+        let table = version.schema().find(ZONE_TABLE);
+        table.is_some_and(|table| !version.table(table).is_empty())
+    };
+    StandaloneData::new(
+        northbound.is_some_and(has_data),
+        southbound.is_some_and(has_zones),
+    )
 }
 
 /// Maximum number of transit switches that [`describe`] lists by name. The rest are omitted.

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use ic_bootstrap::{Decision, Discovery, Obstacles};
+use ic_bootstrap::{Decision, Discovery, Obstacles, WaitReason};
 use ic_schemas::IcDatabase;
 use ic_settings::ClusterSettings;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_raft::admin::{AdminError, MemberAdmin};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::failure_test::FailureTest;
-use ovsdb_raft::status::{FileDamage, MemberState, MemberStatus};
+use ovsdb_raft::status::{FileDamage, JoinObstacle, MemberState, MemberStatus};
 use ovsdb_server::server_database::{Model, Status};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -125,8 +125,16 @@ impl MemberAdmin for UnjoinedMember {
         });
         let reason = obstacles.explain(&decision, search.raft_port);
         status.troubles = [reason].into_iter().chain(damage).collect();
-        let obstacles = obstacles.0.iter();
+        let mut obstacles = obstacles.0.clone();
+        if let Decision::Wait(WaitReason::StandaloneServers(nodes)) = &*decision {
+            obstacles.extend(
+                nodes
+                    .iter()
+                    .map(|it| (it.clone(), JoinObstacle::Standalone)),
+            );
+        }
         status.obstacles = obstacles
+            .iter()
             .map(|(node, it)| (node.to_string(), *it))
             .collect();
         status

@@ -36,5 +36,6 @@ pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {
         unresolved: with(JoinObstacle::Unresolved),
         closing: with(JoinObstacle::Closing),
         untrusted: with(JoinObstacle::Tls),
+        standalone: with(JoinObstacle::Standalone),
     })
 }

@@ -16,7 +16,7 @@ mod handle;
 mod join_wait;
 mod methods;
 mod own_report;
-mod peers;
+pub(crate) mod peers;
 mod raft_report;
 mod recent_durations;
 pub(crate) mod remembered;
@@ -110,7 +110,12 @@ impl Interconnection {
         let handle = driver.handle.clone();
         let handler = methods::with_settings(startup, methods::handler(handle.clone()));
         let handler = driver.guards.answer_before(handler, handle.clone());
-        let handler = crate::blank_host::answer_before(&driver.servers, switches, handler);
+        let handler = crate::blank_host::answer_before(
+            &driver.servers,
+            switches,
+            driver.client_ports,
+            handler,
+        );
         for (_, server) in &driver.servers {
             let service = &server.service;
             service.set_program_methods(methods::NAMES, server.guard.protect(Arc::clone(&handler)));
@@ -193,6 +198,7 @@ impl Driver {
             served: vec![false; config.databases.len()],
             sessions: SessionReader::new(&config.databases),
             guards: Guards(config.databases.clone()),
+            peers: Peers::new(config.client_ports, &config.databases),
             servers: config.databases,
             reporter,
             schemas: config.schemas,
@@ -204,7 +210,6 @@ impl Driver {
             nodes: config.nodes.map(|(_, all)| all).unwrap_or_default(),
             members: BTreeSet::new(),
             spellings: Spellings::default(),
-            peers: Peers::new(config.client_ports),
             event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
         }
     }

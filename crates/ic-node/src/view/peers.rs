@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ic_observer::reports::member::MemberReport;
-use ic_protocol::membership_query::{is_unreachable, server_row};
+use ic_protocol::membership_query::{is_unreachable, query_membership, server_row};
 use ic_protocol::methods::{EXPECTED, REPORT};
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
@@ -22,6 +22,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 use super::clock::{time_of_day, timestamp};
+use crate::blank_host::{Servers, WITH_QUORUM, has_quorum};
 
 /// Pause between two polls.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -55,19 +56,21 @@ struct PeerState {
 type PeerStates = Arc<Mutex<BTreeMap<String, PeerState>>>;
 
 /// The tasks that ask the members.
-#[derive(Debug)]
 pub struct Peers {
     /// The northbound and southbound client ports.
     ports: [u16; 2],
+    /// This node's own servers.
+    servers: Arc<Servers>,
     states: PeerStates,
     tasks: JoinSet<()>,
     running: BTreeMap<String, AbortHandle>,
 }
 
 impl Peers {
-    pub fn new(ports: [u16; 2]) -> Peers {
+    pub fn new(ports: [u16; 2], servers: &Servers) -> Peers {
         Peers {
             ports,
+            servers: servers.into(),
             states: PeerStates::default(),
             tasks: JoinSet::new(),
             running: BTreeMap::new(),
@@ -97,7 +100,8 @@ impl Peers {
         for host in wanted {
             if !self.running.contains_key(host) {
                 states.lock().insert(host.clone(), PeerState::default());
-                let asking = ask_always(host.clone(), self.ports, Arc::clone(states));
+                let servers = Arc::clone(&self.servers);
+                let asking = ask_always(host.clone(), self.ports, servers, Arc::clone(states));
                 let task = self.tasks.spawn(asking);
                 self.running.insert(host.clone(), task);
             }
@@ -130,14 +134,17 @@ impl Peers {
 }
 
 /// Asks a member until the task is aborted.
-async fn ask_always(host: String, ports: [u16; 2], states: PeerStates) {
+async fn ask_always(host: String, ports: [u16; 2], servers: Arc<Servers>, states: PeerStates) {
     let [mut northbound, mut southbound] = ports.map(|port| PeerPort::new(&host, port));
     loop {
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
         let is_expected: bool = states.lock().get(&host).is_some_and(|it| it.is_expected);
-        if is_expected && matches!(&answer, PeerAnswer::Report(it) if it.is_standalone()) {
+        if is_expected
+            && matches!(&answer, PeerAnswer::Report(it) if it.is_standalone())
+            && has_quorum(&servers)
+        {
             // Earlier versions lack the method. After any other failure, the next round calls it again.
-            let _ = southbound.call(EXPECTED, "[]").await;
+            let _ = southbound.call(EXPECTED, WITH_QUORUM).await;
         }
         let failures = [
             echo.err().map(|error| (northbound.port, reason(&error))),
@@ -155,6 +162,20 @@ async fn ask_always(host: String, ports: [u16; 2], states: PeerStates) {
         }
         ticks::pause(INTERVAL).await;
     }
+}
+
+/// Returns whether a host reports on both client ports that it is a member with a quorum.
+pub async fn is_connected_member(host: &str, ports: [u16; 2]) -> bool {
+    for (database, port) in IcDatabase::BOTH.into_iter().zip(ports) {
+        let query = async {
+            let client = connect_to_any(&PeerPort::new(host, port).addresses).await?;
+            query_membership(client, database.database()).await
+        };
+        if !matches!(timeout(REPLY_TIMEOUT, query).await, Ok(Ok(Some(it))) if it.connected) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Returns `HOST:PORT`, with brackets around an IPv6 address.

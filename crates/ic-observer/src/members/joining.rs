@@ -70,6 +70,12 @@ impl Members {
             issue.commands.push(Command::new(member, add.clone()));
             let text = text!("If the guard is enforcing, run {:code}", add);
             text!("{} on a member. The node then joins automatically.", text)
+        } else if let Some(server) = wait.standalone.first() {
+            text!(
+                "To keep the data of {:address}, restart it with `NODE_IPS` and its `LOCAL_IP`. To do without that data, stop it, and then restart {:address}.",
+                server,
+                host
+            )
         } else if !wait.untrusted.is_empty() {
             let text = text!("Give all nodes the same `ENABLE_SSL`");
             text!(

@@ -4,8 +4,8 @@ use ic_view::finding::{Issue, shell_argument};
 use ic_view::text::text;
 use ic_view::view::{Database, FindingKind, Severity, Timestamp};
 
-use super::Members;
 use super::phrases::{ELECTION_TIME, issue, what_is_left};
+use super::{Members, wait_of};
 use crate::reports::member::MemberReport;
 
 impl Members {
@@ -64,8 +64,11 @@ pub(super) fn issues(members: &Members, databases: &[Database]) -> Vec<Issue> {
         }
         issue
     };
-    let others = members.standalone.keys().map(of_host);
-    others.chain(own_issue(members)).collect()
+    // A server that this node waits for is not outside a cluster, as there is none yet.
+    let wait = members.own_report().and_then(wait_of);
+    let is_awaited = |host: &String| wait.is_some_and(|it| it.standalone.contains(host));
+    let others = members.standalone.keys().filter(|host| !is_awaited(host));
+    others.map(of_host).chain(own_issue(members)).collect()
 }
 
 /// Returns an issue if this server turns zones away, as a cluster expects a member at its address.

@@ -187,6 +187,9 @@ pub struct JoinWait {
     pub closing: Vec<String>,
     /// The nodes with which the TLS handshake fails.
     pub untrusted: Vec<String>,
+    /// The nodes with standalone servers whose data a cluster from this node would replace.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub standalone: Vec<String>,
 }
 
 /// What a server knows of the schemas of its databases.

@@ -77,6 +77,19 @@ fn all_hosts_but_one_change_without_its_restart() -> Result<()> {
 }
 
 #[test]
+fn wiped_node_finds_a_leader_that_is_not_in_its_list() -> Result<()> {
+    let (_keys, mut nodes) = start(&[1, 2], Some(3_000))?;
+    let settings = nodes.wait(1, "cluster add @3", 0, "@3 may join")?;
+    nodes.launch_with(3, &settings)?;
+    nodes.wait_for_members(&[1, 2, 3])?;
+    nodes.wait(1, "cluster transfer-leader @3", 0, "@3")?;
+    nodes.node_mut(2).kill9();
+    nodes.node_mut(2).lose_disk()?;
+    nodes.node_mut(2).launch()?;
+    nodes.wait_for_members(&[2, 1, 3])
+}
+
+#[test]
 fn cluster_is_shown_in_80_columns_and_reported_without_a_quorum() -> Result<()> {
     let (_keys, mut nodes) = start(&[1, 2, 3], Some(5_000))?;
     nodes.wait(2, "cluster status", 0, "Quorum: ")?;

@@ -1,36 +1,24 @@
-//! Tests of hosts that return with old files or with none, and of clusters that are created while a node already has
-//! data.
+//! Tests of hosts that return with old files.
 
 use anyhow::{Result, ensure};
+use test_harness::cluster::Cluster;
 use test_harness::cluster::status::announced;
-use test_harness::cluster::{self, Cluster, Kind, Wiring};
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
 use crate::cluster_commands::start_three;
 
-const ALL: &str = "NODE_IPS=@0,@1,@2";
-
-fn serves(cluster: &Cluster, node: usize, side: Side) -> Result<bool> {
+pub fn serves(cluster: &Cluster, node: usize, side: Side) -> Result<bool> {
     Ok(announced(&cluster.node(node).socket(side), side)?.connected)
 }
 
-fn wait_until_zones_are_turned_away(cluster: &Cluster, node: usize) -> Result<()> {
+pub fn wait_until_zones_are_turned_away(cluster: &Cluster, node: usize) -> Result<()> {
     eventually(|| {
         for side in Side::BOTH {
             ensure!(!serves(cluster, node, side)?, "{node} serves {side:?}");
         }
         Ok(())
     })
-}
-
-fn start_standalone(cluster: &mut Cluster, number: usize) -> Result<()> {
-    let address = cluster.addressed(&format!("@{number}"));
-    cluster.launch_with(number, "NODE_IPS= LOCAL_IP=")?;
-    let node = cluster.node_mut(number);
-    node.kill9();
-    node.set_variable("OVN_IC_DB_LISTEN", &address);
-    node.start()
 }
 
 #[test]
@@ -98,35 +86,5 @@ fn removed_node_stays_out_until_it_is_added() -> Result<()> {
     cluster.wait(0, "cluster members", 0, "Quorum: 2 of 2")?;
     cluster.wait(0, "cluster add @2", 0, "")?;
     cluster.wait(2, "cluster members", 0, "Quorum: 3 of 3")?;
-    Ok(())
-}
-
-#[test]
-fn blank_host_serves_no_zone() -> Result<()> {
-    let mut cluster = start_three(None)?;
-    cluster.node_mut(2).kill9();
-    cluster.node_mut(2).lose_disk()?;
-    start_standalone(&mut cluster, 2)?;
-    wait_until_zones_are_turned_away(&cluster, 2)?;
-    cluster.wait(2, "health", 1, "expects a member here")?;
-    cluster.node_mut(2).stop()?;
-    cluster.launch_with(2, &format!("{ALL} LOCAL_IP=@2"))?;
-    cluster.wait(2, "cluster members", 0, "Quorum: 3 of 3")?;
-    Ok(())
-}
-
-#[test]
-fn new_cluster_gets_the_data_of_any_node() -> Result<()> {
-    let mut cluster = Cluster::new(&cluster::Options::three(Kind::OvnIcDb, Wiring::Loopback))?;
-    start_standalone(&mut cluster, 2)?;
-    cluster.node(2).add_switch("blue")?;
-    for node in [0, 1] {
-        cluster.launch_with(node, &format!("{ALL} LOCAL_IP=@{node}"))?;
-    }
-    cluster.wait(0, "health", 1, "a standalone server with data runs on @2")?;
-    cluster.node_mut(2).stop()?;
-    cluster.launch_with(2, &format!("{ALL} LOCAL_IP=@2"))?;
-    cluster.wait(0, "cluster members", 0, "Quorum: 3 of 3")?;
-    ensure!(cluster.node(0).switches()?.contains("blue"));
     Ok(())
 }

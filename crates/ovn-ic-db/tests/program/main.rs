@@ -1,5 +1,6 @@
 //! Tests of the built program on loopback. Those that need more are in `tests/system/*/program`.
 
+mod blank_host;
 mod check;
 mod client_troubles;
 mod cluster_add;
@@ -22,6 +23,7 @@ mod interconnection;
 mod left_behind;
 mod log;
 mod lost_replies;
+mod new_cluster;
 mod no_room;
 mod operator;
 mod pod_labels;

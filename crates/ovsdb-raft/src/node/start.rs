@@ -150,6 +150,10 @@ impl Node {
                     remote.clone_from(&link.address);
                 }
             }
+            // The leader that is adding this server may be one that the file does not name.
+            if members.is_empty() && !unknown.contains(&link.address) {
+                unknown.push(link.address.clone());
+            }
         }
         peers.set_members(&members, &unknown);
         let timer = Duration::from_millis(

@@ -78,6 +78,8 @@ pub enum JoinObstacle {
     Closing,
     /// The TLS handshake fails.
     Tls,
+    /// It runs, or ran, a standalone server that this one waits for.
+    Standalone,
     /// Connection attempts fail.
     #[serde(other)]
     Unreachable,

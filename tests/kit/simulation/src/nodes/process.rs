@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ic_files::local_file::{self, LocalFile};
 use ic_node::member::ClusterMember;
+use ic_node::member::own_contents::standalone_data;
 use ic_node::member::pending_decisions::{self, Decisions};
 use ic_settings::directories::Directories;
 use ic_settings::{Environment, RunFlags, Settings};
@@ -115,6 +116,8 @@ impl Process {
                 }
                 return std::future::pending().await;
             }
+            let data = standalone_data([standalone, None], &settings.transit_switches);
+            let member = member.with_standalone_data(data);
             anyhow::Ok(member.start(local_file).await?.await)
         };
         let own_lifetime = lifetime.clone();
