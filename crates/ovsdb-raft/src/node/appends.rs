@@ -41,7 +41,10 @@ impl RunningMember {
             is_ovsdb_server.then_some(is_heartbeat),
             chance(),
         );
-        if core.leadership.leader_reports(quorum_lost, committed) {
+        if core
+            .leadership
+            .leader_reports(quorum_lost, committed, request.term)
+        {
             self.wake.notify_one();
         }
         drop(core);

@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use uuid::Uuid;
 
+use super::core::assumed_votes::Contact;
 use super::core::elections::{TimerAction, VoteDecision};
 use super::network::bare;
 use super::raft_instance::RaftInstance;
@@ -74,9 +75,32 @@ impl RunningMember {
                 "term {term}: starting election (timeout){note}"
             );
         }
+        let contacts = self.contacts(instance);
+        let assumptions = self.decide(instance, |core, raft, now| {
+            core.assumptions(raft, &contacts, now)
+        });
+        self.wire.set_assumptions(assumptions);
         instance.release_lease().await;
         // This fails only if openraft has stopped.
         let _ = instance.raft.trigger().elect(true).await;
+    }
+
+    /// Returns the members that this server has a connection with.
+    fn contacts(&self, instance: &RaftInstance) -> Vec<Contact> {
+        let peers = &self.wire.peers;
+        let links = peers.links();
+        let contact = |server| Contact {
+            server,
+            has_dialled: links
+                .iter()
+                .any(|link| link.server == Some(server) && !link.dialled),
+            last_echo: peers.progress(server).echo,
+        };
+        let members = instance.members().into_keys();
+        members
+            .filter(|id| peers.is_connected(*id))
+            .map(contact)
+            .collect()
     }
 
     /// Handles a vote request or a pre-vote request.
@@ -91,8 +115,7 @@ impl RunningMember {
         }
         let is_legacy = self.wire.peers.announcement(from).is_none();
         let decision = self.decide(&instance, |core, raft, now| {
-            core.last_campaigns.heard(from, now);
-            core.on_candidate(raft, from, &request);
+            core.on_candidate(raft, from, &request, now);
             core.on_vote_request(raft, from, &request, is_legacy, now)
         });
         match decision {

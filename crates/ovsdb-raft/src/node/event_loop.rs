@@ -227,6 +227,7 @@ async fn handle_events(
                 let _ = instance.store.write_commit();
                 member.note_progress(instance);
                 member.update_leadership(instance);
+                member.step_down_without_quorum(instance);
                 member.transfer_if_requested(instance);
                 member.compact_if_due(instance);
                 if last_requests.elapsed() >= RETRY {

@@ -61,6 +61,14 @@ impl RunningMember {
                 format!("ignoring {method} from unknown server {from}")
             });
         }
+        if matches!(
+            message.body,
+            Body::AddServerRequest(_) | Body::RemoveServerRequest(_)
+        ) {
+            self.decide(instance, |core, raft, now| {
+                core.on_leader_sought(raft, from, now)
+            });
+        }
         let (member, raft_instance) = (self.clone(), instance.clone());
         match message.body {
             Body::AppendRequest(ref request) => {

@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-use openraft::async_runtime::WatchReceiver;
 use tokio::sync::oneshot;
 
 use super::event_loop::ExitReason;
@@ -71,7 +70,11 @@ impl RunningMember {
         }
         let own = self.identity.server_id;
         let request = Body::RemoveServerRequest(RemoveServerRequest { server_id: own });
-        let leader = instance.raft.metrics().borrow_watched().current_leader;
+        // The leader may have stepped down during the removal, and its successor does not contact this server.
+        let leader = self.decide(instance, |core, raft, now| {
+            raft.leader
+                .filter(|_| raft.is_leader || core.has_leader(raft, now))
+        });
         match leader {
             Some(leader) if leader != own => self.send_lossy(leader, &request, None),
             // No other member has been elected yet.

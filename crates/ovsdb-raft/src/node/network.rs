@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::append_client::AppendClient;
+use super::core::assumed_votes::Assumption;
 use super::pending_requests::ReplyKey;
 use super::pipeline::{AwaitResponse, StreamResponse};
 use super::replication::Replication;
@@ -159,12 +160,16 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         if !self.wire.peers.is_connected(self.target) {
             return Err(RpcFailure::NotConnected.into());
         }
+        let assumption = self.wire.assumption(self.target);
         if !self.wire.supports_pre_votes(self.target) {
-            // The peer would not reply, so the pre-vote counts as granted.
-            return Ok(VoteResponse::new(rpc.vote, None, true));
+            // The peer might reject the request as invalid.
+            return match assumption {
+                Assumption::Granting => Ok(VoteResponse::new(rpc.vote, None, true)),
+                _ => Err(RpcFailure::Failed("the peer may have a leader".to_owned()).into()),
+            };
         }
         let term = rpc.vote.leader_id.term;
-        if self.has_ignored_vote_after_pre_vote() {
+        if assumption != Assumption::Silent && self.has_ignored_vote_after_pre_vote() {
             self.wire.note_granted_pre_vote(self.target, term);
             return Ok(VoteResponse::new(rpc.vote, None, true));
         }

@@ -118,6 +118,11 @@ impl Node {
         self.member.core.lock().leadership.has_quorum()
     }
 
+    /// Returns whether this member has a quorum, but has yet to apply what was committed before it had one.
+    pub fn is_catching_up(&self) -> bool {
+        self.member.core.lock().leadership.is_catching_up()
+    }
+
     /// Returns whether a server has sent nothing for an election timer.
     pub fn is_silent(&self, server: ServerId) -> bool {
         self.member.core.lock().is_silent(server, Instant::now())

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::core::assumed_votes::Assumption;
 use super::counters::Counters;
 use super::pending_requests::{PendingRequests, ReplyKey};
 use crate::database_snapshot::DatabaseSnapshot;
@@ -44,6 +45,8 @@ pub(super) struct RpcClient {
     /// Members that sent no announcement but did send a pre-vote request, and so support pre-votes. The value is the
     /// last election term for which the member granted this server a pre-vote, if any.
     pre_voters: Mutex<BTreeMap<ServerId, Option<Term>>>,
+    /// What the last campaign may assume about the members that were connected when it started.
+    assumptions: Mutex<BTreeMap<ServerId, Assumption>>,
 }
 
 impl RpcClient {
@@ -61,6 +64,7 @@ impl RpcClient {
             counters,
             election_timer: AtomicU64::new(DEFAULT_ELECTION_TIMER),
             pre_voters: Mutex::default(),
+            assumptions: Mutex::default(),
         }
     }
 
@@ -110,6 +114,15 @@ impl RpcClient {
     /// Removes the record of a server that was disconnected. After a downgrade it may not reply to pre-vote requests.
     pub(super) fn forget_pre_voter(&self, server: ServerId) {
         self.pre_voters.lock().remove(&server);
+    }
+
+    pub(super) fn set_assumptions(&self, assumptions: BTreeMap<ServerId, Assumption>) {
+        *self.assumptions.lock() = assumptions;
+    }
+
+    pub(super) fn assumption(&self, server: ServerId) -> Assumption {
+        let assumptions = self.assumptions.lock();
+        assumptions.get(&server).copied().unwrap_or_default()
     }
 
     pub(super) fn supports_pre_votes(&self, server: ServerId) -> bool {

@@ -114,6 +114,29 @@ impl RunningMember {
         }
     }
 
+    /// Steps down if this leader has no quorum, and its heartbeats may keep the other members from electing a leader.
+    pub(super) fn step_down_without_quorum(self: &Arc<Self>, instance: &Arc<RaftInstance>) {
+        let is_connected = |server| self.wire.peers.is_connected(server);
+        let has_connection = instance.members().into_keys().any(is_connected);
+        let ending = self.decide(instance, |core, raft, now| {
+            core.must_step_down(raft, has_connection, now)
+                .then_some(raft.term)
+        });
+        let Some(term) = ending else { return };
+        let (member, instance) = (self.clone(), instance.clone());
+        tokio::spawn(async move {
+            // A transfer ends the term by itself, and so does an earlier attempt that waits for the disk.
+            let Ok(_only_one) = member.transferring.try_lock() else {
+                return;
+            };
+            tracing::warn!(db = member.db(), "giving up the leadership: no quorum");
+            instance.take_term(term.saturating_add(1)).await;
+            // The pre-vote tells the followers at once, which would otherwise wait for another election timer.
+            member.core.lock().timer.expire(Instant::now());
+            member.wake.notify_one();
+        });
+    }
+
     /// Ends this server's term as leader. Proposals may have been rejected in this term, and later transactions that
     /// build on them must not be proposed in it.
     ///

@@ -37,7 +37,8 @@ pub(in crate::node) struct ElectionTimer {
     last_heard: Instant,
     /// Whether there is no leader: none has been heard from yet, its process has exited, or it has become a candidate.
     leader_gone: bool,
-    /// Time at which the server last was connected to a quorum, as follower or leader. `None` if it never was.
+    /// Time at which the server last was connected to a quorum, as follower or leader. `None` if it never was, or
+    /// has since lost its quorum as the leader.
     last_quorum: Option<Instant>,
     /// Whether the member waits for one extra election timer before each election. For tests.
     delayed: bool,
@@ -77,7 +78,7 @@ impl ElectionTimer {
 
     /// Returns the leader's election timer, or the configured one if that is longer. With a shorter timeout, this
     /// member would depose a healthy leader.
-    fn leader_timer(&self) -> Duration {
+    pub(super) fn leader_timer(&self) -> Duration {
         let observed = self.observed.as_ref().map(ObservedTimer::timer);
         observed.map_or(self.timer, |observed| observed.max(self.timer))
     }
@@ -98,9 +99,10 @@ impl ElectionTimer {
         }
     }
 
-    /// Records that the leader is still running, but has stepped down.
-    pub(in crate::node) fn leader_resigned(&mut self) {
-        self.leader_gone = true;
+    /// Brings the election forward because the leader has stepped down and campaigns. It gets the first turn, but may
+    /// be unable to win, and this server may have entries that all other candidates lack.
+    pub(in crate::node) fn leader_resigned(&mut self, now: Instant, rank: u32) {
+        self.leader_disconnected(now + self.pre_vote_time(), rank, 0.0);
     }
 
     /// Postpones the election because of an append request from the leader. `heartbeat` is whether the request is only
@@ -143,7 +145,7 @@ impl ElectionTimer {
         }
     }
 
-    /// Makes the election due now, because this server is the only member.
+    /// Makes the election due now, because this server is the only member or has given up its leadership.
     pub(in crate::node) fn expire(&mut self, now: Instant) {
         self.deadline = self.deadline.min(now);
     }
@@ -230,6 +232,16 @@ impl ElectionTimer {
     pub(in crate::node) fn quorum_confirmed(&mut self, now: Instant) {
         self.failed_elections = 0;
         self.last_quorum = Some(now);
+    }
+
+    /// Records that this leader has lost its quorum, so that it does not seem to regain it by stepping down.
+    pub(in crate::node) fn quorum_lost(&mut self) {
+        self.last_quorum = None;
+    }
+
+    /// Returns when this server last followed a leader or led a quorum, or else its startup time.
+    pub(super) fn leaderless_since(&self) -> Instant {
+        self.last_quorum.unwrap_or(self.last_heard)
     }
 
     /// Returns whether the server was connected to a quorum within the [`quorum_timeout`]. This remains true

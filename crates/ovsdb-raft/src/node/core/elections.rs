@@ -118,11 +118,32 @@ impl MemberCore {
         chance: f64,
     ) {
         if raft.leader == Some(server) {
-            let others = raft.members.keys().filter(|id| **id != server);
-            let rank = others.take_while(|id| **id != self.own_id).count();
-            let rank = u32::try_from(rank).unwrap_or(MAX_RANK).min(MAX_RANK);
-            self.timer.leader_disconnected(now, rank, chance);
+            self.timer.leader_disconnected(now, self.rank(raft), chance);
         }
+    }
+
+    /// Returns the number of followers that campaign before this one when the leader is gone.
+    fn rank(&self, raft: &RaftState) -> u32 {
+        let followers = raft.members.keys().filter(|id| raft.leader != Some(**id));
+        let rank = followers.take_while(|id| **id != self.own_id).count();
+        u32::try_from(rank).unwrap_or(MAX_RANK).min(MAX_RANK)
+    }
+
+    /// Returns whether this leader has to step down, because it has held followers for an election timer without having
+    /// a quorum. `has_connection` is whether it has a connection with any other member.
+    ///
+    /// A follower that gets heartbeats ignores all candidates, and a majority may need its vote. A leader that reaches
+    /// no member holds none. It stays, so that a member that returns restores the quorum without an election, even one
+    /// that has lost its log and must not vote.
+    pub fn must_step_down(&mut self, raft: &RaftState, has_connection: bool, now: Instant) -> bool {
+        // A leader that is removing itself could not campaign again, and would refuse its vote to all shorter logs.
+        let is_holding = raft.is_leader
+            && raft.members.contains_key(&self.own_id)
+            && !self.leadership.has_quorum()
+            && (has_connection || self.followers(raft, now) > 0);
+        self.holding_since = is_holding.then(|| self.holding_since.unwrap_or(now));
+        let is_due = |since: &mut Instant| now - *since >= self.timer.timer();
+        self.holding_since.take_if(is_due).is_some()
     }
 
     /// Returns whether there is a live leader, which may be this server.
@@ -139,11 +160,21 @@ impl MemberCore {
     }
 
     /// Records that a server is a candidate. A leader that requests votes for a later term has stepped down.
-    pub fn on_candidate(&mut self, raft: &RaftState, from: ServerId, request: &VoteRequest) {
+    pub fn on_candidate(
+        &mut self,
+        raft: &RaftState,
+        from: ServerId,
+        request: &VoteRequest,
+        now: Instant,
+    ) {
+        self.last_campaigns.heard(from, now);
+        if !request.is_prevote {
+            self.on_leader_sought(raft, from, now);
+        }
         // A pre-vote request contains the term before the election.
         let election_term = request.term.saturating_add(request.is_prevote.into());
         if raft.leader == Some(from) && election_term > raft.stored_term {
-            self.timer.leader_resigned();
+            self.timer.leader_resigned(now, self.rank(raft));
         }
     }
 

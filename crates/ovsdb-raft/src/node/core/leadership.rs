@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::election_timer::quorum_timeout;
 use super::{MemberCore, RaftState};
-use crate::entry::{Index, ServerId};
+use crate::entry::{Index, ServerId, Term};
 use crate::replica::Leadership;
 
 /// A member that is leaving repeats its request at least once within this time.
@@ -15,13 +15,16 @@ const LEAVE_REQUEST_TIME: Duration = Duration::from_secs(2);
 /// Until the member has caught up, its clients must use other members: after a restart or a partition its data can be
 /// arbitrarily stale, and stays so for minutes on a slow link. A member that falls behind later remains connected.
 /// Otherwise every large transaction would disconnect its clients.
+///
+/// The commit index is not synced by itself, so after a power cut even the leader's can be lower than what clients have
+/// seen. Catching up therefore includes an entry of the leader's term, which follows all that earlier leaders committed.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum CatchUp {
     /// No leader has sent its commit index since the member was last without a quorum.
     #[default]
     Unknown,
-    /// The member has yet to apply the entry with this index.
-    Until(Index),
+    /// The member has yet to apply the entry with this index, and an entry of this term.
+    Until(Index, Term),
     Done,
 }
 
@@ -82,18 +85,23 @@ impl MemberCore {
         };
         if raft.is_leader && has_quorum {
             self.timer.quorum_confirmed(now);
+            self.leadership.leader_lost_quorum = false;
+        } else if raft.is_leader {
+            self.timer.quorum_lost();
         }
         let state = &mut self.leadership;
         state.has_quorum = has_quorum;
         state.catch_up = match state.catch_up {
             _ if !has_quorum => CatchUp::Unknown,
-            _ if raft.is_leader => CatchUp::Done,
-            CatchUp::Until(index) if raft.applied_index >= index => CatchUp::Done,
+            _ if raft.is_leader && raft.applied_term == raft.term => CatchUp::Done,
+            CatchUp::Until(index, term)
+                if raft.applied_index >= index && raft.applied_term >= term.max(raft.term) =>
+            {
+                CatchUp::Done
+            }
             unchanged => unchanged,
         };
-        // A new leader's commit index can be too low, so also wait for an entry from its term, which follows all
-        // committed entries.
-        if state.catch_up == CatchUp::Done && raft.applied_term == raft.term {
+        if state.catch_up == CatchUp::Done {
             self.has_lost_log = false;
         }
         let has_new_leader = raft
@@ -169,7 +177,7 @@ impl MemberCore {
     }
 
     /// Returns the number of other members that have recently replied to this leader.
-    fn followers(&self, raft: &RaftState, now: Instant) -> usize {
+    pub(super) fn followers(&self, raft: &RaftState, now: Instant) -> usize {
         let limit = quorum_timeout(self.timer.timer());
         let has_replied = |server: &&ServerId| {
             let last = self.last_replies.last(**server);
@@ -190,12 +198,21 @@ impl LeadershipState {
         &self.reported
     }
 
-    /// Records what a leader reports with an append request: whether it has lost its quorum, and its commit index.
-    /// Returns whether that may change the report to clients.
-    pub(in crate::node) fn leader_reports(&mut self, quorum_lost: bool, committed: Index) -> bool {
-        let is_first = self.catch_up == CatchUp::Unknown;
+    /// Records what a leader reports with an append request: whether it has lost its quorum, its commit index and its
+    /// term. Returns whether that may change the report to clients.
+    pub(in crate::node) fn leader_reports(
+        &mut self,
+        quorum_lost: bool,
+        committed: Index,
+        term: Term,
+    ) -> bool {
+        let is_first = match self.catch_up {
+            CatchUp::Unknown => true,
+            CatchUp::Until(_, known) => known < term,
+            CatchUp::Done => false,
+        };
         if is_first {
-            self.catch_up = CatchUp::Until(committed);
+            self.catch_up = CatchUp::Until(committed, term);
         }
         std::mem::replace(&mut self.leader_lost_quorum, quorum_lost) != quorum_lost || is_first
     }

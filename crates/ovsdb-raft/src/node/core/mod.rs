@@ -5,7 +5,8 @@
 //!
 //! | Question | File |
 //! |---|---|
-//! | When does this member campaign? Which candidate gets its vote? Who succeeds it as the leader? | `elections` |
+//! | When does this member campaign or step down? Which candidate gets its vote? Who succeeds it as the leader? | `elections` |
+//! | Whose pre-vote is assumed, because it cannot be requested? | `assumed_votes` |
 //! | How long is the wait before an election? | `election_timer` |
 //! | What do its clients learn about the leader and the quorum? | `leadership` |
 //! | Which server is added, replaced or removed? | `membership` |
@@ -13,6 +14,7 @@
 //! | Which entries does a follower need? | `follower_log` |
 //! | Which snapshot of a leader is installed? | `install_queue` |
 
+pub(super) mod assumed_votes;
 pub(super) mod election_timer;
 pub(super) mod elections;
 pub(super) mod follower_log;
@@ -27,6 +29,7 @@ mod scripts;
 
 use std::time::{Duration, Instant};
 
+use self::assumed_votes::AssumedVotes;
 use self::election_timer::ElectionTimer;
 use self::elections::LastElection;
 use self::last_seen::LastSeen;
@@ -81,6 +84,9 @@ pub(super) struct MemberCore {
     pub election: Option<LastElection>,
     /// Start of this server's last pre-vote, or `None` if there was none or a member has rejected it.
     pub pre_vote_since: Option<Instant>,
+    assumed_votes: AssumedVotes,
+    /// Time since which this leader holds followers without having a quorum, or `None` if it does not.
+    holding_since: Option<Instant>,
     pub last_seen: LastSeen,
     /// For each member, the last time it acknowledged this server as leader.
     last_replies: LastSeen,
@@ -110,6 +116,8 @@ impl MemberCore {
             next_heartbeat: now,
             election: None,
             pre_vote_since: None,
+            assumed_votes: AssumedVotes::default(),
+            holding_since: None,
             last_seen: LastSeen::default(),
             last_replies: LastSeen::default(),
             last_returns: LastSeen::default(),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use ovsdb_testkit::{Line, check_directory};
 use uuid::Uuid;
 
+use super::assumed_votes::Contact;
 use super::removal::RemovalNotice;
 use super::{MemberCore, RaftState};
 use crate::entry::{ServerId, Servers};
@@ -74,8 +75,11 @@ fn handle(
         "heartbeat" => {
             core.timer.appended(now, None, 0.0);
             let committed = line.value("committed").unwrap_or(0);
-            core.leadership
-                .leader_reports(line.has("no-quorum"), committed);
+            core.leadership.leader_reports(
+                line.has("no-quorum"),
+                committed,
+                line.value("term").unwrap_or(raft.term),
+            );
         }
         "message" => core.on_message(server(), now),
         "may-be-delayed" => return shown(&core.may_be_delayed(server(), now)),
@@ -85,6 +89,7 @@ fn handle(
                 received: (kind == "progress").then_some(now),
                 receipt: (kind == "receipt").then_some(now),
                 by_kernel: Some(now),
+                echo: Some(now),
             };
             core.on_progress(raft, server(), progress, 0.0);
         }
@@ -103,6 +108,16 @@ fn handle(
             );
         }
         "may-step-aside" => return shown(&core.may_step_aside(raft, now)),
+        "must-step-down" => return shown(&core.must_step_down(raft, !line.has("alone"), now)),
+        "asks-to-join" => core.on_leader_sought(raft, server(), now),
+        "assume" => {
+            let contact = Contact {
+                server: server(),
+                has_dialled: !line.has("has-not-dialled"),
+                last_echo: line.has("echo").then_some(now),
+            };
+            return shown(&core.assumptions(raft, &[contact], now)[&server()]);
+        }
         "voted" => {
             let duration = Duration::from_millis(line.value("sync").unwrap_or(0));
             raft.is_saving_vote = false;
@@ -133,7 +148,7 @@ fn handle(
                 is_prevote: kind == "pre-vote",
             };
             let from = id(line.value("from").unwrap_or(3));
-            core.on_candidate(raft, from, &request);
+            core.on_candidate(raft, from, &request, now);
             return shown(&core.on_vote_request(
                 raft,
                 from,
@@ -162,7 +177,8 @@ fn change(raft: &mut RaftState, line: Line<'_>) {
         raft.leader = line.value("leader").map(id);
     }
     if let Some(index) = line.value("applied") {
-        (raft.applied_term, raft.applied_index) = (raft.term, index);
+        raft.applied_index = index;
+        raft.applied_term = line.value("of-term").unwrap_or(raft.term);
         raft.last_term = raft.term;
     }
     if let Some(members) = line.list("members") {

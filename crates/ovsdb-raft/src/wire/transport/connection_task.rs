@@ -204,6 +204,7 @@ impl ConnectionTask {
                 Err(CloseReason::NotNeeded)
             }
             Rpc::Request { method, params, id } if method == "echo" => {
+                self.progress.lock().echo = Some(Instant::now());
                 let reply = echo_reply(params.source(), id.source());
                 if self.queue.push(OverflowPolicy::Other, reply) {
                     return Ok(());
@@ -217,8 +218,10 @@ impl ConnectionTask {
                 self.progress.lock().receipt = Some(Instant::now());
                 Ok(())
             }
-            // A probe reply. Receiving it has already updated the last activity.
-            Rpc::Reply { .. } => Ok(()),
+            Rpc::Reply { .. } => {
+                self.progress.lock().echo = Some(Instant::now());
+                Ok(())
+            }
         }
     }
 

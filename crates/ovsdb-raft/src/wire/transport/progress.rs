@@ -29,6 +29,9 @@ pub struct Progress {
     /// peer that sends no receipts, this is the only sign of progress. It does not prove that the peer is running: the
     /// kernel of a stopped process accepts data until its buffer is full.
     pub by_kernel: Option<Instant>,
+    /// Time of the peer's last echo request or reply. `None` if there was none. It shows that an idle peer is running,
+    /// but does not count as progress.
+    pub echo: Option<Instant>,
 }
 
 impl Progress {
@@ -47,6 +50,7 @@ impl Progress {
             received: self.received.max(other.received),
             receipt: self.receipt.max(other.receipt),
             by_kernel: self.by_kernel.max(other.by_kernel),
+            echo: self.echo.max(other.echo),
         }
     }
 }
