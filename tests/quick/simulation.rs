@@ -8,7 +8,7 @@ use ovsdb_simulation::legacy::PreVotes;
 use ovsdb_simulation::mixtures::{MIXTURES, Mixture};
 use ovsdb_simulation::run::play;
 use ovsdb_simulation::seeds::{describe, play_seeds};
-use ovsdb_simulation::story::{Action, Step, Story};
+use ovsdb_simulation::story::{Action, LastingPartition, Step, Story};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
 
@@ -30,7 +30,18 @@ fn cluster_recovers_from_disk_faults() {
 
 #[test]
 fn cluster_recovers_from_partitions() {
-    check_seeds("partitions");
+    check_range("partitions", 0..20);
+}
+
+#[test]
+fn connected_majority_accepts_writes_while_a_partition_lasts() {
+    let tally = check_range("lasting-partitions", 0..3);
+    for event in [
+        "partitions in which the leader has a quorum",
+        "partitions in which the leader has to step down",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
 }
 
 #[test]
@@ -134,32 +145,66 @@ fn cluster_with_ovsdb_server_recovers() {
 /// The remaining two members need each other's votes, and the `ovsdb-server` ignores a vote request after a pre-vote.
 #[test]
 fn member_and_ovsdb_server_elect_a_leader_while_the_third_stays_down() {
-    let story_of = |seed: u64| {
-        let step = |at, action| Step { at, action };
-        let crash = |member| Action::Crash {
-            member,
-            power: false,
-            after: 0,
-            down: 25_000,
-        };
-        Story {
-            members: 2,
-            legacy: vec![PreVotes::Confused],
-            election_timer: 1000,
-            // No disk is slow, but a story with these times is checked for its progress.
-            slow_syncs: vec![0],
-            steps: vec![
-                step(1_000, crash(0)),
-                step(15_000, Action::Read { member: 1 }),
-            ],
-            ..Mixture::find("floods").unwrap().story(seed)
-        }
+    check_election_with(PreVotes::Confused, &[], 0..24);
+}
+
+#[test]
+fn member_with_the_longer_log_is_elected_by_an_ovsdb_server_without_pre_votes() {
+    let action = Action::Block {
+        from: 0,
+        to: 2,
+        time: 25_000,
     };
-    let program = Path::new(PROGRAM);
-    let results = play_seeds(program, story_of, 0..24, 1, 1).unwrap();
-    if let Some(failure) = results.failures.first() {
-        panic!("{}", describe(program, failure));
-    }
+    check_election_with(PreVotes::None, &[Step { at: 500, action }], 0..4);
+}
+
+/// Kills the leader after the steps `before`. The other member and an `ovsdb-server` must then accept writes.
+fn check_election_with(pre_votes: PreVotes, before: &[Step], seeds: Range<u64>) {
+    let step = |at, action| Step { at, action };
+    let crash = Action::Crash {
+        member: 0,
+        power: false,
+        after: 0,
+        down: 25_000,
+    };
+    let after = [step(1_000, crash), step(15_000, Action::Read { member: 1 })];
+    let story_of = |seed| Story {
+        members: 2,
+        legacy: vec![pre_votes],
+        election_timer: 1000,
+        // No disk is slow, but a story with these times is checked for its progress.
+        slow_syncs: vec![0],
+        steps: [before, &after].concat(),
+        ..Mixture::find("floods").unwrap().story(seed)
+    };
+    check_stories(story_of, seeds);
+}
+
+/// The member loses all its links, and later only that to the leader.
+#[test]
+fn returning_member_does_not_depose_an_ovsdb_server() {
+    let cut_off_from = |peers: &[usize]| Action::LastingPartition {
+        number: 0,
+        partition: LastingPartition {
+            majority: vec![0, 2],
+            blocked: peers.iter().flat_map(|it| [(1, *it), (*it, 1)]).collect(),
+            has_write: false,
+        },
+    };
+    let actions = [
+        Action::Transfer { member: 0 },
+        cut_off_from(&[0, 2]),
+        cut_off_from(&[0]),
+    ];
+    let steps = actions.map(|action| Step { at: 2_000, action });
+    let story_of = |seed| Story {
+        members: 1,
+        legacy: vec![PreVotes::Correct; 2],
+        steps: steps.to_vec(),
+        ..Mixture::find("floods").unwrap().story(seed)
+    };
+    let tally = check_stories(story_of, 0..3);
+    assert_eq!(tally["partitions in which the leader has a quorum"], 6);
 }
 
 #[test]
@@ -187,12 +232,18 @@ fn check_seeds(name: &str) {
 
 /// Returns the tally of the stories.
 fn check_range(name: &str, seeds: Range<u64>) -> BTreeMap<String, u64> {
-    let program = Path::new(PROGRAM);
     let mixture = Mixture::find(name).unwrap();
-    let story_of = |seed| story(mixture, seed);
+    check_stories(|seed| story(mixture, seed), seeds)
+}
+
+fn check_stories(
+    story_of: impl Fn(u64) -> Story + Sync,
+    seeds: Range<u64>,
+) -> BTreeMap<String, u64> {
+    let program = Path::new(PROGRAM);
     let results = play_seeds(program, story_of, seeds, 1, 1).unwrap();
     if let Some(failure) = results.failures.first() {
-        panic!("{name}, {}", describe(program, failure));
+        panic!("{}", describe(program, failure));
     }
     results.tally
 }

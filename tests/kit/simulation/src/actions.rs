@@ -171,6 +171,12 @@ impl Cluster {
                 self.rest().await;
                 self.check_hanging_leader(number).await;
             }
+            Action::LastingPartition {
+                number,
+                ref partition,
+            } => {
+                self.check_lasting_partition(partition, number).await;
+            }
             Action::FailOnce { member, sync } => {
                 let mut faults = Faults::default();
                 if sync {

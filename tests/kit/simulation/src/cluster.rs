@@ -60,6 +60,7 @@ pub struct Cluster {
     has_guard: bool,
     pub(crate) network: SimulatedNetwork,
     pub(crate) seed: u64,
+    pub(crate) election_timer: Duration,
     /// Whether the accounts exist, which transactions change.
     pub(crate) has_accounts: bool,
     /// The row of the next attempt to create the accounts.
@@ -144,6 +145,7 @@ impl Cluster {
             has_guard,
             network,
             seed,
+            election_timer,
             has_accounts: false,
             next_accounts_row: ACCOUNTS_ROW,
             faults_end: Instant::now(),
@@ -282,7 +284,10 @@ impl Cluster {
             self.trace.note(format_args!("STEP: {}", step.action));
             self.expect_elections_for(&step.action);
             self.run_action(&step.action).await;
-            if matches!(step.action, Action::Rest | Action::HangingLeader { .. }) {
+            if matches!(
+                step.action,
+                Action::Rest | Action::HangingLeader { .. } | Action::LastingPartition { .. }
+            ) {
                 begun += at.elapsed();
             }
         }

@@ -54,7 +54,7 @@ impl Story {
 /// An action and its time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// The time in milliseconds, after all initial servers became members. Rests and hanging leaders do not count.
+    /// The time in milliseconds, after all initial servers became members. Steps that include a rest take none.
     pub at: u64,
     /// The action.
     pub action: Action,
@@ -131,6 +131,11 @@ pub enum Action {
     HangingDisk { member: usize, time: u64 },
     /// After a rest, the leader's disk hangs in the write of this row until another member has to lead.
     HangingLeader { number: i64 },
+    /// After a rest, links fail for many election timers, while a majority of the members still reach each other.
+    LastingPartition {
+        number: i64,
+        partition: LastingPartition,
+    },
     /// A member's next write fails, or its next sync.
     FailOnce { member: usize, sync: bool },
     /// A percentage of the writes and syncs fails.
@@ -183,6 +188,17 @@ pub enum Action {
     MakeStandalone { member: usize },
     /// These whole nodes are a majority, and must accept writes from now on. No later fault may hit them.
     MustServe { side: Vec<usize> },
+}
+
+/// Links that fail for a long time. Here the leader has the number 0, and the other members follow in their order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastingPartition {
+    /// A majority whose members all reach each other.
+    pub majority: Vec<usize>,
+    /// The senders and receivers between which no data gets through.
+    pub blocked: Vec<(usize, usize)>,
+    /// Whether the leader gets a transaction at once, so that the members that it reaches have longer logs.
+    pub has_write: bool,
 }
 
 impl fmt::Display for Action {
@@ -270,6 +286,9 @@ impl fmt::Display for Action {
             }
             Action::HangingLeader { number } => {
                 write!(f, "the leader's disk hangs in transaction {number}")
+            }
+            Action::LastingPartition { number, partition } => {
+                write!(f, "{partition:?}, with transactions from {number} on")
             }
             Action::FailOnce { member, sync } => {
                 let what = if *sync { "sync" } else { "write" };

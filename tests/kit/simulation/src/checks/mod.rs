@@ -4,6 +4,7 @@
 mod end;
 mod hanging_leader;
 pub mod history;
+mod lasting_partition;
 pub mod progress;
 pub mod promises;
 mod repeats;

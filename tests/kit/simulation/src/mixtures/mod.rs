@@ -1,5 +1,6 @@
 //! Mixtures: kinds of actions and their frequencies, with the cluster settings that make their faults effective.
 
+mod lasting_partitions;
 mod minority;
 mod plots;
 mod slowness;
@@ -78,6 +79,7 @@ enum Kind {
     Restart,
     Block,
     Isolate,
+    LastingPartition,
     Reset,
     Cut,
     Stall,
@@ -255,6 +257,10 @@ impl Mixture {
                 time,
             },
             Kind::Isolate => Action::Isolate { member, time },
+            Kind::LastingPartition => Action::LastingPartition {
+                number: session_row,
+                partition: lasting_partitions::draw(random, members),
+            },
             Kind::Reset => Action::Reset { member },
             Kind::Stall => Action::Stall { member, time },
             Kind::HangingDisk => Action::HangingDisk { member, time },

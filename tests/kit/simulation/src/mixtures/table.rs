@@ -96,6 +96,22 @@ pub const MIXTURES: &[Mixture] = &[
         ],
         ..DEFAULTS
     },
+    // Partial and one-way partitions that last, so that only the members can end the outage.
+    Mixture {
+        name: "lasting-partitions",
+        members: &[3, 5, 5],
+        election_timers: &[1000, 1000, 5000],
+        length: 400,
+        pause: 100,
+        max_fault: 1_000,
+        kinds: &[
+            (Kind::LastingPartition, 12),
+            (Kind::Connect, 2),
+            (Kind::Restart, 1),
+            (Kind::Transfer, 1),
+        ],
+        ..DEFAULTS
+    },
     // Connections that are replaced while messages are in flight, also by those of the member's next process.
     Mixture {
         name: "connections",
