@@ -118,6 +118,11 @@ impl Node {
         self.member.core.lock().leadership.has_quorum()
     }
 
+    /// Returns whether this member has been connected since startup, but has no quorum now.
+    pub fn has_lost_quorum(&self) -> bool {
+        !self.has_quorum() && self.member.report.lock().was_connected
+    }
+
     /// Returns whether this member has a quorum, but has yet to apply what was committed before it had one.
     pub fn is_catching_up(&self) -> bool {
         self.member.core.lock().leadership.is_catching_up()

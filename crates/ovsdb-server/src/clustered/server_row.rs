@@ -65,10 +65,13 @@ impl ClusteredDatabase {
         // it is not the leader, they would try all other servers first, with a growing backoff.
         let follows = leadership.leader.is_some() && !leadership.is_leader_gone;
         let has_leader = leadership.leading.is_some() || follows;
+        // A leader that has stepped down for lack of a quorum expects no election soon, so its clients should move on.
+        let is_cut_off = self.node.get().is_some_and(|node| node.has_lost_quorum());
+        let expects_leader = !has_leader && !is_cut_off;
         // A member that starts learns of a new leader a moment before it can apply that leader's first entry.
         let is_catching_up = self.node.get().is_some_and(|node| node.is_catching_up());
         self.service
-            .set_leaderless(&self.name, !has_leader || is_catching_up);
+            .set_leaderless(&self.name, expects_leader || is_catching_up);
         if let Err(error) = self.service.set_status(&self.name, &status) {
             tracing::error!(
                 db = &*self.name,
