@@ -84,6 +84,11 @@ pub trait CommitLog: Send + Sync {
         None
     }
 
+    /// Brings the log's index in `_Server` up to date, without waking any session. Returns false if there is none.
+    fn refresh_index(&self) -> bool {
+        false
+    }
+
     /// Returns the server that executes forwarded transactions.
     fn forward_target(&self) -> ForwardTarget {
         ForwardTarget::Leader

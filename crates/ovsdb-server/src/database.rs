@@ -181,6 +181,11 @@ impl Database {
         self.commit_log.interruptions()
     }
 
+    /// See [`CommitLog::refresh_index`].
+    pub(crate) fn refresh_index(&self) -> bool {
+        self.commit_log.refresh_index()
+    }
+
     pub fn counters(&self) -> &TransactionCounters {
         &self.counters
     }
@@ -266,18 +271,22 @@ impl Database {
     /// Makes a commit visible. `session` is the client's session that requested it, see
     /// [`PastCommit`](ovsdb_engine::PastCommit).
     fn publish(&self, commit: Arc<Commit>, session: Option<SessionId>) {
+        self.publish_quietly(&commit, session);
+        (self.watcher)();
+    }
+
+    fn publish_quietly(&self, commit: &Commit, session: Option<SessionId>) {
         // In a cluster, the log determines the order, and other servers write to it too.
         debug_assert!(
             self.is_replicated() || commit.version.sequence() > self.committed().version.sequence(),
             "commits are published in the order of their execution"
         );
         // A reader that sees the commit must find it in the history.
-        self.history.lock().push(&commit, session);
+        self.history.lock().push(commit, session);
         self.table_log.log_changes(&commit.changes);
         let replaced = commit.changes.replaced_size();
         self.set_committed(commit.version.clone(), Some(replaced));
         self.changes.count();
-        (self.watcher)();
     }
 
     /// Resets the head to the committed version after a failure, once per epoch.
@@ -306,10 +315,20 @@ impl Database {
         &self,
         change: impl FnOnce(&Version) -> Result<(Version, Changes), Error>,
     ) -> Result<(), Error> {
+        self.apply_quietly(change)?;
+        (self.watcher)();
+        Ok(())
+    }
+
+    /// Applies an internal change, but wakes no session. The next [`apply`](Self::apply) does, even if it changes nothing.
+    pub(crate) fn apply_quietly(
+        &self,
+        change: impl FnOnce(&Version) -> Result<(Version, Changes), Error>,
+    ) -> Result<(), Error> {
         let mut writer = self.writer();
         let (version, changes) = change(&writer.head)?;
         if !changes.is_empty() {
-            self.publish(writer.advance(version, changes), None);
+            self.publish_quietly(&writer.advance(version, changes), None);
             self.execute_released(&mut writer);
         }
         Ok(())

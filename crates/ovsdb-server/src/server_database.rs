@@ -155,6 +155,18 @@ impl Rows {
         set(&mut rows, server, name, status)
     }
 
+    /// Sets the index in a database's row, without waking any session. Does nothing if it has no row. This can happen
+    /// for each transaction, so it avoids encoding the schema.
+    pub(crate) fn set_index(&self, server: &Database, name: &str, index: i64) -> Result<(), Error> {
+        let mut rows = self.rows.lock();
+        let Some((uuid, status)) = rows.get_mut(name) else {
+            return Ok(());
+        };
+        status.index = Some(index);
+        let text = format!(r#"{{"Database":{{"{uuid}":{{"index":{index}}}}}}}"#);
+        server.apply_quietly(|version| apply(version, text.into_bytes()))
+    }
+
     /// Returns the names of the databases with this service model.
     pub(crate) fn names_of(&self, model: Model) -> Vec<String> {
         let rows = self.rows.lock();

@@ -279,6 +279,11 @@ impl Service {
         self.rows.set(&self.server, name, Some(status))
     }
 
+    /// Sets the index in a database's row. Idle sessions send it after the next [`set_status`](Self::set_status).
+    pub(crate) fn set_index(&self, name: &str, index: i64) -> Result<(), Error> {
+        self.rows.set_index(&self.server, name, index)
+    }
+
     pub fn database(&self, name: &str) -> Option<Arc<Database>> {
         Some(self.served(name)?.database.clone())
     }

@@ -68,6 +68,11 @@ impl CommitLog for Arc<ClusteredDatabase> {
         Some(self.interruptions.clone())
     }
 
+    fn refresh_index(&self) -> bool {
+        self.update_index();
+        true
+    }
+
     fn has_forwarded_before(&self, job: &Job) -> bool {
         self.forwarded.has_before(job)
     }

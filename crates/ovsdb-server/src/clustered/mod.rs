@@ -77,8 +77,8 @@ pub struct ClusteredDatabase {
     /// The member's leadership, as far as clients are concerned.
     leadership: watch::Sender<Leadership>,
     interruptions: SharedInterruptions,
-    /// Held while the database's row in `_Server` is updated.
-    updating_row: Mutex<()>,
+    /// The index in the database's row in `_Server`. Locked while that row is updated, so that it never decreases.
+    row_index: Mutex<u64>,
     core: Mutex<Core>,
     /// Events for the core, in their order.
     events: mpsc::UnboundedSender<Event>,
@@ -159,7 +159,7 @@ impl ClusteredDatabase {
             applied: AtomicU64::new(0),
             leadership: watch::Sender::new(Leadership::default()),
             interruptions: Arc::new(Mutex::new(Interruptions::new(Instant::now()))),
-            updating_row: Mutex::default(),
+            row_index: Mutex::default(),
             core: Mutex::new(Core::new(Uuid::new_v4())),
             events,
             driver: Mutex::default(),
@@ -231,7 +231,7 @@ impl ClusteredDatabase {
     /// member still reports its status.
     pub fn withdraw(&self) {
         // A concurrent update would add the row to `_Server` again.
-        let _updating = self.updating_row.lock();
+        let _updating = self.row_index.lock();
         if !self.stop.is_cancelled() {
             self.stop.cancel();
             self.service.withdraw(&self.name);

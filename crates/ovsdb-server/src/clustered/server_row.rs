@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ovsdb::Uuid;
+use ovsdb::{Error, Uuid};
 use ovsdb_util::ticks;
 
 use super::ClusteredDatabase;
 use crate::server_database::{Model, Status};
 
-/// Interval at which the index of the last applied entry is updated.
+/// Interval at which the index of the last applied entry is sent to clients that have not got it along with data.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Updates the row after each change, until the member stops.
@@ -41,12 +41,13 @@ pub(super) async fn keep_up_to_date(clustered: Arc<ClusteredDatabase>) {
 
 impl ClusteredDatabase {
     pub(super) fn update_row(&self, cluster: Option<Uuid>) {
-        let _updating = self.updating_row.lock();
+        let mut row_index = self.row_index.lock();
         if self.stop.is_cancelled() {
             return;
         }
         let leadership = self.leadership.borrow().clone();
         let applied = self.applied.load(Ordering::Acquire);
+        *row_index = applied;
         let schema = self.database.get().map(|database| {
             let committed = database.committed();
             committed.version.schema().clone()
@@ -72,7 +73,22 @@ impl ClusteredDatabase {
         let is_catching_up = self.node.get().is_some_and(|node| node.is_catching_up());
         self.service
             .set_leaderless(&self.name, expects_leader || is_catching_up);
-        if let Err(error) = self.service.set_status(&self.name, &status) {
+        self.log_row_failure(self.service.set_status(&self.name, &status));
+    }
+
+    /// Updates only the index, for a session that is about to send data. Other sessions are woken by the next tick.
+    pub(super) fn update_index(&self) {
+        let mut row_index = self.row_index.lock();
+        let applied = self.applied.load(Ordering::Acquire);
+        if applied > *row_index && !self.stop.is_cancelled() {
+            *row_index = applied;
+            let index = i64::try_from(applied).unwrap_or(i64::MAX);
+            self.log_row_failure(self.service.set_index(&self.name, index));
+        }
+    }
+
+    fn log_row_failure(&self, result: Result<(), Error>) {
+        if let Err(error) = result {
             tracing::error!(
                 db = &*self.name,
                 "{}: cannot update its row in _Server: {error}",

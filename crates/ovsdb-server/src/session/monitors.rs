@@ -62,6 +62,17 @@ impl Monitors {
         runs.flat_map(<[_]>::first).map(share).collect()
     }
 
+    /// Updates the indexes of the monitored databases in `_Server`, if that is monitored too. Returns whether any has one.
+    fn refresh_indexes(&self) -> bool {
+        let mut has_index = false;
+        if self.all.iter().any(|monitor| monitor.served.reserved) {
+            for monitor in &self.all {
+                has_index |= monitor.served.database.refresh_index();
+            }
+        }
+        has_index
+    }
+
     fn take_number(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
@@ -126,10 +137,23 @@ impl Session {
     }
 
     /// Puts updates into the outbox. Returns false if a monitor is stale, or if the client has to reconnect.
+    ///
+    /// A client remembers the index in `_Server`, and rejects members with a lower one. That index therefore goes out
+    /// in the same write as the data, which costs no system call.
     fn queue_updates(&mut self) -> bool {
+        let before = self.outbox.len();
+        let is_complete = self.queue_updates_of(|_| true);
+        let has_updates = self.outbox.len() > before && !self.is_sent_to_reconnect;
+        if is_complete && has_updates && self.monitors.refresh_indexes() {
+            return self.queue_updates_of(|served| served.reserved);
+        }
+        is_complete
+    }
+
+    fn queue_updates_of(&mut self, which: fn(&ServedDatabase) -> bool) -> bool {
         let mut is_complete = true;
         let account = &self.mailbox.account;
-        for monitor in &mut self.monitors.all {
+        for monitor in self.monitors.all.iter_mut().filter(|it| which(&it.served)) {
             if account.eviction().is_some() {
                 break;
             }

@@ -121,3 +121,36 @@ fn first_client_of_a_member_that_starts_finds_its_rows() -> Result<()> {
         cluster.wait_until_whole()
     })
 }
+
+#[test]
+fn index_arrives_with_the_data_and_later_without_data() -> Result<()> {
+    run(&Options::steady(), |cluster| {
+        let database = SIDE.database();
+        let leader = cluster.wait_for_leader(SIDE, |_| true)?;
+        let index_in = |update: &Value| {
+            let rows = update["params"][1]["Database"].as_object()?;
+            rows.values().find_map(|row| row["new"]["index"].as_u64())
+        };
+        let (mut writer, mut idle) = (connect(cluster, leader)?, connect(cluster, leader)?);
+        for client in [&mut writer, &mut idle] {
+            client.call(
+                "monitor",
+                json!(["_Server", 1, {"Database": {"columns": ["index"]}}]),
+            )?;
+        }
+        writer.call(
+            "monitor",
+            json!([database, 2, {ZONES: {"columns": ["name"]}}]),
+        )?;
+        let mut last = None;
+        for number in 0..20 {
+            writer.transact(database, &[insert(&number.to_string())])?;
+            let updates = writer.notifications();
+            let index = updates.iter().filter_map(index_in).next_back();
+            ensure!(index > last, "after {last:?}: {updates:?}");
+            last = index;
+        }
+        while index_in(&idle.receive()?) < last {}
+        Ok(())
+    })
+}
