@@ -14,7 +14,7 @@ const FOR_OPERATORS: &str = "only an operator may: do it on the server's host, o
 const FOR_OWNER: &str = "correct this cluster's zone name (NB_Global.name, az-name in Kube-OVN), or, if the host belongs to that zone, add it with `ovn-ic-db guard zone`";
 const FOR_UNKNOWN: &str = "add the host with `ovn-ic-db guard zone` or `ovn-ic-db guard operator`";
 const FOR_SWITCHES: &str =
-    "do it on the server's host, or allow the name with `ovn-ic-db guard zone --switches`";
+    "do it on the server's host, or allow the name with `ovn-ic-db guard zone --add-switches`";
 
 /// Something that the rules do not allow.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use ic_addresses::unquoted;
 
 use super::stored::{decode, encode, parse_value};
-use super::{KEY_PREFIX, MODE_KEY, Role, Rules, zone_key};
+use super::{KEY_PREFIX, MODE_KEY, Role, Rules, words, zone_key};
 
 /// Returns the text of the rules. Keys that do not parse become comments.
 pub fn export(rules: &Rules) -> String {
@@ -25,6 +25,9 @@ pub fn export(rules: &Rules) -> String {
         let name = encode(zone).replace('#', "%23");
         lines.push(format!("zone {name} {}", rule.to_value()));
     }
+    for line in &mut lines[1..] {
+        *line = words::escape_quotes(line);
+    }
     let broken = rules.broken().iter();
     lines.extend(broken.map(|it| format!("# Does not parse: {:?} = {:?}", it.key, it.value)));
     lines.join("\n") + "\n"
@@ -38,8 +41,8 @@ pub fn import(text: &str) -> Result<BTreeMap<String, String>, (usize, String)> {
     let text = text.replace("\r\n", "\n");
     let mut stored = BTreeMap::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
-        let words = line.trim_start_matches('\u{feff}').split_whitespace();
-        let words: Vec<&str> = words.take_while(|word| !word.starts_with('#')).collect();
+        let words = words::split(line).map_err(|why| (number, why))?;
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
         for (key, value) in entries(&words).map_err(|why| (number, why))? {
             if stored.get(&key).is_some_and(|earlier| *earlier != value) {
                 let what = key.trim_start_matches(KEY_PREFIX).replacen('.', " ", 1);
@@ -103,11 +106,46 @@ mod tests {
     }
 
     #[test]
+    fn quotes_around_names_and_values_are_removed() {
+        for (quoted, plain) in [
+            (
+                r#"zone "az1" certificate="az1" # it's "east"#,
+                "zone az1 certificate=az1",
+            ),
+            (
+                "zone 'a, b' certificate='az1 id:*',“c #1”",
+                "zone a%2C%20b certificate=az1%20id:*,c%20#1",
+            ),
+            (
+                r#"zone a from="::1, ::2" switches="s,t" max-prefixes='7'"#,
+                "zone a from=::1,::2 switches=s,t max-prefixes=7",
+            ),
+            (
+                r#"reader certificate="o'b",d'a"#,
+                "reader certificate=o%27b,d%27a",
+            ),
+            (
+                r#"zone '"a"' certificate='"b"'"#,
+                "zone %22a%22 certificate=%22b%22",
+            ),
+        ] {
+            let stored = import(quoted).expect(quoted);
+            assert_eq!(import(plain).as_ref(), Ok(&stored), "{quoted}");
+            assert_eq!(
+                import(&export(&Rules::parse(&stored)).replace("mode off", "")),
+                Ok(stored)
+            );
+        }
+    }
+
+    #[test]
     fn error_names_its_line() {
         for wrong in [
             "zone b from=x",
             "zone a from=::2",
             "mode on",
+            "zone b certificate=\"b",
+            "zone b certificate=''",
             "zones",
             "reader from=::1 switches=a",
         ] {

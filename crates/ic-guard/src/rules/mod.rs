@@ -7,6 +7,7 @@ mod pattern;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod words;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;

@@ -146,9 +146,16 @@ fn add_network(networks: &mut Vec<IpNet>, item: &str) -> Result<(), String> {
 }
 
 pub(super) fn encode(name: &str) -> String {
+    escape(name, |c| {
+        c.is_whitespace() || c.is_control() || c == ',' || c == '%'
+    })
+}
+
+/// Writes each byte of the selected characters as `%XX`.
+pub(super) fn escape(name: &str, is_special: impl Fn(char) -> bool) -> String {
     let mut text = String::new();
     for c in name.chars() {
-        if c.is_whitespace() || c.is_control() || c == ',' || c == '%' {
+        if is_special(c) {
             for byte in c.encode_utf8(&mut [0; 4]).bytes() {
                 // Writing to a String cannot fail.
                 let _ = write!(text, "%{byte:02X}");
