@@ -77,6 +77,39 @@ fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
 }
 
 #[test]
+fn loss_of_a_newer_switch_is_announced() -> Result<()> {
+    let mut program = Node::new()?.set("TS_NAME", "");
+    program.start()?;
+    program.insert("nb", "Transit_Switch", &json!({"name": "older"}))?;
+    program.insert("sb", "IC_SB_Global", &json!({}))?;
+    program.cli().expect("backup copy", 0, "")?;
+    program.insert("nb", "Transit_Switch", &json!({"name": "ts"}))?;
+    register(&program, 16_711_681, &[("a", 1)])?;
+    for (flags, is_lost) in [
+        ("--dry-run --only sb", false),
+        ("--dry-run --only nb", true),
+        ("--dry-run", true),
+        ("--yes", true),
+    ] {
+        let said = program
+            .cli()
+            .expect(&format!("restore {flags} copy"), 0, "")?;
+        assert_eq!(
+            said.matches("lose their ports").count(),
+            usize::from(is_lost),
+            "{said}"
+        );
+        assert_eq!(
+            said.contains("deletes transit switch ts,"),
+            is_lost,
+            "{said}"
+        );
+        assert_eq!(said.contains("creates it again"), !is_lost, "{said}");
+    }
+    Ok(())
+}
+
+#[test]
 fn live_counters_are_kept() -> Result<()> {
     let program = Node::started()?;
     let count = |value: i64, zones: &[(&str, i64)]| {

@@ -16,9 +16,9 @@ use ovsdb_net::client::CallError;
 use serde_json::Value;
 
 use super::backup_file::BackupFile;
-use super::convert::convert_losslessly;
 use super::difference::Difference;
 use super::live_rules::{self, RulesSource};
+use super::lost_switches::LostSwitches;
 use super::transaction::params;
 use super::tunnel_keys::{self, KeyChange};
 use super::{live_values, size};
@@ -47,6 +47,8 @@ pub struct RestoreTarget {
     /// The difference without the mark of a database that was created empty, which is not data. `None` if it has none.
     shown: Option<Difference>,
     key_changes: Vec<KeyChange>,
+    /// The switches and routers that the same command deletes from the northbound database. Their keys do not matter.
+    pub(super) lost: LostSwitches,
     hold_warnings: Vec<String>,
     /// The parameters of `transact`, and the number of `wait` operations at their beginning.
     transaction: (String, usize),
@@ -75,7 +77,10 @@ impl RestoreTarget {
         limit: Duration,
     ) -> anyhow::Result<()> {
         let backup = self.backup.clone();
-        *self = RestoreTarget::prepare_with(backup, self.rules, counter, remotes, limit).await?;
+        let fresh =
+            RestoreTarget::prepare_with(backup, self.rules, counter, remotes, limit).await?;
+        let lost = std::mem::take(&mut self.lost);
+        *self = RestoreTarget { lost, ..fresh };
         Ok(())
     }
 
@@ -100,9 +105,9 @@ impl RestoreTarget {
             format!("{}: no answer within {} s", leader.remote, limit.as_secs())
         })??;
         // The transaction fails if a live value changes meanwhile, and all of this is done again.
-        let (wanted, key_changes) = convert_losslessly(&backup.version, present.version.schema())
-            .and_then(|wanted| live_values::keep(&present.version, wanted, counter))
-            .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
+        let (wanted, key_changes) =
+            live_values::keep(&present.version, &backup.version, counter)
+                .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
         let wanted = live_rules::keep(&present.version, wanted, rules)?;
         let mut wanted = empty_mark::removed_from(&wanted)?;
         let shown = match empty_mark::value(&present.version) {
@@ -135,6 +140,7 @@ impl RestoreTarget {
             difference,
             shown,
             key_changes,
+            lost: LostSwitches::default(),
             hold_warnings,
             transaction,
         })
@@ -164,7 +170,9 @@ impl RestoreTarget {
             self.rules,
             done,
         );
-        rows + &tunnel_keys::describe(&self.key_changes, done) + &rules
+        let mut key_changes = self.key_changes.clone();
+        key_changes.retain(|it| !self.lost.explains(it));
+        rows + &tunnel_keys::describe(&key_changes, done) + &rules
     }
 
     /// Returns what the restore does to the zones. `None` for the northbound database.

@@ -12,6 +12,7 @@ use ovsdb_engine::record::{self, Strictness};
 use ovsdb_engine::{Row, Version};
 use serde_json::{Map, Value, json};
 
+use super::convert::convert_losslessly;
 use super::counters::{self, COUNTER};
 use super::tunnel_keys::{self, Binding, KeyChange, Kind};
 
@@ -21,23 +22,22 @@ pub const ZONES: &str = "Availability_Zone";
 const DATAPATHS: &str = "Datapath_Binding";
 const PORTS: &str = "Port_Binding";
 
-/// Returns the data of a backup with the live values, and the keys that change nevertheless. Both versions must have the
-/// same schema. Tables and columns that it lacks are skipped. `counter` replaces the live counters; see
-/// [`counters::Counters::correction`].
+/// Returns the data of a backup in the live schema and with the live values, and the keys that change nevertheless.
+/// `counter` replaces the live counters; see [`counters::Counters::correction`].
 ///
 /// # Errors
-/// If no tunnel key is left for a row.
+/// If no tunnel key is left for a row, or if the backup does not fit the schema.
 pub fn keep(
     live: &Version,
-    backup: Version,
+    backup: &Version,
     counter: Option<i64>,
 ) -> anyhow::Result<(Version, Vec<KeyChange>)> {
     // Running zones write their own tunnels again after the restore, so those count too.
-    let has_vxlan = uses_vxlan(&backup) || uses_vxlan(live);
+    let has_vxlan = uses_vxlan(backup) || uses_vxlan(live);
     let mut edits = Edits::default();
     let mut changes = Vec::new();
     for (kind, table) in [(Kind::Datapath, DATAPATHS), (Kind::Port, PORTS)] {
-        let wanted = bindings(&backup, kind, table);
+        let wanted = bindings(backup, kind, table);
         let (keys, changed) =
             tunnel_keys::assign(kind, &bindings(live, kind, table), &wanted, has_vxlan)?;
         for (binding, key) in wanted
@@ -49,13 +49,14 @@ pub fn keep(
         }
         changes.extend(changed);
     }
+    // The keys come first, because the backup's schema may let datapaths share one, while the live schema does not.
+    let backup = convert_losslessly(&edits.apply(backup.clone())?, live.schema())?;
+    let mut edits = Edits::default();
     match counter {
         Some(value) => correct_counters(live, &backup, value, &mut edits),
         None => keep_counters(live, &backup, &mut edits),
     }
-    let record = Document::parse(Value::Object(edits.0).to_string())?;
-    let (version, _) = record::replay(backup, record.root(), Strictness::Exact, &mut Uuid::new_v4)?;
-    Ok((version, changes))
+    Ok((edits.apply(backup)?, changes))
 }
 
 fn uses_vxlan(version: &Version) -> bool {
@@ -186,6 +187,11 @@ impl Edits {
     fn set(&mut self, table: &str, row: Uuid, column: &str, value: i64) {
         let rows = self.0.entry(table).or_insert_with(|| json!({}));
         rows[row.to_string()][column] = json!(value);
+    }
+
+    fn apply(self, version: Version) -> anyhow::Result<Version> {
+        let record = Document::parse(Value::Object(self.0).to_string())?;
+        Ok(record::replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
     }
 }
 

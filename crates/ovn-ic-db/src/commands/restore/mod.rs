@@ -7,6 +7,7 @@ mod difference;
 mod into_server;
 mod live_rules;
 mod live_values;
+mod lost_switches;
 mod size;
 mod transaction;
 mod tunnel_keys;
@@ -33,6 +34,7 @@ use ovsdb_daemon::program;
 
 use counters::Counters;
 use live_rules::rules_of;
+use lost_switches::LostSwitches;
 
 /// Maximum time to find the server of a database that is not restored. A restore must also work while that one is down.
 const OTHER_DATABASE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -79,7 +81,12 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
             preview = target.preview(&query).await?.or(preview);
         }
         let mut preview = preview.unwrap_or_default();
-        for target in &targets {
+        let lost = target_of(&targets, IcDatabase::Northbound)
+            .map(|it| LostSwitches::between(it.present(), &it.backup().version))
+            .unwrap_or_default();
+        preview.effects.harms.splice(..0, lost.warnings());
+        for target in &mut targets {
+            target.lost.clone_from(&lost);
             preview.effects.harms.splice(..0, target.hold_warnings());
         }
         if !dry_run {

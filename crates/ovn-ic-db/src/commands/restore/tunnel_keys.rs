@@ -54,7 +54,12 @@ pub struct Binding {
 /// A key that zones may be using, and that the restore does not keep.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyChange {
-    name: String,
+    /// See [`Binding::name`].
+    pub name: String,
+    /// See [`Binding::alias`].
+    pub alias: Option<String>,
+    /// See [`Binding::scope`].
+    pub scope: String,
     old: i64,
     /// The new key, or `None` if the row is deleted.
     new: Option<i64>,
@@ -105,6 +110,8 @@ pub fn assign(
         if key != old {
             changes.push(KeyChange {
                 name: row.name.clone(),
+                alias: row.alias.clone(),
+                scope: row.scope.clone(),
                 old,
                 new: Some(key),
                 is_too_long: is_too_long(old, row),
@@ -114,6 +121,8 @@ pub fn assign(
     }
     changes.extend(deleted.into_iter().map(|row| KeyChange {
         name: row.name.clone(),
+        alias: row.alias.clone(),
+        scope: row.scope.clone(),
         old: row.key,
         new: None,
         is_too_long: false,
@@ -172,6 +181,7 @@ pub fn describe(changes: &[KeyChange], done: bool) -> String {
         old,
         new,
         is_too_long,
+        ..
     } in changes
     {
         let reason = if *is_too_long {
