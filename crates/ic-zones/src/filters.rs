@@ -17,7 +17,7 @@ pub enum Exchange {
     Advertise,
 }
 
-/// Returns the option that keeps a prefix from being exchanged over a router's port, as a part of a sentence.
+/// Returns what keeps a prefix from being exchanged over a router's port, as a part of a sentence.
 pub fn obstacle(
     zone: &Zone,
     router: &Router,
@@ -25,6 +25,12 @@ pub fn obstacle(
     exchange: Exchange,
     prefix: IpNet,
 ) -> Option<Text> {
+    if port.is_from_tsp {
+        return Some(text!(
+            "`ovn-ic` exchanges no routes over port {:name}, which was attached with `tsp-add`",
+            port.name
+        ));
+    }
     let end = match exchange {
         Exchange::Learn => "learn",
         Exchange::Advertise => "adv",

@@ -75,7 +75,7 @@ impl Evidence {
             offer.zone
         );
         let option = obstacle(zone, router, port, Exchange::Learn, offer.prefix)
-            .map(|it| (it, option_remedy(zone)));
+            .map(|it| (it, option_remedy(zone, port)));
         if let Some(cause) = option.or_else(|| ipv6_deny_bug(zone, offer.prefix)) {
             return by_option(Kind::NotLearned, zone, &what, cause);
         }
@@ -106,7 +106,8 @@ impl Evidence {
         let ports = own.map(|(transit, _, port)| {
             (
                 transit,
-                obstacle(zone, router, port, Exchange::Advertise, subnet),
+                obstacle(zone, router, port, Exchange::Advertise, subnet)
+                    .map(|it| (it, option_remedy(zone, port))),
             )
         });
         let Some((transit, option)) = ports.min_by_key(|(_, option)| option.is_some()) else {
@@ -123,7 +124,6 @@ impl Evidence {
                 remedy.into(),
             ));
         };
-        let option = option.map(|it| (it, option_remedy(zone)));
         Some(match option.or_else(|| ipv6_deny_bug(zone, subnet)) {
             Some(cause) => by_option(Kind::NotAdvertised, zone, &what, cause),
             None => self.without_option(zone, &what, [transit]),
@@ -152,7 +152,10 @@ fn by_option(kind: Kind, zone: &Zone, what: &Text, (why, remedy): (Text, Text)) 
         .listed_by("get NB_Global .", "options")
 }
 
-fn option_remedy(zone: &Zone) -> Text {
+fn option_remedy(zone: &Zone, port: &RouterPort) -> Text {
+    if port.is_from_tsp {
+        return "Add a static route in each zone that must reach this subnet.".into();
+    }
     zone.platform().remedy(
         text!(
             "Change this option through Kube-OVN, or add a static route. The `auto-route` \

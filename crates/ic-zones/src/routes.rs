@@ -86,7 +86,8 @@ impl Evidence {
     }
 
     /// Returns the arguments of `ovn-nbctl` that turn learning on, and advertising if that is off too. `None` if learning
-    /// is on, or if that could take traffic from anyone: the zone has routes by hand, or a subnet that others offer.
+    /// is on or would not help, or if that could take traffic from anyone: the zone has routes by hand, or a subnet that
+    /// others offer.
     fn harmless_switch_on(&self, zone: &Zone) -> Option<String> {
         let offers = self
             .interconnection
@@ -98,9 +99,10 @@ impl Evidence {
                 .clone()
                 .any(|it| it.prefix.contains(&own) || own.contains(&it.prefix))
         };
-        let may_harm = self.attachments(zone).any(|(_, router, _)| {
+        let may_harm = self.attachments(zone).any(|(_, router, port)| {
             // The controller of Kube-OVN would undo the command within a second.
             zone.platform() == Platform::KubeOvn
+                || port.is_from_tsp
                 || router.has_nat
                 || router.routes.iter().any(|it| !it.is_learned)
                 || self

@@ -51,6 +51,8 @@ pub(crate) struct Router {
 #[derive(Debug, Default)]
 pub(crate) struct RouterPort {
     pub name: String,
+    /// Whether `tsp-add` has attached it to a transit switch. `ovn-ic` exchanges no routes over such a port.
+    pub is_from_tsp: bool,
     pub mac: Option<Mac>,
     pub networks: Vec<IpNet>,
     pub options: Options,
@@ -180,9 +182,14 @@ impl Zone {
         for row in peers.elements() {
             if let Some(port) = zone.ports.get_mut(&string(row, "name")) {
                 let mut options: Options = options(row, "options");
-                port.is_routed &= !options.contains_key("interconn-tsp");
+                let is_from_tsp = options.contains_key("interconn-tsp");
+                port.is_routed &= !is_from_tsp;
                 port.router_port = options.remove("router-port");
-                switch_of.extend(port.router_port.clone().map(|name| (name, port.switch)));
+                switch_of.extend(
+                    port.router_port
+                        .clone()
+                        .map(|name| (name, (port.switch, is_from_tsp))),
+                );
             }
         }
         // Each row is taken once, so that a reply cannot multiply itself by references.
@@ -296,8 +303,10 @@ fn switch_port(row: Json<'_>, switch: usize, acl_groups: usize) -> SwitchPort {
     }
 }
 
-fn router_port(row: Json<'_>, switch_of: &HashMap<String, usize>) -> RouterPort {
+/// `switch_of` has the switch of each attached port, and whether `tsp-add` has attached it.
+fn router_port(row: Json<'_>, switch_of: &HashMap<String, (usize, bool)>) -> RouterPort {
     let name = string(row, "name");
+    let (switch, is_from_tsp) = switch_of.get(&name).copied().unzip();
     RouterPort {
         mac: parse_mac(&string(row, "mac")),
         networks: strings(row, "networks")
@@ -305,7 +314,8 @@ fn router_port(row: Json<'_>, switch_of: &HashMap<String, usize>) -> RouterPort 
             .collect(),
         options: options(row, "options"),
         is_disabled: boolean(row, "enabled") == Some(false),
-        switch: switch_of.get(&name).copied(),
+        switch,
+        is_from_tsp: is_from_tsp == Some(true),
         name,
     }
 }
