@@ -11,6 +11,9 @@ use ovsdb_net::address::Address;
 
 use crate::leader::closing_hint;
 
+/// The advice if no server runs on this machine.
+const START_HINT: &str = "To start the server, run \"ovn-ic-db-node start\".";
+
 /// A server that has not replied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerFailure {
@@ -65,7 +68,7 @@ impl fmt::Display for NoReply {
             let directory = directory.display();
             return write!(
                 out,
-                "No server here: no socket in {directory}. To ask another one: --host HOST"
+                "No server here: no socket in {directory}. {START_HINT} To ask another one: --host HOST"
             );
         }
         out.write_str("No answer from ")?;
@@ -94,18 +97,30 @@ impl fmt::Display for NoReply {
                 .filter(|it| is_closed(it))
                 .map(|it| &it.server),
         );
-        if closed.is_empty() {
-            out.write_str(".")
-        } else {
-            write!(out, ". {}", closing_hint(closed))
+        out.write_str(".")?;
+        if failures.iter().any(is_stopped_here) {
+            write!(out, " {START_HINT}")?;
         }
+        if !closed.is_empty() {
+            write!(out, " {}", closing_hint(closed))?;
+        }
+        Ok(())
     }
+}
+
+/// Returns whether this machine's server does not run. One that was killed has left its socket behind.
+fn is_stopped_here(failure: &ServerFailure) -> bool {
+    missing_socket_directory(&failure.server).is_some()
+        || (matches!(failure.server, Address::Unix(_))
+            && failure.why.contains("Connection refused"))
 }
 
 /// Returns the directory of a Unix socket that does not exist.
 fn missing_socket_directory(server: &Address) -> Option<&Path> {
     match server {
-        Address::Unix(path) if !Path::new(path).exists() => Path::new(path).parent(),
+        Address::Unix(path) if matches!(Path::new(path).try_exists(), Ok(false)) => {
+            Path::new(path).parent()
+        }
         _ => None,
     }
 }
@@ -154,11 +169,11 @@ mod tests {
         );
         assert_eq!(
             text(&[("unix:/nowhere/s", "No such file or directory")]),
-            "No server here: no socket in /nowhere. To ask another one: --host HOST"
+            "No server here: no socket in /nowhere. To start the server, run \"ovn-ic-db-node start\". To ask another one: --host HOST"
         );
         assert_eq!(
             text(&[("unix:/", "Connection refused")]),
-            "No answer from this machine (connection refused)."
+            "No answer from this machine (connection refused). To start the server, run \"ovn-ic-db-node start\"."
         );
     }
 }

@@ -242,10 +242,15 @@ impl Directories {
 
 fn look_for(purpose: &Purpose, named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
     let default = Path::new("/").join(purpose.default_path);
-    match named {
-        Some(directory) => directory,
-        None if is_missing(&default) => fallback(purpose, environment),
-        None => default,
+    named.unwrap_or_else(|| used_directory(default, fallback(purpose, environment)))
+}
+
+/// Returns the fallback only if a server has created it. The default run directory is also missing after each boot.
+fn used_directory(default: PathBuf, fallback: PathBuf) -> PathBuf {
+    if is_missing(&default) && fallback.is_dir() {
+        fallback
+    } else {
+        default
     }
 }
 

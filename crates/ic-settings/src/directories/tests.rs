@@ -116,3 +116,15 @@ fn error_for_read_only_directory_names_settings() {
         "{text}"
     );
 }
+
+#[test]
+fn commands_use_the_fallback_only_if_it_alone_exists() {
+    let root = tempfile::tempdir().expect("a directory");
+    let [default, fallback] = ["default", "fallback"].map(|name| root.path().join(name));
+    let used = || used_directory(default.clone(), fallback.clone());
+    assert_eq!(used(), default);
+    for directory in [&fallback, &default] {
+        fs::create_dir(directory).expect("made");
+        assert_eq!(used(), *directory);
+    }
+}
