@@ -343,6 +343,11 @@ async fn connect(address: &Address) -> Result<Client, CallError> {
 
 /// Returns why a member does not answer, in lower case.
 fn reason(error: &CallError) -> String {
+    if let CallError::Io(error) = error
+        && let Some(refusal) = ovsdb_net::tls::peer_refuses(error)
+    {
+        return format!("it {refusal}");
+    }
     let text = error.to_string();
     let mut letters = text.chars();
     match letters.next() {

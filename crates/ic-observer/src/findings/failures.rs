@@ -9,6 +9,7 @@ use ic_view::format::{age, count};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Member, Severity, Subject, Timestamp};
 
+use crate::members::untrusted;
 use crate::reports::clients::HostFailure;
 use crate::reports::member::Sighting;
 use crate::sessions::zone_list::ZoneList;
@@ -110,6 +111,9 @@ impl<'a> Failures<'a> {
             return;
         }
         let zones: HashMap<&str, _> = zones.iter().map(|it| (&*it.name, &it.writers)).collect();
+        // A member tries plaintext after a rejected certificate, so its last failure would name the wrong cause.
+        let rejection = issues.iter().find(|it| it.key == untrusted::KEY);
+        let explained = rejection.map(|it| it.subjects.clone()).unwrap_or_default();
         for issue in issues
             .iter_mut()
             .filter(|it| it.kind != FindingKind::HostFailing)
@@ -118,7 +122,9 @@ impl<'a> Failures<'a> {
             let hosts = issue.subjects.iter().flat_map(|subject| {
                 let writers = subject.zone().and_then(|zone| zones.get(zone).copied());
                 let node = match subject {
-                    Subject::Member(node) => self.0.values().find(|it| is_of_node(it, node)),
+                    Subject::Member(node) if !explained.contains(subject) => {
+                        self.0.values().find(|it| is_of_node(it, node))
+                    }
                     _ => None,
                 };
                 let writers = writers.into_iter().flatten();

@@ -63,6 +63,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     }
     issues.extend(decisions(members, now));
     issues.extend(super::links::issues(members, now, &list));
+    issues.extend(super::untrusted::issue(members, now, &list));
     issues.extend(versions(members, now));
     issues.extend(super::schemas::issues(members, now));
     issues.extend(super::settings::issue(members, now));
@@ -72,14 +73,16 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
 }
 
 impl Members {
-    /// Returns whether a member has stopped taking part in its cluster: it does not report, and no leader hears from
+    /// Returns whether a member has stopped taking part in its cluster: it does not report, and Raft does not reach
     /// it.
     pub fn is_gone(&self, now: Timestamp, member: &Member) -> bool {
         let is_heard = member
             .last_message
             .is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
         let is_leader = [member.northbound, member.southbound].contains(&Some(Role::Leader));
-        self.fresh(now, &member.host).is_none() && !is_heard && !is_leader
+        let mut databases = self.own_databases();
+        let is_reached = databases.any(|it| self.is_fellow_follower(now, &it.name, &member.host));
+        self.fresh(now, &member.host).is_none() && !is_heard && !is_leader && !is_reached
     }
 
     /// Returns whether a server runs on a host, but ends this node's connections, as its guard does after a removal.

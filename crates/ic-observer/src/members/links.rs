@@ -8,6 +8,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Impairment, Member, Severity, Timestamp};
 
 use super::phrases::{ELECTION_TIME, issue};
+use super::untrusted::is_about_certificate;
 use super::{Members, RESTART_TIME};
 use crate::reports::member::NOT_CONNECTED;
 use crate::wording;
@@ -68,7 +69,9 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
         let mut addresses = report.unreachable.iter();
         Some((
             report,
-            addresses.find(|it| answers(it) && !members.lacks_keys_for(now, report, it))?,
+            addresses.find(|it| {
+                answers(it) && !is_about_certificate(it) && !members.lacks_keys_for(now, report, it)
+            })?,
         ))
     })?;
     let what = text!(
@@ -108,7 +111,11 @@ fn on_loopback(member: &Member) -> Option<Issue> {
 fn without_reports(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
     let host = &member.host;
     let failure = members.servers.get(host)?.failure.as_deref()?;
-    if member.impairment.is_some() || members.is_gone(now, member) || members.cannot_ask(host) {
+    if member.impairment.is_some()
+        || members.is_gone(now, member)
+        || members.cannot_ask(host)
+        || is_about_certificate(failure)
+    {
         return None;
     }
     let what = text!("Member {:address} does not answer on its client port", host);

@@ -23,6 +23,7 @@ pub mod slow_disk;
 mod stalls;
 mod standalone;
 pub mod tls;
+pub mod untrusted;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -329,7 +330,7 @@ impl Members {
     }
 
     /// Returns a member's role in a database. A member that does not report, such as an `ovsdb-server`, counts as a
-    /// follower if the leader hears from it.
+    /// follower if Raft reaches it.
     fn role(&self, now: Timestamp, name: &str, host: &str) -> Option<Role> {
         if let Some(report) = self.full_report(now, host) {
             let database = report.databases.iter().find(|d| d.name == name)?;
@@ -351,7 +352,8 @@ impl Members {
         } else {
             Role::Joining
         };
-        (member.is_heard() && self.leader_report(now, name).is_some()).then_some(role)
+        let is_heard = member.is_heard() && self.leader_report(now, name).is_some();
+        (is_heard || self.is_fellow_follower(now, name, host)).then_some(role)
     }
 
     /// Returns the state of this server's databases, including what the cluster knows about them.

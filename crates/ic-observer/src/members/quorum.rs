@@ -143,9 +143,21 @@ impl Members {
             })
     }
 
+    /// Returns whether a member counts as connected for a database whose leader sends this server no report, because
+    /// this server has a Raft connection with it.
+    pub(super) fn is_fellow_follower(&self, now: Timestamp, name: &str, host: &str) -> bool {
+        let Some(own) = self.own_report().and_then(|it| raft_of(it, name)) else {
+            return false;
+        };
+        let (leader, seen) = self.leader_of(now, name, own);
+        leader.is_some()
+            && seen.role != Role::Leader
+            && raft_member(own, host).is_some_and(|it| !it.disconnected)
+    }
+
     /// Returns whether a voter is connected, meaning that the leader hears from it. Without the leader's report, a
     /// voter counts as connected if it reports or is heard from, or if there is a leader and the voter is not known to
-    /// have failed.
+    /// have exited. Followers send each other no messages, but their Raft connection ends if its probes fail.
     fn is_connected(
         &self,
         now: Timestamp,
@@ -165,7 +177,7 @@ impl Members {
         if seen.role == Role::Leader {
             return is_heard;
         }
-        self.fresh(now, host).is_some() || is_heard || (leader.is_some() && !has_failed)
+        self.fresh(now, host).is_some() || is_heard || leader.is_some()
     }
 }
 

@@ -18,6 +18,8 @@ use crate::reports::tls::{TlsMismatch, TlsReport};
 
 /// Time between the reports of members, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;
+/// Why a server with the fault `other-ca` gets no reports.
+const UNTRUSTED: &str = r#"the certificate "node" is of a CA that is not trusted here: "servers""#;
 
 /// The simulated world in which a script runs.
 pub struct Scene {
@@ -355,6 +357,12 @@ impl Scene {
                         self.servers[i].observer.member_lost(now, &report.host, why);
                         continue;
                     }
+                    if self.distrusts(i, j) {
+                        self.servers[i]
+                            .observer
+                            .member_lost(now, &report.host, UNTRUSTED);
+                        continue;
+                    }
                     let is_up = self.servers[j].is_up
                         && (i == j || !self.servers[j].faults.contains("closed-client-ports"));
                     let Server {
@@ -386,6 +394,11 @@ impl Scene {
         events
     }
 
+    /// Returns whether server `i` rejects the certificate of server `j`.
+    fn distrusts(&self, i: usize, j: usize) -> bool {
+        i != j && self.servers[j].is_up && self.servers[i].faults.contains("other-ca")
+    }
+
     fn report(&self, i: usize) -> MemberReport {
         let server = &self.servers[i];
         if server.program.ends_with("without-reports") {
@@ -409,7 +422,9 @@ impl Scene {
                 last_campaign: member.faults.contains("campaigns").then_some(500),
                 disconnected: !member.is_up,
                 matched: (self.leader == Some(i)).then(|| 1_000_000 - member.lag),
-                last_message: (i != j).then_some(last_message),
+                // Followers send each other no messages.
+                last_message: (i != j && self.leader.is_none_or(|it| it == i || it == j))
+                    .then_some(last_message),
                 is_busy: (!server.program.ends_with("earlier")
                     && (self.leader == Some(i) || i == j))
                     .then_some(member.is_busy),
@@ -468,6 +483,10 @@ impl Scene {
                 .iter()
                 .filter(|_| raft.is_some())
                 .map(|it| it.host.clone())
+                .collect(),
+            unreachable: (0..self.servers.len())
+                .filter(|j| self.distrusts(i, *j))
+                .map(|j| format!("{}:6646 ({UNTRUSTED})", self.servers[j].host))
                 .collect(),
             loopback_address: has("loopback").then(|| "127.0.1.1".to_owned()),
             violations: self.now.min(server.rejects_until),
