@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use ic_paths::findings::duplicate_routes;
 use ic_rows::contents::Contents;
 use ic_rows::row::RowId;
 use ic_view::finding::{Issue, column_argument, key_of, shell_argument};
@@ -60,6 +61,12 @@ impl Duplicate<'_> {
             columns: columns.trim_start_matches('s').trim(),
             holder,
         })
+    }
+
+    /// Returns the prefix of a route, or `None` if no value is one. Only the next hop follows it in the index.
+    fn prefix(&self) -> Option<&str> {
+        let mut values = self.values.rsplit('"');
+        values.find(|it| it.contains('/') && ic_addresses::route_prefix(it).is_some())
     }
 
     /// Returns the last of the values, without quotes.
@@ -161,9 +168,8 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
 fn advice(error: &str) -> Text {
     if error.starts_with("unknown column") || error.contains("No table named") {
         text!(
-            "The zone's `ovn-ic` is newer than the schema. On all nodes, set `OVN_IC_DB_SCHEMA` \
-             to the zone's OVN release or later (`incus` if Incus uses the databases) and unset \
-             `OVN_IC_DB_SCHEMA_UPGRADE`, or upgrade ovn-ic-db if the schema is already the latest. \
+            "The zone's `ovn-ic` is newer than the schema. On all nodes, unset `OVN_IC_DB_SCHEMA` and \
+             `OVN_IC_DB_SCHEMA_UPGRADE`, or upgrade ovn-ic-db if the schema is already its newest. \
              The writes fail with this error:"
         )
     } else if error.contains("is not one of the allowed values") {
@@ -199,6 +205,10 @@ fn explain(
         ("Port_Binding", "\"logical_port\"") => (
             Some(": the port name "),
             "Give the zone's transit switch port a name that no other zone uses.",
+        ),
+        ("Route", _) => (
+            None,
+            "If the zone routes this prefix to two next hops, remove one next hop.",
         ),
         _ => (None, "Change one of the two conflicting rows."),
     };
@@ -294,10 +304,14 @@ fn too_old(zone: &Zone, duplicate: &Duplicate) -> Issue {
     let mut issue = super::rejections::too_old(zone);
     issue.effect = Text::from("None of this zone's changes reach the other zones.");
     issue.evidence = text!(
-        "The client writes duplicate routes, as ovn-ic did before OVN 22.12. The Route \
-         table allows {:name} only once.",
+        "The client writes duplicate routes. The Route table allows {:name} only once.",
         duplicate.values
     );
+    if let Some(prefix) = duplicate.prefix() {
+        let prefixes = [prefix.to_owned()];
+        issue.remedy = duplicate_routes::remedy(&prefixes);
+        issue.commands = duplicate_routes::commands(zone.platform, &zone.name, &prefixes);
+    }
     issue
 }
 

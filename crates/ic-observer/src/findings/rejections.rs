@@ -77,14 +77,14 @@ pub fn too_old(zone: &Zone) -> Issue {
         zone.name
     );
     let remedy = Text::from(
-        "If that ovn-ic is older than OVN 22.12, upgrade it. Otherwise check its log for rejected rows.",
+        "Check its log for rejected rows. If it names a route that has two next hops in the zone, remove one next hop, \
+         or upgrade the zone to OVN 22.12 or later.",
     );
     let mut issue =
         super::disconnected_zones::issue(FindingKind::OvnIcTooOld, "too-old", zone, what, remedy);
     issue.effect = Text::from("Other zones learn no routes to this zone.");
     issue.evidence = Text::from(
-        "The southbound database keeps rejecting transactions, and only this zone has no routes. An ovn-ic before \
-         OVN 22.12 writes routes that newer schemas reject.",
+        "The southbound database keeps rejecting transactions, and only this zone has no routes.",
     );
     issue.commands = zone.platform.beside_ovn_ic(&zone.name, "ovn-ic --version");
     issue.commands.extend(zone.platform.ovn_ic_log(&zone.name));
@@ -94,8 +94,8 @@ pub fn too_old(zone: &Zone) -> Issue {
 fn of_unknown_zone(platform: Platform) -> Issue {
     let what = Text::from("The southbound database keeps rejecting writes");
     let remedy = Text::from(
-        "Find the ovn-ic or other client that logs the error. If it is an ovn-ic older than OVN \
-         22.12, upgrade it, because it is too old for the schema. If the error reports a \
+        "Find the ovn-ic or other client that logs the error. If the error reports a duplicate \
+         route, remove one next hop of that route in its zone. If it reports a \
          duplicate name or tunnel address, change that value.",
     );
     let mut issue = Issue::critical(

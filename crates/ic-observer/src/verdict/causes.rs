@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use ic_paths::findings::requested_ports;
+use ic_paths::findings::{duplicate_routes, requested_ports};
 use ic_view::finding::Issue;
 use ic_view::text::text;
 use ic_view::view::FindingKind;
@@ -25,9 +25,10 @@ const HIDES: &[Rule] = &[
     // Clusters under one name remove each other's rows, and insert the same ones at the same time.
     (&[ZoneTwice], |_| true,
         &[NoGateway, NoPath, NoPort, NoSubnet, UnknownNextHop, WriteLoop, WritesRejected, OvnIcTooOld]),
-    // The missing rows are in the rejected transaction. A mere warning about an old ovn-ic means that nothing is
-    // rejected.
-    (&[WritesRejected, OvnIcTooOld], |it| it.severity == Severity::Critical,
+    // The missing rows are in the rejected transaction. With a mere warning about an old ovn-ic, or with duplicates
+    // that were stored, nothing is rejected.
+    (&[WritesRejected, OvnIcTooOld],
+        |it| it.severity == Severity::Critical && !it.key.starts_with(duplicate_routes::KEY),
         &[NoGateway, NoPort, NoSubnet, SwitchMismatch, LockOwnerStalls, ZoneSilent]),
     (&[LockOwnerStalls], |_| true, &[SwitchMismatch]),
     // The symptoms' remedies would give the router a second port.

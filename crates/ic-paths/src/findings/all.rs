@@ -5,8 +5,9 @@ use std::collections::HashSet;
 use ic_view::finding::Issue;
 
 use super::{
-    addresses, gateways, invalid, joining, limit, networks, next_hops, overlaps, remedies,
-    requested_ports, router_networks, shared_networks, switches, tunnels, withheld_ports, zones,
+    addresses, duplicate_routes, gateways, invalid, joining, limit, networks, next_hops, overlaps,
+    remedies, requested_ports, router_networks, shared_networks, switches, tunnels, withheld_ports,
+    zones,
 };
 use crate::analysis::Analysis;
 
@@ -45,6 +46,7 @@ pub fn find_issues(analysis: &Analysis) -> Vec<Issue> {
         zones::no_gateway(analysis),
         joining::no_way_back(analysis),
         zones::old_routes(analysis),
+        duplicate_routes::issues(analysis),
         zones::unregistered_zones(analysis),
         invalid::invalid_routes(analysis),
     ];

@@ -2,6 +2,7 @@
 
 mod addresses;
 pub mod all;
+pub mod duplicate_routes;
 mod gateways;
 mod invalid;
 mod joining;

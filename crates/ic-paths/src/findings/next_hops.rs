@@ -126,6 +126,7 @@ fn without_ipv6(
         keeps deleting and reinserting them."
             .into();
     issue.effect = "No zone has a route to these subnets.".into();
+    let mut sets_subnets = false;
     for switch in switches.iter().take(MAX_MENDED) {
         let declared = analysis.switches.networks(switch);
         let used = analysis.survey.networks.get(*switch).into_iter().flatten();
@@ -135,6 +136,7 @@ fn without_ipv6(
             let ipv4 = declared.iter().chain(used).find(|it| it.addr().is_ipv4());
             let all = Vec::from_iter(ipv4.copied().into_iter().chain([network]));
             issue.commands.push(remedies::set_subnets(switch, &all));
+            sets_subnets = true;
         }
         // If the switch has no IPv6 network yet, the others need an address too.
         let others = analysis
@@ -146,6 +148,13 @@ fn without_ipv6(
         let ports = ports.filter(|port| port.networks(true).next().is_none());
         let ports = ports.take(MAX_MENDED);
         (issue.commands).extend(ports.flat_map(|port| added.commands(analysis, port, network)));
+    }
+    if sets_subnets {
+        issue.remedy = text!(
+            "{} Add that network to the switch's `subnet` only for Kube-OVN v1.12 or later, because older zones can \
+             then no longer join.",
+            issue.remedy
+        );
     }
     issue.grace = CONFLICT_GRACE;
     issue

@@ -69,10 +69,19 @@ pub fn resolve_clashes(
 
 /// Returns the command that sets the networks from which Kube-OVN draws the addresses of new ports.
 pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
+    // Earlier controllers can only draw from a single IPv4 network.
+    let versions = if subnets.iter().any(|it| it.addr().is_ipv6()) {
+        "  # only with Kube-OVN v1.12 or later in all zones"
+    } else {
+        ""
+    };
     let subnets = Vec::from_iter(subnets.iter().map(IpNet::to_string)).join(",");
     let column = column_argument("external_ids:subnet", &subnets);
     let name = shell_word(switch);
-    Command::new("", format!("{IC_NBCTL} set Transit_Switch {name} {column}"))
+    Command::new(
+        "",
+        format!("{IC_NBCTL} set Transit_Switch {name} {column}{versions}"),
+    )
 }
 
 /// Returns the command that makes a switch. Kube-OVN ignores one without its mark, and cannot join one without subnets.

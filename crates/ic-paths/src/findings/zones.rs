@@ -139,9 +139,7 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
             "Other zones cannot learn routes to {}. Static routes still work.",
             it
         );
-        issue.evidence = "The other zones do advertise routes. An ovn-ic older than OVN 22.12 \
-            may be unable to write its routes to a database with a newer schema."
-            .into();
+        issue.evidence = "The other zones do advertise routes.".into();
         let turn_on = "ovn-nbctl set NB_Global . options:ic-route-adv=true options:ic-route-learn=true  # if they are off";
         let edit = kube_ovn::edit(&zone.name, "auto-route: \"true\"");
         let kube_ovn =

@@ -184,7 +184,7 @@ fn zones_lack_something() {
         no-subnet-az9 (critical): az9 advertises no subnet
           Check whether auto-route is off or the subnets have disableInterConnection set, and after fixing that, remove them from ic-route-blacklist unless they overlap another zone's subnets.
           Other zones cannot learn routes to it. Static routes still work.
-          The other zones do advertise routes. An ovn-ic older than OVN 22.12 may be unable to write its routes to a database with a newer schema.
+          The other zones do advertise routes.
           az9$ kubectl ko nbctl get NB_Global . options
           az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=0
           az9$ kubectl -n kube-system wait --for=delete pod -l app=ovn-ic-controller
@@ -218,10 +218,10 @@ fn routes_lead_to_addresses_of_ports() {
         route az1 ts fd01::/64 fe80::ff:fe00:2";
     let expected = "
         next-hop-az1 (critical): az1 has IPv6 subnets, but no IPv6 address on ts
-          Assign an IPv6 address to each router port on that switch, all from the same network.
+          Assign an IPv6 address to each router port on that switch, all from the same network. Add that network to the switch's subnet only for Kube-OVN v1.12 or later, because older zones can then no longer join.
           No zone has a route to these subnets.
           These routes have a link-local next hop, so no ovn-ic learns them. The zone's own ovn-ic keeps deleting and reinserting them.
-          $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'
+          $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'  # only with Kube-OVN v1.12 or later in all zones
           az1$ kubectl ko nbctl add Logical_Router_Port \"$(kubectl ko nbctl get Logical_Switch_Port ts-az1 options:router-port | xargs)\" networks '\"fd1c:4645:4e70::fe/64\"'
           about az1";
     check(rows, expected);

@@ -50,16 +50,24 @@ pub struct Offer {
     pub whole_switches: Vec<String>,
     /// Its first connected subnet.
     pub first_subnet: Option<IpNet>,
+    /// The prefixes of identical routes, which a schema without the unique index accepts.
+    pub duplicates: BTreeSet<IpNet>,
 }
 
 impl Offer {
     pub fn new<'a>(routes: impl Iterator<Item = &'a Route>) -> Offer {
         let (mut all, mut main, mut first_subnet) = (Vec::new(), Vec::new(), None::<IpNet>);
+        let mut identities = Vec::new();
         for route in routes {
             all.push(&route.network);
             let Some(prefix) = route.offered_prefix() else {
                 continue;
             };
+            identities.push((
+                route.written.unwrap_or(prefix),
+                route.origin,
+                &route.entrance,
+            ));
             if route.entrance.table.is_empty() {
                 main.push((route.entrance.switch.as_str(), prefix));
             }
@@ -73,7 +81,10 @@ impl Offer {
         main.dedup();
         let switches = main.chunk_by(|a, b| a.0 == b.0);
         let whole = switches.filter(|prefixes| prefixes.len() == all.len());
+        identities.sort_unstable();
+        let repeated = identities.chunk_by(|a, b| a == b).filter(|it| it.len() > 1);
         Offer {
+            duplicates: repeated.map(|it| it[0].0).collect(),
             whole_switches: whole.map(|prefixes| prefixes[0].0.to_owned()).collect(),
             first_subnet,
         }

@@ -232,10 +232,10 @@ finding_kinds! {
     /// OVN). Also check the [deny list](#known-ovn-bugs), which keeps a subnet even after you reset
     /// `disableInterConnection`.
     NoSubnet,
-    /// Sessions: A zone's `ovn-ic` writes routes that the schema rejects (before OVN 22.12), or that newer zones may
+    /// Sessions: A zone's `ovn-ic` writes a route twice (before OVN 22.12), or writes routes that newer zones may
     /// ignore (before 23.09).
     ///
-    /// Fix: Upgrade it. Alternatively, [use an older schema](schemas.md#zones-before-ovn-2212) or
+    /// Fix: Upgrade it. Alternatively, remove one next hop of that route or
     /// [add `lr-id`](schemas.md#zones-with-different-releases), respectively.
     OvnIcTooOld,
     /// Sessions: The database keeps rejecting a client's transactions, for example because of a duplicate tunnel
@@ -369,8 +369,9 @@ finding_kinds! {
     ///
     /// Fix: [Renew it](../tls.md#renew-the-certificates).
     CertificateEnds,
-    /// Nodes: The running TLS settings differ from those [in the database](tls.md#tls-configured-in-the-database). This
-    /// is critical if a restart could lock zones out, or if clients can connect without a required certificate.
+    /// Nodes: The running TLS settings differ from those [in the database](tls.md#tls-configured-in-the-database), or
+    /// members reject each other's certificates. This is critical if a restart could lock zones out, or if clients can
+    /// connect without a required certificate.
     ///
     /// Fix: Correct the `SSL` and `Connection` tables or the key files, or set `OVN_IC_DB_PLAINTEXT`.
     TlsMismatch,
@@ -380,7 +381,7 @@ finding_kinds! {
     PortClosed,
     /// Nodes: A database keeps its old schema, because some rows violate the [selected one](schemas.md).
     ///
-    /// Fix: Correct the rows, or set `OVN_IC_DB_SCHEMA_UPGRADE=false`.
+    /// Fix: Correct the rows that the finding names.
     ConversionFailed,
     /// Nodes: Members have different schema settings, which blocks conversions.
     ///
