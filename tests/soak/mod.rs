@@ -11,4 +11,5 @@ mod large_database;
 mod node_script;
 mod package;
 mod packets;
+mod rollback;
 mod upgrade;

@@ -55,7 +55,8 @@ fn single_node_migrates_both_ways() -> Result<()> {
     before.stop()?;
     let untouched = fs::read(place.file(Side::Southbound))?;
 
-    let node = start_ovn_ic_db(&sandbox, "ours", &place, &["--network=none"])?;
+    let options = ["--network=none", "--env=OVN_IC_DB_SCHEMA=latest"];
+    let node = start_ovn_ic_db(&sandbox, "ours", &place, &options)?;
     wait_for_names(&place, Side::Northbound, "Transit_Switch", |it| {
         it == ["kept", "ts"]
     })?;
@@ -70,7 +71,7 @@ fn single_node_migrates_both_ways() -> Result<()> {
         "{first_backup} differs from the old file"
     );
 
-    // The newer schema accepts two bindings with the same key if their switches differ. In the older schema the key
+    // The schema `latest` accepts two bindings with the same key if their switches differ. In the older schema the key
     // alone must be unique.
     let mut client = Client::unix(&place.socket(Side::Southbound))?;
     let binding = |name: &str, id: &str| {
@@ -116,11 +117,12 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
     let addresses: Vec<String> = addresses.collect::<Result<_>>()?;
     let places = (0..3).map(|number| sandbox.place(number));
     let places: Vec<Place> = places.collect::<Result<_>>()?;
-    let start_old = |round: &str| -> Result<Vec<Container>> {
+    let start_old = |round: &str, of_first: &[&str]| -> Result<Vec<Container>> {
         let nodes = places.iter().enumerate().map(|(number, place)| {
             let name = format!("{round}-{number}");
             let network = ["--network", sandbox.network()?, "--ip", &addresses[number]];
-            old::start(&sandbox, &name, place, Some((number, &addresses)), &network)
+            let options = [&network[..], if number == 0 { of_first } else { &[] }].concat();
+            old::start(&sandbox, &name, place, Some((number, &addresses)), &options)
         });
         let nodes: Vec<Container> = nodes.collect::<Result<_>>()?;
         for (node, place) in nodes.iter().zip(&places) {
@@ -133,7 +135,7 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
         .map(|a| format!("tcp:[{a}]:6645"))
         .collect();
     let list = format!("--db={}", remotes.join(","));
-    let before = start_old("before")?;
+    let before = start_old("before", &[])?;
     before[0].wait_for(&[
         "ovn-ic-nbctl",
         "--timeout=20",
@@ -179,7 +181,7 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
         container.stop()?;
     }
 
-    let after = start_old("after")?;
+    let after = start_old("after", &["--env", &format!("LEADER_IP={}", addresses[1])])?;
     after[2].wait_for(&["ovn-ic-nbctl", "--timeout=20", &list, "show"])?;
     wait_for_names(&places[2], Side::Northbound, "Transit_Switch", |switches| {
         ["kept", "new"]

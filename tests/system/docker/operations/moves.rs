@@ -44,7 +44,7 @@ fn one_node_there_and_back() -> Result<()> {
     site.follow_on("A", "upgrade.md#replace-the-old-container")?;
     check(&site, "A", &["before"])?;
     write(&site, 'A', "meanwhile")?;
-    site.follow_on("A", "upgrade.md#roll-back-to-the-old-container")?;
+    site.follow_on("A", "upgrade.md#start-the-old-containers")?;
     check(&site, "A", &["before", "meanwhile"])?;
     site.follow_on("A", "upgrade.md#restore-the-pre-migration-backup")?;
     check(&site, "A", &["before"])
@@ -74,6 +74,7 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
     }
     write(&site, 'C', "meanwhile")?;
     site.follow("upgrade.md#roll-back-to-the-old-container")?;
+    site.follow("upgrade.md#start-the-old-containers")?;
     check(&site, "ABC", &["before", "meanwhile"])?;
     site.follow("upgrade.md#restore-the-pre-migration-backup")?;
     check(&site, "ABC", &["before"])
@@ -89,6 +90,7 @@ fn one_node_at_a_time_there_and_back_under_writers() -> Result<()> {
     site.follow("upgrade.md#replace-the-old-container")?;
     writers.wait_until_all_write()?;
     site.follow("upgrade.md#roll-back-to-the-old-container")?;
+    site.follow("upgrade.md#start-the-old-containers")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&places)?;
     println!("{acknowledged} acknowledged writes, and all of them are there");

@@ -26,10 +26,15 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.run("systemctl is-enabled ovn-ic-db")?;
     check_served(host)?;
 
-    host.apt("install ovn-ic-db")?;
+    host.run("ovn-ic-nbctl ts-add newer")?;
+    host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+    host.run("systemctl is-enabled ovn-ic-db")?;
     host.run("! test -e /usr/bin/ovn-ic-db")?;
     let switches = host.wait_for("ovn-ic-nbctl ts-list")?;
-    ensure!(switches.contains(SWITCH), "{switches}");
+    ensure!(
+        switches.contains(SWITCH) && switches.contains("newer"),
+        "{switches}"
+    );
     host.run("test ! -e /etc/logrotate.d/ic-db")?;
 
     // There and back once more: this package does not choose between the two databases.

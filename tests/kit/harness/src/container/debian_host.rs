@@ -4,13 +4,14 @@ use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::artifacts::{base_image, packages};
 use super::docker::{Container, docker, privileged};
 use super::owner::Owner;
 use super::shell::Shell;
 use crate::client::Client;
+use crate::manual::{missing, steps};
 use crate::wait::Wait;
 use crate::world::interconnect::Side;
 
@@ -119,10 +120,39 @@ impl DebianHost {
             Side::Northbound => 6645,
             Side::Southbound => 6646,
         };
+        Ok(Client::tcp(SocketAddr::new(self.address()?, port))?)
+    }
+
+    /// Returns the address at which this machine and other hosts reach the host.
+    ///
+    /// # Errors
+    /// If it has none.
+    pub fn address(&self) -> Result<IpAddr> {
         let addresses = self.run("hostname --all-ip-addresses")?;
-        let address = addresses.split_whitespace().next().context("no address")?;
-        let address: IpAddr = address.parse()?;
-        Ok(Client::tcp(SocketAddr::new(address, port))?)
+        Ok(addresses
+            .split_whitespace()
+            .next()
+            .context("no address")?
+            .parse()?)
+    }
+
+    /// Runs the commands that a section of the manual has for the host with this name.
+    ///
+    /// # Errors
+    /// If one fails, or does not print what the manual says.
+    pub fn follow_as(&self, name: &str, link: &str) -> Result<()> {
+        for step in steps(link)?.iter().filter(|it| it.host == name) {
+            step.perform(|| {
+                let said = self.run(&step.command)?;
+                ensure!(
+                    missing(&step.printed, &said).is_none(),
+                    "{}: {said}",
+                    step.command
+                );
+                Ok(())
+            })?;
+        }
+        Ok(())
     }
 
     /// Waits until a line of the shell succeeds, and returns its output.

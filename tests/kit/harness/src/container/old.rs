@@ -1,5 +1,7 @@
 //! The container that ovn-ic-db replaces: Debian 12's `ovn-ctl` and `ovsdb-server`, with the same directories.
 
+use std::fs;
+
 use anyhow::{Context, Result};
 
 use super::artifacts::base_image;
@@ -7,15 +9,23 @@ use super::docker::Container;
 use super::node::Place;
 use super::sandbox::Sandbox;
 
-/// Starts both servers, and stops them when the container is stopped. `$@` are the options of `ovn-ctl`.
-const SCRIPT: &str = "
-ctl=/usr/share/ovn/scripts/ovn-ctl
-trap '$ctl stop_ic_ovsdb; exit 0' TERM
-$ctl --db-ic-nb-create-insecure-remote=yes --db-ic-sb-create-insecure-remote=yes \"$@\" start_ic_ovsdb
-touch /dev/shm/started
-sleep infinity &
-wait
-";
+/// Returns the last options of `docker run` and the image, which together stand in for Kube-OVN's image. Also writes
+/// them to the sandbox, for the manual's stand-in for `docker`.
+fn image(sandbox: &Sandbox) -> Result<[String; 3]> {
+    let script = sandbox.folder().join("old.sh");
+    // Other containers may be running the script.
+    if !script.exists() {
+        fs::write(&script, include_str!("old.sh"))?;
+    }
+    let words = [
+        format!("--volume={}:/start-ic-db.sh:ro", script.display()),
+        // The default directory for databases of Debian's package differs from that of Kube-OVN's image.
+        "--env=OVN_DBDIR=/etc/ovn".to_owned(),
+        base_image("bookworm-ovn")?,
+    ];
+    fs::write(sandbox.folder().join("old-image"), words.join("\n"))?;
+    Ok(words)
+}
 
 /// Starts a node with `ovsdb-server`. `cluster` has its number and the addresses of all nodes, or is `None` for a
 /// standalone node. `further` are options of `docker run`, such as the network.
@@ -31,34 +41,12 @@ pub fn start(
 ) -> Result<Container> {
     let volumes = place.volumes();
     let mut options: Vec<&str> = volumes.iter().map(String::as_str).collect();
-    // The default directory for databases of Debian's package differs from that of Kube-OVN's image.
-    options.extend(["--env", "OVN_DBDIR=/etc/ovn"]);
     options.extend(further);
-    let mut arguments = Vec::new();
     let variables = cluster.map_or_else(Vec::new, |(number, all)| variables(number, all));
     options.extend(variables.iter().flat_map(|one| ["--env", one]));
-    if let Some((number, addresses)) = cluster {
-        let all = |port: u16| {
-            let all = addresses
-                .iter()
-                .map(|address| format!("tcp:[{address}]:{port}"));
-            all.collect::<Vec<_>>().join(",")
-        };
-        arguments.push(format!("--ovn-ic-nb-db={}", all(6647)));
-        arguments.push(format!("--ovn-ic-sb-db={}", all(6648)));
-        for side in ["nb", "sb"] {
-            let local = &addresses[number];
-            arguments.push(format!("--db-ic-{side}-addr=[::]"));
-            arguments.push(format!("--db-ic-{side}-cluster-local-addr={local}"));
-            if number > 0 {
-                let first = &addresses[0];
-                arguments.push(format!("--db-ic-{side}-cluster-remote-addr={first}"));
-            }
-        }
-    }
-    let image = base_image("bookworm-ovn")?;
-    let mut command = vec![image.as_str(), "bash", "-c", SCRIPT, "old"];
-    command.extend(arguments.iter().map(String::as_str));
+    let image = image(sandbox)?;
+    let mut command: Vec<&str> = image.iter().map(String::as_str).collect();
+    command.extend(["bash", "start-ic-db.sh"]);
     sandbox.run(name, &options, &command)
 }
 
