@@ -44,14 +44,14 @@ text_once() {
 # Crates of this workspace have their directory in parentheses.
 $cargo tree --locked --offline --package ovn-ic-db --edges normal,no-proc-macro --color never --prefix none \
     --format '{p}|{l}|{r}|' >"$work/tree"
-sed '/^[^|]*(\//d; s/ (\*)$//' "$work/tree" | sort -u >"$work/crates"
+sed '/^$/d; /^[^|]*(\//d; s/ (\*)$//' "$work/tree" | sort -u >"$work/crates"
 
 echo "ovn-ic-db is licensed under Apache-2.0. It contains the following works of others."
 text_once "ovn-ic-db, LICENSE" LICENSE
 
 heading "The database schemas of OVN" "Licence: Apache-2.0" "Source: https://github.com/ovn-org/ovn" \
     "Copyright: the authors of OVN, and Nicira, Inc. for Open vSwitch, from which OVN is derived" \
-    "Changed: the southbound schema named incus has another index on Datapath_Binding"
+    "Changed: the southbound schema named compatible has another index on Datapath_Binding"
 text_once "OVN, LICENSE" LICENSE
 
 heading "The standard library of Rust" "Licence: MIT OR Apache-2.0; its Unicode data: Unicode-3.0" \

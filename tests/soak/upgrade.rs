@@ -1,7 +1,9 @@
 //! Upgrades from the last release, and back. `EARLIER_OVN_IC_DB` names its program.
 
 use anyhow::Result;
+use serde_json::json;
 use test_harness::cluster::Kind;
+use test_harness::node::Node;
 
 use crate::docker::operations::prepared_hosts;
 use crate::docker::slips::NodeHost;
@@ -18,6 +20,24 @@ fn cluster_of_earlier_version_is_upgraded_and_back() -> Result<()> {
 #[ignore = "needs the program of an earlier version: make upgrade-test"]
 fn zones_stay_current_in_an_upgrade_and_back() -> Result<()> {
     zones_stay_current_in_an_upgrade_from(Kind::EarlierOvnIcDb)
+}
+
+#[test]
+#[ignore = "needs the program of an earlier version: make upgrade-test"]
+fn earlier_version_keeps_the_default_schema() -> Result<()> {
+    let mut node = Node::new()?;
+    let mut cksums = Vec::new();
+    for kind in [Kind::EarlierOvnIcDb, Kind::OvnIcDb, Kind::EarlierOvnIcDb] {
+        node.set_kind(kind)?;
+        node.start()?;
+        let mut schema = node
+            .client("sb")?
+            .call("get_schema", json!(["OVN_IC_Southbound"]))?;
+        cksums.push(schema["cksum"].take());
+        node.stop()?;
+    }
+    assert_eq!(cksums[1], cksums[2]);
+    Ok(())
 }
 
 #[test]

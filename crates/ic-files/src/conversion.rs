@@ -28,14 +28,18 @@ pub struct Conversion {
     pub from: Arc<Schema>,
     pub to: Arc<Schema>,
     pub direction: Direction,
+    /// Whether a failure is only logged: no setting asks for the conversion, and the present schema has all columns.
+    pub is_optional: bool,
 }
 
 impl Conversion {
     /// Returns the conversion of `version` to `schema`, which `policy` selects, or `None` if its schema stays.
     pub fn of(policy: SchemaPolicy, version: &Version, schema: &Arc<Schema>) -> Option<Conversion> {
         let from = version.schema();
+        let direction = policy.conversion(id(from), id(schema))?;
         Some(Conversion {
-            direction: policy.conversion(id(from), id(schema))?,
+            direction,
+            is_optional: policy == SchemaPolicy::Newest && direction == Direction::Sideways,
             from: Arc::clone(from),
             to: Arc::clone(schema),
         })

@@ -36,7 +36,7 @@ fn open_existing(database: IcDatabase, path: &Path) -> anyhow::Result<Option<Dat
 
 /// Opens or creates the file. Converts an existing database to the schema that `schemas` selects. Blocks.
 ///
-/// If the conversion is impossible, the database keeps its schema and an error is logged.
+/// If the conversion is impossible, the database keeps its schema and the reason is logged.
 pub fn prepare(
     database: IcDatabase,
     path: &Path,
@@ -45,7 +45,7 @@ pub fn prepare(
 ) -> anyhow::Result<DatabaseFile> {
     let found = open_existing(database, path)?;
     let db = database.short();
-    let policy = schemas.at_startup();
+    let policy = schemas.policy();
     let schema = selected_schema(policy, database)?;
     let Some(mut file) = found else {
         let version = empty_mark::new_database(Arc::clone(&schema), protects_zones)?;
@@ -79,6 +79,11 @@ pub fn prepare(
             "{}: converted from schema {old} to {new}; the old file was saved as {}",
             path.display(),
             copy.display()
+        ),
+        Err(error) if conversion.is_optional => tracing::warn!(
+            db,
+            "{}: keeps schema {old}, as it cannot be converted to {new}: {error:#}",
+            path.display()
         ),
         Err(error) => {
             tracing::error!(

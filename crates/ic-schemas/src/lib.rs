@@ -53,9 +53,9 @@ impl IcDatabase {
         }
     }
 
-    /// Returns the newest schema, as JSON text.
+    /// Returns the default schema, as JSON text.
     pub fn schema(self) -> &'static str {
-        Release::Latest.schema(self)
+        Release::Compatible.schema(self)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::IcDatabase;
 pub enum Release {
     V22_03,
     V22_06,
-    /// The last one without a unique index on routes, which `ovn-ic` before 22.12 violates.
+    /// The last one without a unique index on routes.
     V22_09,
     V22_12,
     V23_03,
@@ -23,14 +23,18 @@ pub enum Release {
     /// [`Release::Latest`] with the index that `Datapath_Binding` had before 26.03, under the same version.
     ///
     /// The OVSDB library of Incus fails on an index over a column that its model lacks, as `nb_ic_uuid` is. The former
-    /// index suits every `ovn-ic`, which draws the tunnel keys of switches and routers from one pool.
-    Incus,
+    /// index suits every `ovn-ic`, which draws the tunnel keys of switches and routers from one pool. It also keeps
+    /// two datapaths from sharing a key, with which an older `ovn-ctl` would empty the database in a rollback.
+    Compatible,
 }
 
 /// The `cksum` of the southbound schema of [`Release::Latest`].
 const LATEST_CKSUM: &str = "4014616205 10519";
-/// The `cksum` of the southbound schema of [`Release::Incus`].
-const INCUS_CKSUM: &str = "14941316 10505";
+/// The `cksum` of the southbound schema of [`Release::Compatible`].
+const COMPATIBLE_CKSUM: &str = "14941316 10505";
+
+/// The other name of [`Release::Compatible`], and the only one that version 0.4 knows.
+pub(crate) const INCUS: &str = "incus";
 
 macro_rules! schema_file {
     ($path:literal) => {
@@ -54,7 +58,7 @@ impl Release {
         Release::V25_09,
         Release::V26_03,
         Release::Latest,
-        Release::Incus,
+        Release::Compatible,
     ];
 
     /// Returns the name, as `--schema` takes it.
@@ -73,7 +77,7 @@ impl Release {
             Release::V25_09 => "25.09",
             Release::V26_03 => "26.03",
             Release::Latest => "latest",
-            Release::Incus => "incus",
+            Release::Compatible => "compatible",
         }
     }
 
@@ -81,7 +85,7 @@ impl Release {
     pub fn of_checksum(cksum: &str) -> Option<Release> {
         match cksum {
             LATEST_CKSUM => Some(Release::Latest),
-            INCUS_CKSUM => Some(Release::Incus),
+            COMPATIBLE_CKSUM => Some(Release::Compatible),
             _ => None,
         }
     }
@@ -90,6 +94,9 @@ impl Release {
     pub fn parse(text: &str) -> Option<Release> {
         let text = text.to_ascii_lowercase();
         let text = text.strip_prefix('v').unwrap_or(&text);
+        if text == INCUS {
+            return Some(Release::Compatible);
+        }
         let is_patch = |rest: &str| {
             let number = rest.strip_prefix('.');
             rest.is_empty() || number.is_some_and(|number| number.parse::<u8>().is_ok())
@@ -119,7 +126,7 @@ impl Release {
             Self::V24_03 | Self::V24_09 => schema_file!("ovn-24.03/ovn-ic-nb"),
             Self::V25_03 | Self::V25_09 => schema_file!("ovn-25.03/ovn-ic-nb"),
             Self::V26_03 => schema_file!("ovn-26.03/ovn-ic-nb"),
-            Self::Latest | Self::Incus => schema_file!("ovn-ic-nb"),
+            Self::Latest | Self::Compatible => schema_file!("ovn-ic-nb"),
         }
     }
 
@@ -134,7 +141,7 @@ impl Release {
             Self::V25_09 => schema_file!("ovn-25.09/ovn-ic-sb"),
             Self::V26_03 => schema_file!("ovn-26.03/ovn-ic-sb"),
             Self::Latest => schema_file!("ovn-ic-sb"),
-            Self::Incus => schema_file!("incus/ovn-ic-sb"),
+            Self::Compatible => schema_file!("compatible/ovn-ic-sb"),
         }
     }
 }
@@ -173,7 +180,7 @@ mod tests {
             "25.09: 1.2.0 2.2.0",
             "26.03: 1.3.0 2.4.0",
             "latest: 1.4.0 2.7.0",
-            "incus: 1.4.0 2.7.0",
+            "compatible: 1.4.0 2.7.0",
         ];
         assert_eq!(versions, expected);
     }
@@ -189,12 +196,12 @@ mod tests {
                 Some(release)
             );
         }
+        assert_eq!(Release::parse("Incus"), Some(Release::Compatible));
         for text in ["", "25", "25.031", "25.03.", "25.03.x", "25.06", "1.3.0"] {
             assert_eq!(Release::parse(text), None, "{text}");
         }
     }
 
-    /// `ovn-ic` before 22.12 may write the same route twice.
     #[test]
     fn oldest_schema_has_no_unique_index_on_routes() {
         let schema = schema(Release::V22_09, IcDatabase::Southbound);
@@ -203,19 +210,20 @@ mod tests {
     }
 
     #[test]
-    fn schema_for_incus_is_the_latest_with_the_former_index() {
+    fn compatible_schema_is_the_latest_with_the_former_index() {
         let expected = Release::Latest
             .southbound()
             .replace(r#"[["nb_ic_uuid", "tunnel_key"]]"#, r#"[["tunnel_key"]]"#)
-            .replace(LATEST_CKSUM, INCUS_CKSUM);
-        assert_eq!(Release::Incus.southbound(), expected);
+            .replace(LATEST_CKSUM, COMPATIBLE_CKSUM);
+        assert_eq!(Release::Compatible.southbound(), expected);
     }
 
     #[test]
     fn checksums_identify_the_schemas_that_share_a_version() {
         for release in Release::ALL {
             let of = |database| Release::of_checksum(&schema(release, database).cksum);
-            let expected = matches!(release, Release::Latest | Release::Incus).then_some(release);
+            let expected =
+                matches!(release, Release::Latest | Release::Compatible).then_some(release);
             assert_eq!(IcDatabase::BOTH.map(of), [None, expected], "{release:?}");
         }
     }

@@ -60,11 +60,10 @@ pub const VARIABLES: &[Variable] = variables! {
         "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
          `asked`, a power failure can lose acknowledged writes.";
     files: "OVN_IC_DB_SCHEMA", Some("--schema"), "unset",
-        "Schema version: an OVN release from `22.03` to `26.03`, `latest` or `incus`. If unset, `latest` is used, or \
-         `incus` if Incus is detected.";
+        "Schema version: an OVN release from `22.03` to `26.03`, `latest`, or `compatible` (also named `incus`). If \
+         unset, `compatible` is used.";
     files: "OVN_IC_DB_SCHEMA_UPGRADE", Some("--schema-upgrade"), "true",
-        "Whether to convert databases to the selected schemas. If false, new databases default to `22.09`, which \
-         zones before OVN 22.12 need.";
+        "Whether to convert databases to the selected schemas. If false, new databases default to `22.09`.";
     files: "OVN_IC_DB_DB_DIR", Some("--db-dir"), "/etc/ovn",
         "Database directory.";
     files: "OVN_IC_DB_RUN_DIR", Some("--run-dir"), "/var/run/ovn",

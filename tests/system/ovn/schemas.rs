@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use ovsdb::Schema;
 use serde_json::{Map, Value, json};
 
-/// File, name, version and checksum of each schema in OVN's newest release, and of the one for Incus.
+/// File, name, version and checksum of each schema in OVN's newest release, and of the default one.
 const SCHEMAS: [(&str, &str, &str, &str); 3] = [
     ("ovn-ic-nb", "OVN_IC_Northbound", "1.4.0", "518084103 6175"),
     (
@@ -20,7 +20,7 @@ const SCHEMAS: [(&str, &str, &str, &str); 3] = [
         "4014616205 10519",
     ),
     (
-        "incus/ovn-ic-sb",
+        "compatible/ovn-ic-sb",
         "OVN_IC_Southbound",
         "2.7.0",
         "14941316 10505",

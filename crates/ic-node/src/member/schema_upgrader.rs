@@ -41,7 +41,8 @@ impl SchemaUpgrader<'_> {
     /// # Errors
     /// If the schema of this program cannot be parsed.
     pub async fn run(&self) -> anyhow::Result<()> {
-        let mut selected = None;
+        let policy = self.schemas.policy();
+        let schema = selected_schema(policy, self.database)?;
         let mut ticks = ticks::every(CHECK_INTERVAL);
         let (mut successes, mut checks_until_retry) = (0, 0);
         loop {
@@ -50,19 +51,8 @@ impl SchemaUpgrader<'_> {
                 continue;
             };
             let is_leader = self.member.leadership().borrow().leading.is_some();
-            let policy = is_leader.then(|| self.schemas.for_served(&version));
-            let conversion = match policy.flatten() {
-                None => None,
-                Some(policy) => {
-                    let schema = match selected.take() {
-                        Some((former, schema)) if former == policy => schema,
-                        _ => selected_schema(policy, self.database)?,
-                    };
-                    selected = Some((policy, Arc::clone(&schema)));
-                    Conversion::of(policy, &version, &schema)
-                }
-            };
-            let Some(conversion) = conversion else {
+            let conversion = Conversion::of(policy, &version, &schema);
+            let Some(conversion) = conversion.filter(|_| is_leader) else {
                 self.clear_issue();
                 (successes, checks_until_retry) = (0, 0);
                 continue;
@@ -115,6 +105,10 @@ impl SchemaUpgrader<'_> {
                 );
                 self.clear_issue();
             }
+            Err(error) if conversion.is_optional => tracing::warn!(
+                db,
+                "{name}: keeps schema {old}, as it cannot be converted to {new}: {error:#}"
+            ),
             Err(error) => {
                 let reason = format!("cannot be converted from schema {old} to {new}: {error:#}");
                 tracing::error!(db, "{name}: {reason}");

@@ -2,7 +2,6 @@
 //!
 //! A standalone database is converted at startup, a clustered one by its leader (`member/schema_upgrader.rs`).
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
@@ -21,11 +20,9 @@ const SETTINGS_FACT: &str = "schema";
 /// The state that both databases of a node share.
 pub struct Schemas {
     setting: SchemaPolicy,
-    /// Whether a standalone file contained Incus's rows at startup.
-    had_incus: AtomicBool,
     /// The standalone files that could not drop their counters at startup, and why.
     kept_counters: Mutex<Vec<(IcDatabase, String)>>,
-    /// The servers of both databases. The northbound rows also affect the choice of the southbound schema.
+    /// The servers of both databases.
     services: OnceLock<Vec<Arc<Service>>>,
     /// Why the last conversion of each database has failed.
     failures: Mutex<Vec<ConversionFailure>>,
@@ -35,7 +32,6 @@ impl Schemas {
     pub fn new(setting: SchemaPolicy) -> Schemas {
         Schemas {
             setting,
-            had_incus: AtomicBool::new(false),
             kept_counters: Mutex::default(),
             services: OnceLock::new(),
             failures: Mutex::default(),
@@ -49,8 +45,6 @@ impl Schemas {
 
     /// Inspects the rows of a standalone file. Both files must be added before either is converted.
     pub fn add_file(&self, database: IcDatabase, version: &Version) {
-        self.had_incus
-            .fetch_or(shows_incus(version), Ordering::Relaxed);
         if let Err(error) = self.try_dropping_counters(database, version) {
             self.kept_counters
                 .lock()
@@ -91,21 +85,8 @@ impl Schemas {
         Ok(())
     }
 
-    /// Returns the policy for files that are created or converted at startup.
-    pub fn at_startup(&self) -> SchemaPolicy {
+    pub fn policy(&self) -> SchemaPolicy {
         self.setting
-            .for_rows(self.had_incus.load(Ordering::Relaxed))
-    }
-
-    /// Returns the policy for a served database, or `None` while it depends on northbound rows that this node lacks.
-    pub fn for_served(&self, version: &Version) -> Option<SchemaPolicy> {
-        let in_northbound = match self.services.get() {
-            Some(_) if self.setting == SchemaPolicy::Newest => {
-                shows_incus(&self.served(IcDatabase::Northbound)?)
-            }
-            _ => false,
-        };
-        Some(self.setting.for_rows(in_northbound || shows_incus(version)))
     }
 
     /// Returns the rows of a database, or `None` if this node does not have them yet.
@@ -135,7 +116,10 @@ impl Schemas {
         self.failures.lock().push(ConversionFailure {
             database: database.database().to_owned(),
             from: conversion.from.version.clone(),
-            to: conversion.ids().1.to_string(),
+            to: match self.setting {
+                SchemaPolicy::Newest => conversion.to.version.clone(),
+                _ => conversion.ids().1.to_string(),
+            },
             is_downwards: conversion.direction == Direction::Down,
             reason,
         });
@@ -148,45 +132,9 @@ impl Schemas {
 
     /// Returns what the view needs to know.
     pub fn report(&self) -> SchemaReport {
-        let northbound = self.served(IcDatabase::Northbound);
-        let incus_opens = northbound
-            .filter(shows_incus)
-            .and_then(|_| self.served(IcDatabase::Southbound))
-            .map(|southbound| !has_index_that_incus_rejects(&southbound));
         SchemaReport {
             settings: self.setting.flags(),
-            incus_opens,
             failures: self.failures.lock().clone(),
         }
     }
-}
-
-/// See [`ic_schemas::Release::Incus`].
-fn has_index_that_incus_rejects(southbound: &Version) -> bool {
-    let schema = southbound.schema();
-    let datapaths = schema.find("Datapath_Binding");
-    datapaths.map(|id| schema.table(id)).is_some_and(|table| {
-        let column = table.find("nb_ic_uuid");
-        column.is_some_and(|column| table.indexes.iter().any(|index| index.contains(&column)))
-    })
-}
-
-/// Returns whether a database has a transit switch created by Incus, recognized by its mark or its default name.
-fn shows_incus(version: &Version) -> bool {
-    let any = |table: &str, column: &str, test: &dyn Fn(&ovsdb::Datum) -> bool| {
-        let schema = version.schema();
-        let table = schema.find(table)?;
-        let column = schema.table(table).find(column)?;
-        let mut rows = version.table(table).rows();
-        rows.any(|row| test(row.get(column))).then_some(())
-    };
-    let is_marked = |ids: &ovsdb::Datum| ids.map_value("incus-managed").is_some();
-    let has_name = |name: &ovsdb::Datum| {
-        let mut names = name.keys().filter_map(ovsdb::Atom::as_str);
-        names.any(|name| name.starts_with("ts-incus-"))
-    };
-    any("Transit_Switch", "external_ids", &is_marked)
-        .or_else(|| any("Transit_Switch", "name", &has_name))
-        .or_else(|| any("Datapath_Binding", "transit_switch", &has_name))
-        .is_some()
 }

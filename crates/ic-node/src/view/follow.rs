@@ -278,7 +278,7 @@ mod tests {
         let mut follower = DatabaseFollower::new(Arc::clone(&service), kind);
         assert!(zones(&mut follower).is_empty());
         let add = |policy| service.add(version(kind, policy), Box::new(InMemoryLog));
-        let database = add(SchemaPolicy::Compatible).expect("added");
+        let database = add(SchemaPolicy::Unconverted).expect("added");
         transact(&database, &insert("a")).await;
         transact(&database, &insert("x")).await;
         let delete = r#"{"op":"delete","table":"Availability_Zone","where":[["name","==","x"]]}"#;

@@ -17,7 +17,7 @@ mod links;
 mod membership;
 mod phrases;
 mod quorum;
-pub mod schemas;
+mod schemas;
 mod settings;
 pub mod slow_disk;
 mod stalls;

@@ -54,19 +54,28 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
     } else {
         "Correct the cause"
     };
-    let remedy = text!(
-        "{}; {}. To keep schema {}, set `OVN_IC_DB_SCHEMA_UPGRADE=false` on all nodes.",
-        cause,
-        next,
-        from
-    );
+    // Keeping a schema without the index on routes is no way out, as other zones copy a duplicate without end.
+    let remedy = if failure.reason.contains("multiple rows in \"Route\" table") {
+        text!(
+            "In the zone that advertises this prefix twice, remove one next hop of the route; {}.",
+            next
+        )
+    } else {
+        text!(
+            "{}; {}. To keep schema {}, set `OVN_IC_DB_SCHEMA_UPGRADE=false` on all nodes.",
+            cause,
+            next,
+            from
+        )
+    };
     let (kind, what) = (FindingKind::ConversionFailed, Text::from(what));
     let mut issue = Issue::warning(kind, key.to_owned(), what, remedy);
     issue.effect = text!(
         "The database is still served with schema {}, and no data was lost.",
         from
     );
-    issue.details = vec![to.clone(), reason];
+    // Findings that were accepted with version 0.4 have the other name in their fingerprint.
+    issue.details = vec![to.replace("compatible", "incus"), reason];
     issue.evidence = text!("Server {:address} attempted the conversion.", report.host);
     Some(issue)
 }
@@ -84,6 +93,8 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
         let text = text!("{:address} has ", host);
         if flags.is_empty() {
             text!("{}none", text)
+        } else if flags.contains("incus") {
+            text!("{}{:code} (or `compatible`)", text, flags)
         } else {
             text!("{}{:code}", text, flags)
         }
@@ -101,23 +112,6 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
     issue.subjects = hosts.map(Subject::Member).collect();
     issue.grace = RESTART_TIME;
     Some(issue)
-}
-
-/// Returns what users of Incus have to know about the schemas.
-///
-/// A schema that Incus cannot open is not a finding: traffic does not depend on it, and the rows do not show which
-/// version of Incus runs.
-pub fn notes(members: &Members) -> Vec<Text> {
-    match members.own_report().and_then(|it| it.schemas.as_ref()) {
-        // With the `incus` setting, the conversion is either pending or its failure is already a finding.
-        Some(own) if own.incus_opens == Some(false) && !own.settings.contains("incus") => {
-            vec![text!(
-                "The databases contain rows from Incus, which cannot open this southbound schema. If Incus \
-             fails to create or delete a peering, set `OVN_IC_DB_SCHEMA=incus` on all nodes."
-            )]
-        }
-        _ => Vec::new(),
-    }
 }
 
 #[cfg(test)]

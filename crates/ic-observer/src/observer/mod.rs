@@ -373,9 +373,7 @@ impl Observer {
             server: self.host.clone(),
             time: now,
             verdict: Verdict::default(),
-            notes: (members::schemas::notes(&self.members).into_iter())
-                .chain(self.count_note())
-                .collect(),
+            notes: self.count_note().into_iter().collect(),
             checks: members::checks::checks(&self.members, now),
             accepted: self.acceptances.list(self.tracker.accepted()),
             databases: self.members.databases(now),

@@ -198,8 +198,6 @@ pub struct JoinWait {
 pub struct SchemaReport {
     /// Its settings as flags, such as `--schema=25.03`. Empty if it has none.
     pub settings: String,
-    /// Whether Incus can open the southbound schema. `None` if no transit switch belongs to Incus.
-    pub incus_opens: Option<bool>,
     pub failures: Vec<ConversionFailure>,
 }
 
@@ -211,7 +209,7 @@ pub struct ConversionFailure {
     pub database: String,
     /// The version of the schema that the database has kept.
     pub from: String,
-    /// The version of the selected schema, followed by ` (incus)` if it is that one.
+    /// The version of the selected schema, followed by ` (compatible)` if a setting names that one.
     pub to: String,
     /// Whether `to` is the older schema.
     pub is_downwards: bool,

@@ -34,7 +34,7 @@ fn rows(database: IcDatabase, policy: SchemaPolicy, operations: &[&str]) -> Vec<
 #[test]
 fn southbound_rows_are_read_in_oldest_and_newest_schema() {
     let datapath = r#"{"op":"insert","table":"Datapath_Binding","row":{"transit_switch":"ts","tunnel_key":7}}"#;
-    for policy in [SchemaPolicy::Compatible, SchemaPolicy::Newest] {
+    for policy in [SchemaPolicy::Unconverted, SchemaPolicy::Newest] {
         let operations = [ZONE, GATEWAY, PORT, ROUTE, datapath];
         let rows = rows(IcDatabase::Southbound, policy, &operations);
         let [
@@ -106,7 +106,7 @@ fn northbound_rows_are_read_in_oldest_and_newest_schema() {
         switch("ts1", false, "fe80::/112"),
     ];
     let database = IcDatabase::Northbound;
-    assert_eq!(rows(database, SchemaPolicy::Compatible, &[old]), expected);
+    assert_eq!(rows(database, SchemaPolicy::Unconverted, &[old]), expected);
     let router = r#"{"op":"insert","table":"Transit_Router","row":{"name":"tr"}}"#;
     let mut with_router = vec![switch("tr", true, "")];
     with_router.extend(expected);

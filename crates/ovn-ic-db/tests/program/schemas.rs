@@ -1,4 +1,4 @@
-//! Tests of `OVN_IC_DB_SCHEMA`, and of the schemas that Incus can open.
+//! Tests of `OVN_IC_DB_SCHEMA`, and of the default schema.
 
 use std::fs;
 
@@ -16,10 +16,7 @@ const LATEST: [&str; 2] = ["1.4.0", "2.7.0"];
 const OF_25_03: [&str; 2] = ["1.2.0", "1.3.0"];
 /// The checksums of the two southbound schemas of the latest version.
 const LATEST_CKSUM: &str = "4014616205 10519";
-const INCUS_CKSUM: &str = "14941316 10505";
-/// A switch whose name does not show Incus, so that the southbound schema depends on the northbound rows.
-const INCUS_SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch",
-    "row":{"name":"web","external_ids":["map",[["incus-managed","true"]]]}}"#;
+const COMPATIBLE_CKSUM: &str = "14941316 10505";
 
 fn wait_for_schemas(program: &mut Node, expected: [&str; 2]) -> Result<()> {
     program.wait(&format!("schemas {expected:?}"), |program| {
@@ -66,7 +63,7 @@ fn new_databases_have_the_selected_schemas() -> Result<()> {
     }
     let (status, said) = Node::new()?.set(SETTING, "25.06").run_to_end()?;
     ensure!(
-        status == 2 && said.contains("25.09, 26.03, latest, incus"),
+        status == 2 && said.contains("25.09, 26.03, latest, compatible"),
         "{status}: {said}"
     );
     Ok(())
@@ -102,8 +99,7 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
     ensure!(program.zones()?.contains("az1"));
     let backups = backups(&program)?;
     ensure!(
-        backups.len() == 2
-            && backups.contains(&"ovn_ic_sb_db.db.backup2.7.0-4014616205".to_owned()),
+        backups.len() == 2 && backups.contains(&"ovn_ic_sb_db.db.backup2.7.0-14941316".to_owned()),
         "{backups:?}"
     );
     program.stop()?;
@@ -140,74 +136,96 @@ fn failed_conversion_upwards_is_a_finding() -> Result<()> {
 }
 
 #[test]
-fn rows_of_incus_select_its_schema() -> Result<()> {
-    for (mut program, is_member) in [(Node::new()?, false), (Node::new()?.single_member()?, true)] {
-        old_database(&program.database("nb")?, "nb", INCUS_SWITCH)?;
+fn default_replaces_older_schemas_and_latest() -> Result<()> {
+    for mut program in [Node::new()?, Node::new()?.single_member()?] {
         old_database(&program.database("sb")?, "sb", &zone_operations("geneve"))?;
-        // The cluster is created with the old schemas, so that its leader converts them.
-        if is_member {
-            program = program.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
+        for (setting, cksum) in [
+            (None, COMPATIBLE_CKSUM),
+            (Some("latest"), LATEST_CKSUM),
+            (None, COMPATIBLE_CKSUM),
+        ] {
+            program = match setting {
+                Some(name) => program.set(SETTING, name),
+                None => program.unset(SETTING),
+            };
             program.start()?;
-            wait_for_schemas(&mut program, ["1.0.0", "1.1.1"])?;
+            wait_for_cksum(&mut program, cksum)?;
+            ensure!(program.zones()? == "zone");
             program.stop()?;
-            program = program.unset("OVN_IC_DB_SCHEMA_UPGRADE");
         }
-        program.start()?;
-        wait_for_schemas(&mut program, LATEST)?;
-        assert_eq!(southbound_cksum(&program)?, INCUS_CKSUM);
-        program.stop()?;
-
-        program = program.set(SETTING, "latest");
-        program.start()?;
-        wait_for_cksum(&mut program, LATEST_CKSUM)?;
-        wait_for_doctor(&program, "set OVN_IC_DB_SCHEMA=incus")?;
-        program.stop()?;
-
-        program = program.unset(SETTING);
-        program.start()?;
-        wait_for_cksum(&mut program, INCUS_CKSUM)?;
-        program.wait("the note to end", |program| {
-            let shown = unwrapped(&program.cli().run("doctor")?.1);
-            Ok((shown.contains("Open files") && !shown.contains("cannot open")).then_some(()))
-        })?;
-        ensure!(program.zones()? == "zone");
-        program.stop()?;
     }
     Ok(())
 }
 
-#[test]
-fn schema_for_incus_needs_unique_tunnel_keys_and_stays_without_the_setting() -> Result<()> {
-    let mut program = Node::started()?;
+/// Starts a server with the schema `latest`, and gives two datapaths the same tunnel key.
+fn with_shared_key(program: Node) -> Result<Node> {
+    let mut program = program.set(SETTING, "latest");
+    program.start()?;
+    program.cli().wait("health", 0, "")?;
     for (name, digit) in [("a", 1), ("b", 2)] {
         let uuid = format!("00000000-0000-4000-8000-00000000000{digit}");
         let row = json!({"transit_switch": name, "tunnel_key": 7, "nb_ic_uuid": ["uuid", uuid]});
         program.insert("sb", "Datapath_Binding", &row)?;
     }
+    Ok(program.unset(SETTING))
+}
+
+#[test]
+fn latest_with_a_shared_key_stays_without_a_finding() -> Result<()> {
+    for program in [Node::new()?, Node::new()?.single_member()?] {
+        let mut program = with_shared_key(program)?;
+        program.stop()?;
+        program.start()?;
+        program.wait_for_output("keeps schema 2.7.0")?;
+        program.cli().wait("health", 0, "")?;
+        for command in ["doctor --format json", "status --format json"] {
+            let (_, shown) = program.cli().run(command)?;
+            ensure!(!shown.contains("cannot be converted"), "{shown}");
+        }
+        assert_eq!(southbound_cksum(&program)?, LATEST_CKSUM);
+        assert_eq!(backups(&program)?, [""; 0]);
+    }
+    Ok(())
+}
+
+#[test]
+fn shared_key_blocks_a_selected_schema_but_no_restore() -> Result<()> {
+    let mut program = with_shared_key(Node::new()?)?;
+    program.cli().expect("backup copy", 0, "")?;
     program.stop()?;
 
     program = program.set(SETTING, "incus");
     program.start()?;
-    let shown = wait_for_doctor(&program, "(incus)")?;
+    let shown = wait_for_doctor(&program, "(compatible)")?;
     ensure!(shown.contains("tunnel_key"), "{shown}");
-    assert_eq!(southbound_cksum(&program)?, LATEST_CKSUM);
     let delete = json!({"op": "delete", "table": "Datapath_Binding", "where": [["transit_switch", "==", "b"]]});
-    program
-        .client("sb")?
-        .transact("OVN_IC_Southbound", &[delete])?;
+    program.transact("sb", &[delete])?;
     program.stop()?;
 
     program.start()?;
-    assert_eq!(southbound_cksum(&program)?, INCUS_CKSUM);
+    assert_eq!(southbound_cksum(&program)?, COMPATIBLE_CKSUM);
+    let change = "transit switch b: tunnel key has changed";
+    program.cli().expect("restore copy", 0, change).map(drop)
+}
+
+#[test]
+fn duplicate_route_is_no_reason_to_keep_an_old_schema() -> Result<()> {
+    let mut program = Node::new()?.set(SETTING, "22.03");
+    program.start()?;
+    let zone = json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "z", "row": {"name": "az1"}});
+    let route = json!({"op": "insert", "table": "Route", "row": {"availability_zone": ["named-uuid", "z"],
+        "transit_switch": "ts", "ip_prefix": "10.9.0.0/24", "nexthop": "169.254.100.1", "origin": "static"}});
+    program.transact("sb", &[zone, route.clone(), route])?;
     program.stop()?;
 
     program = program.unset(SETTING);
     program.start()?;
-    assert_eq!(southbound_cksum(&program)?, INCUS_CKSUM);
-    assert_eq!(
-        backups(&program)?,
-        ["ovn_ic_sb_db.db.backup2.7.0-4014616205"]
+    let shown = wait_for_doctor(&program, "The southbound cannot be converted")?;
+    ensure!(
+        shown.contains("10.9.0.0/24") && shown.contains("remove one next hop"),
+        "{shown}"
     );
+    ensure!(!shown.contains("SCHEMA_UPGRADE"), "{shown}");
     Ok(())
 }
 

@@ -181,7 +181,6 @@ fn ovsdb_server_can_use_our_files() -> Result<()> {
     Ok(())
 }
 
-/// This is necessary while a zone runs `ovn-ic` before 22.12, which may insert a route twice.
 #[test]
 fn schema_upgrade_can_be_disabled() -> Result<()> {
     for (program, is_member) in [(Node::new()?, false), (Node::new()?.single_member()?, true)] {

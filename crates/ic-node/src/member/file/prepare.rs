@@ -53,7 +53,7 @@ pub fn create_cluster(
     server_id: ServerId,
 ) -> anyhow::Result<ClusterFile> {
     let database = builder.database;
-    let schema = selected_schema(builder.schemas.at_startup(), database)?;
+    let schema = selected_schema(builder.schemas.policy(), database)?;
     let (state, fs) = (local_file.state(), builder.fs.clone());
     let file = match local_file {
         LocalFile::Missing(lock) => {
@@ -222,11 +222,13 @@ impl FileBuilder {
         if self.protects_zones {
             version = marked_if_backup(self.database, &*self.fs, &file)?.unwrap_or(version);
         }
-        if let Some(conversion) = Conversion::of(self.schemas.at_startup(), &version, selected) {
+        if let Some(conversion) = Conversion::of(self.schemas.policy(), &version, selected) {
             let (old, new) = conversion.ids();
             let reason = || self.schemas.reason_for_counters(self.database);
             match conversion.apply_unless(&version, reason) {
                 Ok(converted) => version = converted,
+                // The leader tries again, and logs the reason.
+                Err(_) if conversion.is_optional => {}
                 Err(error) => tracing::error!(
                     db,
                     "{}: cannot be converted from schema {old} to {new}; creating the cluster with schema {old}: {error}",

@@ -128,7 +128,7 @@ mod tests {
             "Address_Set Gateway Port_Binding Route Service_Monitor Availability_Zone"
         );
         assert_eq!(
-            tables(SchemaPolicy::Compatible),
+            tables(SchemaPolicy::Unconverted),
             "Gateway Port_Binding Route Availability_Zone"
         );
     }
