@@ -44,8 +44,11 @@ fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
         let begun = program.wait("some rows", |_| {
             Ok((written.load(Ordering::Relaxed) > 3).then_some(()))
         });
-        let said =
-            begun.and_then(|()| says(&["restore", "--run-dir", run, "--only=nb", directory]));
+        let said = begun.and_then(|()| {
+            program
+                .cli()
+                .expect("restore --only=nb copies", 0, "lose their ports")
+        });
         over.store(true, Ordering::Relaxed);
         let added = writing.join().expect("no panic")?;
         let said = said?;
@@ -81,7 +84,9 @@ fn repeatedly_lost_connection_is_reported() -> Result<()> {
     let relay = Relay::start(server, "ovn-ic-db restore", Moment::BeforeAnswer, again)?;
     let remote = relay.remote();
     let line = ["restore", "--only=nb", "--nb", &remote, "--sb", &remote];
-    let said = says(&[&line[..], &[directory]].concat())?;
+    let said = program
+        .cli()
+        .expect(&format!("{} copies", line.join(" ")), 0, "")?;
     ensure!(said.contains("  name=wrong"), "{said}");
     ensure!(!program.switches()?.contains("wrong"), "{said}");
     Ok(())

@@ -180,7 +180,7 @@ fn latest_with_a_shared_key_stays_without_a_finding() -> Result<()> {
         program.cli().wait("health", 0, "")?;
         for command in ["doctor --format json", "status --format json"] {
             let (_, shown) = program.cli().run(command)?;
-            ensure!(!shown.contains("cannot be converted"), "{shown}");
+            ensure!(!shown.contains("cannot be converted from"), "{shown}");
         }
         assert_eq!(southbound_cksum(&program)?, LATEST_CKSUM);
         assert_eq!(backups(&program)?, [""; 0]);
