@@ -169,6 +169,10 @@ async fn serve(
             pending_decisions::register(commands, decisions, key_files);
             leadership_transfer::register(commands, database, &context.members);
             register_skip_time(commands);
+            // `ovn-ctl` asks whether the server is a standby. Its older releases read only the first line.
+            commands.register("ovsdb-server/sync-status", Some(""), 0, 0, |_| async {
+                Ok("state: active\n".to_owned())
+            });
         })?;
         // `ovn-ctl` also listens on the remotes that `set-connection` writes to the database.
         let connections = connections_column(database);

@@ -26,6 +26,7 @@ fn each_control_socket_serves_one_database() -> Result<()> {
             "{remotes}"
         );
         assert!(control(&["ovsdb-server/compact", other]).is_err());
+        assert_eq!(control(&["ovsdb-server/sync-status"])?, "state: active\n");
         let listed = control(&["list-commands"])?;
         for command in ["exit", "memory/show", "ovsdb-server/compact", "vlog/set"] {
             assert!(listed.contains(&format!("  {command} ")), "{listed}");
