@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use test_harness::container::artifacts::make_package;
 use test_harness::container::debian_host::DebianHost;
+use test_harness::manual::example;
 use test_harness::programs::{Program, executable, require};
 
 use crate::docker::package::neighbours::shared_machine;
@@ -34,6 +35,39 @@ fn debian_13_shares_the_machine() -> Result<()> {
 #[ignore = "too slow for make test: make package-test"]
 fn debian_13_replaces_ovn_ic_db() -> Result<()> {
     DebianHost::test("trixie-ovn", takeover_from_debian)
+}
+
+/// Connects the distribution's service `ovn-ic` as the manual says, first without TLS and then with it.
+fn tutorial(host: &DebianHost) -> Result<()> {
+    host.apt("install /mnt/0.0.1.deb ovn-central ovn-ic")?;
+    host.run("ip address add 192.168.65.3/32 dev lo && ovn-ic-db pki /etc/ovn/tls")?;
+    host.run(r"sed -Ei 's,^#(ENABLE_SSL=|.*=/etc/ovn/tls/),\1,' /etc/default/ovn-ic-db")?;
+    // With its default options, the zone would find the server's Unix sockets.
+    host.run(
+        "echo OVN_RUNDIR=/run/ovn/elsewhere >>/etc/default/ovn-ic-db && ovn-ic-db-node start",
+    )?;
+    let plain = example("incus.md", "ini")?;
+    let keys = "--ovn-ic-ssl-key=/etc/ovn/tls/key --ovn-ic-ssl-cert=/etc/ovn/tls/cert --ovn-ic-ssl-ca-cert=/etc/ovn/tls/cacert";
+    let tls = format!("{} {keys}", plain.trim().replace("tcp:", "ssl:"));
+    for (zone, drop_in) in [("az1", plain), ("az2", tls)] {
+        let directory = "/etc/systemd/system/ovn-ic.service.d";
+        host.run(&format!(
+            "mkdir -p {directory} && echo '{drop_in}' >{directory}/override.conf"
+        ))?;
+        host.run("systemctl daemon-reload && systemctl restart ovn-ic")?;
+        host.wait_for(&format!("ovn-nbctl set NB_Global . name={zone}"))?;
+        host.wait_for(&format!(
+            "ovn-ic-db zone show {zone} --run-dir /run/ovn/elsewhere"
+        ))?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn tutorial_connects_the_service_of_debian_12_and_13() -> Result<()> {
+    DebianHost::test("bookworm-ovn", tutorial)?;
+    DebianHost::test("trixie-ovn", tutorial)
 }
 
 /// Returns all rows of both databases.

@@ -11,6 +11,7 @@ mod keys;
 mod localize;
 mod migration;
 mod options;
+mod service;
 mod start;
 mod transfer;
 
@@ -52,6 +53,13 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         }
         ["wait", flags @ ..] => return start::wait(&read(path)?, flags),
         ["migrate"] => return migration::migrate(path, &directory(path)?, &input()?),
+        ["installed", package, unpacked] => {
+            let is_installed = service::package::is_installed(package, Path::new(unpacked));
+            return Ok(ExitCode::from(u8::from(!is_installed)));
+        }
+        ["unit"] => service::unit::check_not_hidden(),
+        ["selinux", variables @ ..] => service::selinux::adapt(path, variables),
+        ["access", variables @ ..] => service::access::check(path, variables),
         ["set"] => edit::show(read(path)?, container()?.as_ref()),
         ["set", assignments @ ..] => edit::set(path, container()?.as_ref(), assignments),
         ["unset", names @ ..] => edit::unset(path, container()?.as_ref(), names),

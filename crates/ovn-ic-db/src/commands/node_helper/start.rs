@@ -14,7 +14,7 @@ use ic_settings::file::{SettingsFile, Values, store};
 use ic_settings::{RunFlags, Settings, variables};
 use ovsdb_daemon::program;
 
-use crate::commands::config::{NextStart, running};
+use crate::commands::config::{Forecast, NextStart, running};
 
 /// The note with the name of the node's image.
 pub const IMAGE: &str = "image";
@@ -27,7 +27,7 @@ const WAIT_TIME: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns the variables of the service. Each of `entries` is `NAME=VALUE`, or a line of systemd's `EnvironmentFiles`.
-fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
+pub fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
     let mut values = Values::from([(PRESET.0.to_owned(), PRESET.1.to_owned())]);
     for entry in entries {
         if let Some((file, _)) = entry.rsplit_once(" (ignore_errors=") {
@@ -42,8 +42,8 @@ fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
     Ok(values)
 }
 
-/// Checks the next start with the variables of the service: the caller's do not reach the server.
-pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<ExitCode> {
+/// Examines the next start with the variables of the service: the caller's do not reach the server.
+pub fn forecast(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<Forecast> {
     let variables = service_variables(path, variables)?;
     let lookup = |name: &str| variables.get(name).map(OsString::from);
     let start = NextStart {
@@ -52,7 +52,11 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
         config: Some(&Config::read(path)?),
         replaces_server,
     };
-    let forecast = start.forecast();
+    Ok(start.forecast())
+}
+
+pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<ExitCode> {
+    let forecast = forecast(path, replaces_server, variables)?;
     forecast.print();
     Ok(match forecast.changes.as_deref() {
         _ if !forecast.errors.is_empty() => ExitCode::FAILURE,

@@ -43,6 +43,8 @@ pub fn privileged() -> Result<Vec<&'static str>> {
         vec![
             "--cap-add=SYS_ADMIN",
             "--cap-add=NET_ADMIN",
+            // OVN's daemons keep this one when they change their user.
+            "--cap-add=IPC_LOCK",
             "--security-opt=seccomp=unconfined",
         ]
     })

@@ -6,7 +6,7 @@ mod settings;
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use ic_files::backup::copied;
 use ic_settings::file::{assignment, store};
 use ic_settings::tls_rows::TlsConfig;
@@ -22,8 +22,9 @@ use crate::preflight::files::ExistingFile;
 
 /// The exit status if the new server would accept clients that the old ones did not.
 const MORE_OPEN: u8 = 10;
+const LISTEN: &str = "OVN_IC_DB_LISTEN";
 
-/// Adds the settings to the file at `path`, except for those that it has. `options` is the text of `/etc/default/ovn-ic`.
+/// Adds the settings to the file at `path`, except for those that it has. `options` has the variables of the old unit.
 pub fn migrate(path: &Path, directory: &Path, options: &[u8]) -> Result<ExitCode> {
     let mut files: Vec<ExistingFile> = ExistingFile::all(directory);
     // The rows of a backup describe another host.
@@ -35,6 +36,12 @@ pub fn migrate(path: &Path, directory: &Path, options: &[u8]) -> Result<ExitCode
         gaps,
         drops_tls,
     } = Migration::of(&servers, &options);
+    // Debian's package asks for a decision when it is installed, but on other hosts this is the only chance. The setting
+    // stays unset, so that repeating the command does not count as a decision.
+    let needs_decision = options.is_rpm_host
+        && !gaps.is_empty()
+        && super::read(path)?.file.line_of(LISTEN).is_none();
+    let proposal = needs_decision.then(|| values.remove(LISTEN).unwrap_or("127.0.0.1".to_owned()));
     let is_tls_decided: bool = store::edit(path, |file| {
         settings::drop_overruled(&mut values, &file.values());
         (values.iter()).for_each(|(name, value)| file.set(name, value));
@@ -53,6 +60,12 @@ pub fn migrate(path: &Path, directory: &Path, options: &[u8]) -> Result<ExitCode
         is_tls_decided || !drops_tls,
         "the server would accept clients without TLS, so it was not started"
     );
+    if let Some(addresses) = proposal {
+        bail!(
+            "the server could accept clients that the old ones did not, so it was not started. Check the warnings, \
+             and choose its addresses, for example with `ovn-ic-db-node set {LISTEN}={addresses}`"
+        );
+    }
     Ok(ExitCode::from(if gaps.is_empty() { 0 } else { MORE_OPEN }))
 }
 

@@ -1,10 +1,13 @@
-//! Reads the options of `ovn-ctl` from `/etc/default/ovn-ic`.
+//! Reads the options of `ovn-ctl` from Debian's `/etc/default/ovn-ic`, or from where OVN's RPM unit gets them.
 
 use std::collections::BTreeMap;
 
 use ic_schemas::IcDatabase;
 
-const VARIABLE: &str = "OVN_CTL_OPTS";
+const DEBIAN_VARIABLE: &str = "OVN_CTL_OPTS";
+const RPM_VARIABLE: &str = "OVN_IC_DB_OPTS";
+/// The start of the line that `tail --verbose` prints before a file.
+const HEADER: &str = "==> ";
 
 /// The options by name, without the leading dashes.
 #[derive(Debug, Default)]
@@ -12,17 +15,24 @@ pub struct Options {
     values: BTreeMap<String, String>,
     /// Whether they refer to other variables or to commands, so that some may be unknown.
     pub has_expansions: bool,
+    /// Whether the host has the settings of OVN's RPM packages.
+    pub is_rpm_host: bool,
 }
 
 impl Options {
+    /// Reads one file, or several with a header each.
     pub fn parse(text: &str) -> Options {
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let lines = text
+            .lines()
+            .map(|it| it.trim_start_matches('\u{feff}').trim());
         let lines: Vec<&str> = lines.filter(|it| !it.starts_with(['#', ';'])).collect();
         let text: String = lines.join("\n");
+        let is_rpm_host =
+            text.contains(RPM_VARIABLE) || text.contains(&format!("{HEADER}/etc/sysconfig/"));
         // The last assignment counts. If it uses others, the options of all of them do.
-        let last: &str = text
-            .rfind(&format!("{VARIABLE}="))
-            .map_or("", |at| &text[at..]);
+        let last = &last_assignment(&lines, RPM_VARIABLE)
+            .or_else(|| last_assignment(&lines, DEBIAN_VARIABLE))
+            .unwrap_or_default();
         let has_expansions: bool = last.contains(['$', '`']);
         let text: &str = if has_expansions { &text } else { last };
         let text: String = text.replace("=--", " --").replace(['"', '\''], "");
@@ -39,6 +49,7 @@ impl Options {
         Options {
             values: words.filter_map(option).collect(),
             has_expansions,
+            is_rpm_host,
         }
     }
 
@@ -47,6 +58,20 @@ impl Options {
         let value: &String = self.values.get(&name.replace("DB", database.short()))?;
         (!value.is_empty()).then_some(value)
     }
+}
+
+/// Returns the text from the last assignment of a variable to the next assignment or file.
+fn last_assignment(lines: &[&str], variable: &str) -> Option<String> {
+    let is_in_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
+    let (at, value) = lines.iter().enumerate().rev().find_map(|(at, line)| {
+        let (before, after) = line.split_once(variable)?;
+        let value = after.trim_start().strip_prefix('=')?;
+        (!before.ends_with(is_in_name)).then_some((at, value))
+    })?;
+    let is_next =
+        |line: &str| line.starts_with(HEADER) || line.starts_with(is_in_name) && line.contains('=');
+    let rest = lines[at + 1..].iter().take_while(|it| !is_next(it));
+    Some(rest.fold(value.to_owned(), |text, line| text + "\n" + line))
 }
 
 #[cfg(test)]
@@ -60,12 +85,16 @@ mod tests {
             "\u{feff}OVN_CTL_OPTS=\"--a \\\r\n  --db-ic-nb-addr=10.0.0.1\"\r\n",
             "export OVN_CTL_OPTS='--db-ic-nb-addr=\"10.0.0.1\"'\n# OVN_CTL_OPTS=--db-ic-nb-addr=10.0.0.2",
             "OVN_CTL_OPTS=--db-ic-nb-port=1\nOVN_CTL_OPTS=\"\n--db-ic-nb-addr=10.0.0.1\n\"",
+            "OVN_IC_DB_OPTS=--db-ic-nb-addr=10.0.0.1\n==> /etc/sysconfig/ovn <==\nOTHER=$A",
+            "OVN_IC_DB_OPTS=--db-ic-nb-port=1\n==> /etc/sysconfig/ovn-ic-db <==\n\u{feff}OVN_IC_DB_OPTS = \
+             \"--db-ic-nb-addr=10.0.0.1\"\nOLD_OVN_IC_DB_OPTS=--db-ic-nb-addr=0.0.0.0",
         ] {
             let options = Options::parse(text);
             let get = |name| options.get(IcDatabase::Northbound, name);
             let found = (get("db-ic-DB-addr"), get("db-ic-DB-port"));
             assert_eq!(found, (Some("10.0.0.1"), None), "{text}");
             assert!(!options.has_expansions);
+            assert_eq!(options.is_rpm_host, text.contains("sysconfig"));
         }
         assert!(Options::parse("A=--b\nOVN_CTL_OPTS=\"$A\"").has_expansions);
     }

@@ -65,8 +65,9 @@ impl Migration {
     pub fn of(servers: &[OldServer], options: &Options) -> Migration {
         let mut migration: Migration = Migration::default();
         if options.has_expansions {
-            migration
-                .add_gap("/etc/default/ovn-ic uses variables, so check these settings against it");
+            migration.add_gap(
+                "the options of ovn-ctl use variables, so check these settings against them",
+            );
         }
         for server in servers {
             if server.database == IcDatabase::Northbound && server.is_plain_ovn {

@@ -1,5 +1,7 @@
 //! The archive for any Linux with systemd, on hosts that have nothing else of this repository: `make package-test`.
 
+mod neighbours;
+
 use std::path::Path;
 use std::process::Command;
 
@@ -32,6 +34,16 @@ fn make_archive(directory: &Path) -> Result<String> {
 fn unpack(host: &DebianHost, archive: &str) -> Result<()> {
     host.copy_file(Path::new(archive), "/opt/first.tar.gz")?;
     host.run("tar -xf /opt/first.tar.gz -C /opt").map(drop)
+}
+
+/// Runs a test on a host with the unpacked archive.
+fn with_archive(test: impl FnOnce(&DebianHost) -> Result<()>) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let archive = make_archive(directory.path())?;
+    DebianHost::test("bookworm-ovn", |host| {
+        unpack(host, &archive)?;
+        test(host)
+    })
 }
 
 fn three_nodes(hosts: [&DebianHost; 3]) -> Result<()> {
@@ -89,17 +101,17 @@ fn three_nodes_serve_zones_through_reboots_and_an_upgrade() -> Result<()> {
 #[test]
 #[ignore = "too slow for make test: make package-test"]
 fn installation_is_undone_and_leaves_packages_alone() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let archive = make_archive(directory.path())?;
-    DebianHost::test("bookworm-ovn", |host| {
-        unpack(host, &archive)?;
+    with_archive(|host| {
         host.apt("install ovn-ic-db")?;
         host.run(&format!("{INSTALL} 2>&1 | grep 'exists already'"))?;
-        host.apt("purge ovn-ic-db")?;
+        host.apt("remove ovn-ic-db")?;
         host.run("rm -f /var/lib/ovn/*.db")?;
 
-        let before = host.run(LIST_FILES)?;
+        // The links of Debian's package go when it is purged.
+        let before = host.run(&format!("{LIST_FILES} ! -type l"))?;
         host.run(&format!("{INSTALL} && ovn-ic-db-node start"))?;
+        host.apt("purge ovn-ic-db")?;
+        host.run("systemctl is-enabled ovn-ic-db")?;
         create_switch(host)?;
         check_files_are_written(host)?;
         host.run("ovn-ic-db-node start /mnt/0.0.1.deb 2>&1 | grep 'not an archive'")?;
@@ -118,7 +130,9 @@ fn installation_is_undone_and_leaves_packages_alone() -> Result<()> {
         check_served(host)?;
 
         host.apt("install /mnt/0.0.1.deb")?;
-        host.run("ovn-ic-db-node start /mnt/0.0.2.deb")?;
+        host.run("ovn-ic-db-node start --if-changed /mnt/0.0.2.deb | grep ^healthy")?;
+        host.run("ovn-ic-db-node start --if-changed /mnt/0.0.2.deb | grep ^unchanged")?;
+        host.run("! systemctl cat ovn-ic-db | grep /usr/local")?;
         host.run(&format!("{INSTALL} 2>&1 | grep 'exists already'"))?;
         check_served(host)
     })
