@@ -92,6 +92,7 @@ impl PidFile {
             .create(true)
             .open(&temporary)
             .map_err(failed("create"))?;
+        ovsdb_file::owner::inherit(&temporary);
         let starting = || PidFileError::Starting {
             path: path.to_path_buf(),
         };

@@ -13,7 +13,7 @@ use rustix::fs::{Advice, CWD, FlockOperation, FsWord, Mode, OFlags, RenameFlags}
 use rustix::io::Errno;
 
 use crate::append::parent_dir;
-use crate::{Access, FileId, FileSystem, LogFile, Replace};
+use crate::{Access, FileId, FileSystem, LogFile, Replace, owner};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Disk;
@@ -49,8 +49,9 @@ impl FileSystem for Disk {
     fn create_new(&self, path: &Path, like: Option<&Path>) -> io::Result<Arc<dyn LogFile>> {
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let file = File::from(rustix::fs::open(path, flags, Mode::from_raw_mode(0o660))?);
-        if let Some(like) = like {
-            copy_ownership(&file, path, like);
+        match like {
+            Some(like) => copy_ownership(&file, path, like),
+            None => owner::inherit(path),
         }
         lock_for_writing(&file)?;
         Ok(Arc::new(DiskFile(file)))
@@ -129,6 +130,7 @@ impl FileSystem for Disk {
 fn copy(file: &Path, name: &Path) -> io::Result<()> {
     let mut from = File::open(file)?;
     let mut to = File::create_new(name)?;
+    owner::inherit(name);
     let copied = io::copy(&mut from, &mut to).and_then(|_| to.sync_all());
     if copied.is_err() {
         // Ignore a failed cleanup, so that the caller sees the original error.

@@ -39,6 +39,7 @@ mod file_system;
 mod hole;
 mod lock;
 mod log;
+pub mod owner;
 mod placement;
 mod probe;
 mod queue;

@@ -85,6 +85,7 @@ impl Lock {
             .mode(0o600)
             .open(&lock_file)
             .map_err(failed)?;
+        crate::owner::inherit(&lock_file);
         let found = opened.metadata().map_err(failed)?;
         let id = (found.dev(), found.ino());
         match fcntl_lock(&opened, FlockOperation::NonBlockingLockExclusive) {

@@ -45,6 +45,7 @@ impl TornRecord {
         let mut from = File::open(file)?;
         from.seek(SeekFrom::Start(self.offset))?;
         let mut copy = File::create(to)?;
+        crate::owner::inherit(to);
         io::copy(&mut from.take(self.length), &mut copy)?;
         copy.sync_all()
     }

@@ -13,6 +13,7 @@ pub mod peer;
 pub mod probe;
 pub mod renewable_listener;
 pub mod runtime_files;
+mod socket_access;
 pub mod stream;
 pub mod tls;
 pub mod unix;

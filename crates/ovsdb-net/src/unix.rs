@@ -10,7 +10,7 @@ use rustix::fs::Mode;
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::{UnixListener, UnixStream};
 
-use crate::runtime_files;
+use crate::{runtime_files, socket_access};
 
 /// The length of `sockaddr_un.sun_path` in bytes, without the terminating zero.
 const MAX_SUN_PATH: usize = 107;
@@ -55,6 +55,12 @@ pub fn listen(path: &Path, backlog: i32) -> io::Result<(UnixListener, SocketFile
         path: path.to_path_buf(),
     };
     runtime_files::register(path, file.id);
+    if let Err(error) = socket_access::admit_directory_owner(path) {
+        tracing::info!(
+            "{}: cannot admit the owner of its directory ({error}); clients of that user may have to use TCP",
+            path.display()
+        );
+    }
     socket.listen(backlog)?;
     Ok((UnixListener::from_std(socket.into())?, file))
 }

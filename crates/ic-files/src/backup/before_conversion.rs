@@ -76,6 +76,7 @@ fn copy_to(file: &Path, target: &Path) -> io::Result<()> {
             _ => Err(error),
         })
         .and_then(|()| fs::copy(file, &temporary))
+        .inspect(|_| ovsdb_file::owner::inherit(&temporary))
         .and_then(|_| File::open(&temporary)?.sync_all())
         .and_then(|()| fs::rename(&temporary, target));
     if written.is_err() {

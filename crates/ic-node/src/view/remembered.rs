@@ -136,6 +136,7 @@ pub fn replace(path: &Path, text: &[u8], sync: bool) -> std::io::Result<()> {
         let mut options = OpenOptions::new();
         let options = options.write(true).create(true).truncate(true).mode(0o640);
         let mut file = options.open(&new)?;
+        ovsdb_file::owner::inherit(&new);
         file.write_all(text)?;
         if sync {
             file.sync_data()?;

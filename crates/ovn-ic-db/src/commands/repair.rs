@@ -80,7 +80,7 @@ fn request_repair(path: &Path) -> anyhow::Result<String> {
         Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
             return Err(error).with_context(|| format!("{}: cannot be created", request.display()));
         }
-        _ => {}
+        _ => ovsdb_file::owner::inherit(&request),
     }
     let recovered = recover(path, &|_| {}).ok();
     let dropped = recovered.and_then(|recovered| dropped_entries(path, &recovered));

@@ -93,6 +93,7 @@ fn append_to(path: &Path) -> io::Result<File> {
         .create(true)
         .mode(0o640)
         .open(path)
+        .inspect(|_| ovsdb_file::owner::inherit(path))
 }
 
 fn is_same(one: &File, other: &File) -> bool {

@@ -219,3 +219,22 @@ fn new_files_get_the_owner_of_their_directory() -> Result<()> {
     ensure!(south == own, "{south:?}");
     Ok(())
 }
+
+#[test]
+fn server_that_runs_as_root_leaves_no_file_to_root() -> Result<()> {
+    let mut program = Node::new()?;
+    for directory in ["db", "run"] {
+        fs::create_dir_all(program.path(directory))?;
+        give(&program.path(directory))?;
+    }
+    program.start()?;
+    program.add_switch("kept")?;
+    for name in ["run/ovn_ic_nb_db.sock", "run/ovn_ic_nb_db.pid"] {
+        ensure!(fs::metadata(program.path(name))?.uid() == NOBODY, "{name}");
+    }
+    program.stop()?;
+    for (path, owner, ..) in shape(&program)? {
+        ensure!(owner == NOBODY, "{}", path.display());
+    }
+    Ok(())
+}

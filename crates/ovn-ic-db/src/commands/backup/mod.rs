@@ -1,7 +1,6 @@
 //! `ovn-ic-db backup`: saves the databases of running servers to standalone files.
 
 mod old_backup;
-mod owner;
 mod write;
 
 use std::path::{Path, PathBuf};
@@ -166,6 +165,6 @@ async fn export(
 
 /// Creates a directory for database files, and its parents. Existing ones are left as they are.
 pub fn create_directory(directory: &Path) -> anyhow::Result<()> {
-    owner::create_directory(directory)
+    ovsdb_file::owner::create_directory(directory)
         .with_context(|| format!("{}: cannot create the directory", directory.display()))
 }

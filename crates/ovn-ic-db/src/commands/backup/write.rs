@@ -8,8 +8,8 @@ use ic_files::backup::write::{OverwritePolicy, write};
 use ic_files::empty_mark;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
+use ovsdb_file::owner::chown_to_directory_owner;
 
-use super::owner::chown_to_directory_owner;
 use crate::lock_file;
 use crate::progress::Progress;
 

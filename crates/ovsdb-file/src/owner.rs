@@ -1,5 +1,5 @@
-//! Ownership of new files. A command that runs as root gives them to the owner of their directory, as the server that
-//! uses the directory may run as another user.
+//! Ownership of new files. A process that runs as root gives them to the owner of their directory, as the programs that
+//! share the directory may run as that user. Kube-OVN's `ovn-central` even exits unless it can `chmod` each file there.
 
 use std::fs;
 use std::io;
@@ -8,6 +8,8 @@ use std::path::Path;
 
 use rustix::fs::{AtFlags, CWD, FileType, Gid, Mode, OFlags, Uid, chownat, fstat, openat};
 use rustix::process::{getegid, geteuid};
+
+use crate::parent_dir;
 
 /// Creates a directory and its parents. Each new one gets the owner of its parent; existing ones are left as they are.
 pub fn create_directory(directory: &Path) -> io::Result<()> {
@@ -24,22 +26,26 @@ pub fn create_directory(directory: &Path) -> io::Result<()> {
     }
 }
 
+/// Gives a new file to the owner of its directory, if that is not root. A failure is ignored, as the file is usable all
+/// the same, and root may lack `CAP_CHOWN` in a container.
+pub fn inherit(path: &Path) {
+    if fs::metadata(parent_dir(path)).is_ok_and(|directory| directory.uid() != 0) {
+        let _ = chown_to_directory_owner(path);
+    }
+}
+
 /// Gives a file or directory that this process has just created to the owner of its directory. Does nothing unless
 /// this process is root.
 pub fn chown_to_directory_owner(path: &Path) -> io::Result<()> {
     if !geteuid().is_root() {
         return Ok(());
     }
-    let directory = match path.parent() {
-        Some(directory) if !directory.as_os_str().is_empty() => directory,
-        _ => Path::new("."),
-    };
-    let directory = fs::metadata(directory)?;
+    let directory = fs::metadata(parent_dir(path))?;
     if (directory.uid(), directory.gid()) == (0, 0) {
         return Ok(());
     }
     // The directory's owner may have replaced the file by a link to a file of root. So neither the target of a symbolic
-    // link nor a file with several hard links is given away.
+    // link nor a file with several hard links is given away. Closing a descriptor with `O_PATH` releases no lock.
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let created = openat(CWD, path, flags, Mode::empty())?;
     let stat = fstat(&created)?;
