@@ -9,6 +9,9 @@ kind: ServiceAccount
 metadata:
   name: ovn-ic-server
   namespace: kube-system
+  annotations:
+    # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
+    ovn-ic-db/variables: '[{"name":"TS_NUM","value":"3"},{"name":"ENABLE_SSL","value":"false"}]'
 ---
 # The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
 # and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
@@ -104,7 +107,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-        # The hosts' folders may be root's, of an older deployment or just made.
+        # As in Kube-OVN's pods. An unprivileged ovn-central exits if one of the files belongs to another user.
         - name: hostpath-init
           image: "ovn-ic-db:latest"
           imagePullPolicy: IfNotPresent
@@ -121,9 +124,6 @@ spec:
           volumeMounts:
             - name: host-config-ovn
               mountPath: /etc/ovn
-            - name: host-config-ovn
-              mountPath: /var/backups
-              subPath: backups
             - name: host-run-ovn
               mountPath: /var/run/ovn
             - name: host-log-ovn
@@ -135,13 +135,15 @@ spec:
           command: ["ovn-ic-db", "run"]
           securityContext:
             privileged: false
-            runAsUser: 65534
+            # Kube-OVN's pods can give the directories to root at any time, and Kubernetes grants capabilities only to root.
+            # The server gives each new file to the owner of its directory.
+            runAsUser: 0
             runAsGroup: 65534
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
               drop: ["ALL"]
-              add: ["NET_BIND_SERVICE", "SYS_NICE"]
+              add: ["CHOWN", "DAC_OVERRIDE", "FOWNER"]
           env:
             # The hosts' addresses, the same list on each; the first one creates the cluster.
             - name: NODE_IPS
@@ -205,9 +207,8 @@ spec:
           volumeMounts:
             - name: host-config-ovn
               mountPath: /etc/ovn
-            - name: host-config-ovn
+            - name: host-backups
               mountPath: /var/backups
-              subPath: backups
             - name: host-run-ovn
               mountPath: /var/run/ovn
             - name: host-log-ovn
@@ -219,6 +220,11 @@ spec:
         - name: host-config-ovn
           hostPath:
             path: /etc/origin/ovn
+            type: DirectoryOrCreate
+        # ovn-central would set mode 600 on a subdirectory of /etc/origin/ovn.
+        - name: host-backups
+          hostPath:
+            path: /var/lib/ovn-ic-db/backups
             type: DirectoryOrCreate
         - name: host-run-ovn
           hostPath:

@@ -13,11 +13,11 @@ imagePullPolicy: ""
 # Secrets for a private registry, such as [{name: my-registry}].
 imagePullSecrets: []
 
-# Number of transit switches: ts, ts1, ts2, ...
-transitSwitches: 3
+# Number of transit switches: ts, ts1, ts2, ... If unset: as in the running Deployment, or 3 in a new installation.
+transitSwitches:
 
-# Whether clients may use TLS, with the keys of the secret kube-ovn-tls.
-tls: false
+# Whether clients may use TLS, with the keys of the secret kube-ovn-tls. If unset: as in the running Deployment, or false.
+tls:
 
 # Further variables of the server, such as OVN_IC_DB_LOG_LEVEL: debug.
 env: {}

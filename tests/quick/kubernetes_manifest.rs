@@ -96,7 +96,7 @@ fn role_allows_only_get_and_patch_of_pods() -> Result<()> {
 }
 
 #[test]
-fn pod_matches_kube_ovn_installer() -> Result<()> {
+fn pod_has_few_privileges_and_the_variables_of_kube_ovn() -> Result<()> {
     let manifest = Manifest::read()?;
     let pod = manifest.pod()?;
     let server = manifest.server()?;
@@ -105,12 +105,12 @@ fn pod_matches_kube_ovn_installer() -> Result<()> {
         .security_context
         .as_ref()
         .context("securityContext")?;
-    ensure!(security.run_as_user == Some(65534));
+    ensure!(security.run_as_user == Some(0));
     ensure!(security.read_only_root_filesystem == Some(true));
     let capabilities = security.capabilities.clone().unwrap_or_default();
     ensure!(capabilities.drop == Some(vec!["ALL".to_owned()]));
     let added = capabilities.add.unwrap_or_default();
-    ensure!(added == ["NET_BIND_SERVICE", "SYS_NICE"], "{added:?}");
+    ensure!(added == ["CHOWN", "DAC_OVERRIDE", "FOWNER"], "{added:?}");
     let variables = server.env.as_deref().unwrap_or_default().iter();
     let variables: BTreeSet<&str> = variables.map(|variable| variable.name.as_str()).collect();
     let wanted = "ENABLE_SSL NODE_IPS OVN_IC_DB_HTTP OVN_LEADER_PROBE_INTERVAL POD_IP POD_IPS POD_NAME POD_NAMESPACE TS_NUM";
@@ -144,7 +144,7 @@ fn mounts_have_volumes() -> Result<()> {
             .iter()
             .map(|mount| mount.mount_path.as_str())
             .collect();
-        for path in ["/etc/ovn", "/var/run/ovn", "/var/log/ovn", "/var/backups"] {
+        for path in ["/etc/ovn", "/var/run/ovn", "/var/log/ovn"] {
             ensure!(paths.contains(&path), "{}: {paths:?}", container.name);
         }
         for mount in mounts {
@@ -185,6 +185,15 @@ fn host_directories_match_kube_ovn_installer() -> Result<()> {
             .iter()
             .any(|mount| mount.mount_path == "/var/run/tls");
         if has_keys {
+            let backups = volume("/var/backups")?
+                .1
+                .host_path
+                .as_ref()
+                .context("no path")?;
+            ensure!(
+                !folders.iter().any(|it| backups.path.starts_with(it.1)),
+                "{backups:?}"
+            );
             let (mount, volume) = volume("/var/run/tls")?;
             let secret = volume.secret.as_ref().context("no secret")?;
             ensure!(secret.secret_name.as_deref() == Some("kube-ovn-tls"));

@@ -10,6 +10,26 @@
 {{- .Values.imagePullPolicy | default $usual -}}
 {{- end -}}
 
+{{/*
+TS_NUM and ENABLE_SSL, as a JSON list of a container's variables. Where the value is unset, the variable stays as it is in
+the running Deployment, even if it is absent there: a default would delete transit switches, or turn TLS off.
+*/}}
+{{- define "ovn-ic-db.inheritedVariables" -}}
+{{- $present := list (dict "name" "TS_NUM" "value" "3") (dict "name" "ENABLE_SSL" "value" "false") -}}
+{{- $account := lookup "v1" "ServiceAccount" .Release.Namespace "ovn-ic-server" -}}
+{{- with dig "metadata" "annotations" "ovn-ic-db/variables" "" $account }}{{ $present = fromJsonArray . }}{{ end -}}
+{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace "ovn-ic-server" -}}
+{{- range dig "spec" "template" "spec" "containers" list $live -}}
+  {{- if eq .name "ovn-ic-server" }}{{ $present = .env | default list }}{{ end -}}
+{{- end -}}
+{{- $byName := dict -}}
+{{- range $present }}{{ $_ := set $byName .name . }}{{ end -}}
+{{- range $name, $value := dict "TS_NUM" .Values.transitSwitches "ENABLE_SSL" .Values.tls -}}
+  {{- if not (kindIs "invalid" $value) }}{{ $_ := set $byName $name (dict "name" $name "value" (toString $value)) }}{{ end -}}
+{{- end -}}
+{{- list (get $byName "TS_NUM") (get $byName "ENABLE_SSL") | compact | toJson -}}
+{{- end -}}
+
 {{/* The variables of the value env, as items of a container's list. */}}
 {{- define "ovn-ic-db.furtherVariables" -}}
 {{- $setBy := dict "NODE_IPS" "nodes" "LOCAL_IP" "nodes" "POD_IP" "nodes" "POD_IPS" "nodes" "TS_NUM" "transitSwitches" "ENABLE_SSL" "tls" -}}

@@ -2,12 +2,16 @@
 {{- $nodeNames := include "ovn-ic-db.nodeNames" . | splitList "," | compact }}
 {{- $single := eq (len $addresses) 1 }}
 {{- $further := .Values.env | default dict }}
+{{- $inherited := include "ovn-ic-db.inheritedVariables" . }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: ovn-ic-server
   namespace: {{ .Release.Namespace }}
+  annotations:
+    # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
+    ovn-ic-db/variables: {{ toYaml $inherited | nindent 6 | trim }}
 ---
 # The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
 # and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
@@ -124,7 +128,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-        # The hosts' folders may be root's, of an older deployment or just made.
+        # As in Kube-OVN's pods. An unprivileged ovn-central exits if one of the files belongs to another user.
         - name: hostpath-init
           image: {{ .Values.image | quote }}
           imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . }}
@@ -141,9 +145,6 @@ spec:
           volumeMounts:
             - name: host-config-ovn
               mountPath: /etc/ovn
-            - name: host-config-ovn
-              mountPath: /var/backups
-              subPath: backups
             - name: host-run-ovn
               mountPath: /var/run/ovn
             - name: host-log-ovn
@@ -155,23 +156,24 @@ spec:
           command: ["ovn-ic-db", "run"]
           securityContext:
             privileged: false
-            runAsUser: 65534
+            # Kube-OVN's pods can give the directories to root at any time, and Kubernetes grants capabilities only to root.
+            # The server gives each new file to the owner of its directory.
+            runAsUser: 0
             runAsGroup: 65534
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
               drop: ["ALL"]
-              add: ["NET_BIND_SERVICE", "SYS_NICE"]
+              add: ["CHOWN", "DAC_OVERRIDE", "FOWNER"]
           env:
             {{- if not $single }}
             # The hosts' addresses, the same list on each; the first one creates the cluster.
             - name: NODE_IPS
               value: {{ join "," $addresses | quote }}
             {{- end }}
-            - name: TS_NUM
-              value: {{ .Values.transitSwitches | quote }}
-            - name: ENABLE_SSL
-              value: {{ .Values.tls | quote }}
+            {{- with fromJsonArray $inherited }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
             {{- if not (hasKey $further "OVN_LEADER_PROBE_INTERVAL") }}
             - name: OVN_LEADER_PROBE_INTERVAL
               value: "5"
@@ -231,9 +233,8 @@ spec:
           volumeMounts:
             - name: host-config-ovn
               mountPath: /etc/ovn
-            - name: host-config-ovn
+            - name: host-backups
               mountPath: /var/backups
-              subPath: backups
             - name: host-run-ovn
               mountPath: /var/run/ovn
             - name: host-log-ovn
@@ -245,6 +246,11 @@ spec:
         - name: host-config-ovn
           hostPath:
             path: /etc/origin/ovn
+            type: DirectoryOrCreate
+        # ovn-central would set mode 600 on a subdirectory of /etc/origin/ovn.
+        - name: host-backups
+          hostPath:
+            path: /var/lib/ovn-ic-db/backups
             type: DirectoryOrCreate
         - name: host-run-ovn
           hostPath:

@@ -1,5 +1,6 @@
 //! A stand-in for the kubelets of all hosts. It runs the server of each scheduled pod as a process in the host's network
-//! namespace, with the pod's command, variables, token and readiness probe. The tests in `container` run the images.
+//! namespace, with the pod's command, user, capabilities, directories, variables, token and readiness probe. It needs root.
+//! The tests in `container` run the images.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +13,7 @@ use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use test_harness::cluster::network::Namespaces;
-use test_harness::process::Process;
+use test_harness::process::{Process, output_of};
 use test_harness::programs::{Program, earlier_ovn_ic_db, executable};
 
 use super::control_plane::{API_ADDRESS, ControlPlane, NAMESPACE, POLL_INTERVAL};
@@ -21,6 +22,12 @@ use super::control_plane::{API_ADDRESS, ControlPlane, NAMESPACE, POLL_INTERVAL};
 pub const EARLIER_IMAGE: &str = "ovn-ic-db:earlier";
 /// An image that no host has.
 pub const MISSING_IMAGE: &str = "ovn-ic-db:mistyped";
+/// The variables that move a container's directories, and the paths of these in the container.
+const DIRECTORIES: [(&str, &str); 3] = [
+    ("OVN_DBDIR", "/etc/ovn"),
+    ("OVN_RUNDIR", "/var/run/ovn"),
+    ("OVN_LOGDIR", "/var/log/ovn"),
+];
 
 #[derive(Default)]
 pub struct Kubelet {
@@ -64,6 +71,11 @@ impl Kubelet {
     /// Returns, for each server that was told to stop since the last call, the number of those that went on serving.
     pub fn take_left_serving(&self) -> Vec<usize> {
         std::mem::take(&mut self.state().left_serving)
+    }
+
+    /// Kills all servers. Their containers are then restarted, but not their pods.
+    pub fn kill_containers(&self) {
+        self.state().servers.clear();
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -170,6 +182,22 @@ impl Pod<'_> {
         let reply = plane.request("POST", &path, &json!({"spec": {"boundObjectRef": pod}}))?;
         let token = reply["status"]["token"].as_str().context("no token")?;
         let account = self.account(plane);
+        // The restart of a container does not repeat the init container.
+        let init = &self.0["spec"]["initContainers"][0]["command"];
+        if !account.exists() && init[0] == "chown" {
+            let mut chown = Command::new("chown");
+            for word in serde_json::from_value::<Vec<String>>(init.clone())?
+                .into_iter()
+                .skip(1)
+            {
+                chown.arg(if word.starts_with('/') {
+                    self.directory(plane, &word)?
+                } else {
+                    word.into()
+                });
+            }
+            output_of(&mut chown)?;
+        }
         fs::create_dir_all(&account)?;
         fs::write(account.join("token"), token)?;
         fs::copy(plane.path("ca.crt"), account.join("ca.crt"))?;
@@ -195,18 +223,70 @@ impl Pod<'_> {
             _ => executable(Program::OvnIcDb)?,
         };
         let host = self.host().context("no host")?;
-        let mut command = plane.at_host(host);
-        command.arg(program).args(arguments);
-        for name in ["OVN_DBDIR", "OVN_RUNDIR", "OVN_LOGDIR"] {
-            let dir = plane.path(&format!("host{host}/{name}"));
-            fs::create_dir_all(&dir)?;
-            command.env(name, dir);
-        }
+        let mut command = self.at_host(plane)?;
+        command
+            .arg("setpriv")
+            .args(self.privileges()?)
+            .arg(program)
+            .args(arguments);
         command.env("KUBERNETES_SERVICE_HOST", API_ADDRESS);
         command.env("KUBERNETES_SERVICE_PORT", "6443");
         command.env("OVN_IC_DB_SERVICE_ACCOUNT", self.account(plane));
         command.envs(self.variables(&Namespaces::address(host).to_string())?);
         Ok(command)
+    }
+
+    /// Returns a command with the pod's network and directories, to which a program is to be added.
+    pub fn at_host(&self, plane: &ControlPlane) -> Result<Command> {
+        let mut command = plane.at_host(self.host().context("no host")?);
+        for (name, path) in DIRECTORIES {
+            command.env(name, self.directory(plane, path)?);
+        }
+        Ok(command)
+    }
+
+    /// Returns the host's directory that the container has at `path`, and creates it.
+    pub fn directory(&self, plane: &ControlPlane, path: &str) -> Result<PathBuf> {
+        let find = |list: &Value, key: &str, value: &Value| {
+            let found = list
+                .as_array()
+                .into_iter()
+                .flatten()
+                .find(|it| it[key] == *value);
+            found
+                .cloned()
+                .with_context(|| format!("nothing is mounted at {path}"))
+        };
+        let mount = find(&self.container()["volumeMounts"], "mountPath", &json!(path))?;
+        let volume = find(&self.0["spec"]["volumes"], "name", &mount["name"])?;
+        let [outer, inner] = [&volume["hostPath"]["path"], &mount["subPath"]]
+            .map(|it| it.as_str().unwrap_or_default());
+        let directory = plane.path(&format!(
+            "host{}{outer}/{inner}",
+            self.host().context("no host")?
+        ));
+        fs::create_dir_all(&directory)?;
+        Ok(directory)
+    }
+
+    /// Returns the options of `setpriv` for the container's security context.
+    fn privileges(&self) -> Result<Vec<String>> {
+        let security = &self.container()["securityContext"];
+        let id = |name: &str| security[name].as_u64().unwrap_or_default();
+        let mut options = vec![
+            format!("--reuid={}", id("runAsUser")),
+            format!("--regid={}", id("runAsGroup")),
+            "--clear-groups".to_owned(),
+        ];
+        if security["capabilities"]["drop"][0] == "ALL" {
+            let added: Vec<String> =
+                serde_json::from_value(security["capabilities"]["add"].clone())?;
+            options.push(format!(
+                "--bounding-set=-all,+{}",
+                added.join(",+").to_lowercase()
+            ));
+        }
+        Ok(options)
     }
 
     fn variables(&self, address: &str) -> Result<Vec<(&str, String)>> {

@@ -10,18 +10,25 @@ use test_harness::manual::steps;
 use test_harness::programs::{Program, executable};
 
 use super::CHART;
-use super::release::{Release, with_masters};
+use super::kubelet::MISSING_IMAGE;
+use super::release::{Release, nodes, with_masters};
 
 const THREE: [usize; 3] = [0, 1, 2];
 
 /// Returns a Deployment with the members of Kube-OVN's that the chart must replace or accept.
-fn old_deployment() -> Value {
-    let addresses = THREE.map(|host| Namespaces::address(host).to_string());
+fn old_deployment(hosts: [usize; 3]) -> Value {
+    let addresses = hosts.map(|host| Namespaces::address(host).to_string());
     let field = |name, path| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     let labels = json!({"app": "ovn-ic-server"});
     let apart =
         json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": labels}});
+    let directories = [
+        ("host-config-ovn", "/etc/origin/ovn", "/etc/ovn"),
+        ("host-run-ovn", "/run/ovn", "/var/run/ovn"),
+        ("host-log-ovn", "/var/log/ovn", "/var/log/ovn"),
+    ];
     let pod = json!({
+        "volumes": directories.map(|(name, path, _)| json!({"name": name, "hostPath": {"path": path}})),
         "serviceAccountName": "ovn",
         "priorityClassName": "system-cluster-critical",
         "hostNetwork": true,
@@ -33,8 +40,9 @@ fn old_deployment() -> Value {
         }],
         "containers": [{
             "name": "ovn-ic-server", "image": "kube-ovn", "command": ["/kube-ovn/start-ic-db.sh"],
+            "volumeMounts": directories.map(|(name, _, path)| json!({"name": name, "mountPath": path})),
             "env": [
-                {"name": "TS_NUM", "value": "3"},
+                {"name": "TS_NUM", "value": "5"},
                 {"name": "NODE_IPS", "value": addresses.join(",")},
                 field("POD_IP", "status.podIP"),
             ],
@@ -58,7 +66,7 @@ fn follow(release: &Release, link: &str) -> Result<()> {
     for step in steps(link)? {
         let mut line = step.command.replace("packaging/chart", CHART);
         line = line.replace("/var/backups", &backups.to_string_lossy());
-        for host in THREE {
+        for host in 0..4 {
             let address = Namespaces::address(host).to_string();
             line = line.replace(&format!("192.168.65.{}", host + 3), &address);
         }
@@ -70,16 +78,41 @@ fn follow(release: &Release, link: &str) -> Result<()> {
     Ok(())
 }
 
+/// Writes a script that, like Kube-OVN's installer, applies its Deployment.
+fn write_installer(release: &Release, deployment: &Value) -> Result<()> {
+    let script = format!("cat <<EOF >old.json\n{deployment}\nEOF\nkubectl apply -f old.json\n");
+    Ok(fs::write(
+        release.plane.path("install-ic-server.sh"),
+        script,
+    )?)
+}
+
+fn install_old(release: &Release) -> Result<()> {
+    write_installer(release, &old_deployment(THREE))?;
+    release
+        .plane
+        .run(&["kubectl", "create", "serviceaccount", "ovn"])?;
+    release.plane.run(&["bash", "install-ic-server.sh"])?;
+    release.wait_for_rollout(&THREE)?;
+    release.write_row(&THREE)
+}
+
+/// Checks the values of `TS_NUM` and `ENABLE_SSL` in the Deployment.
+fn check_variables(release: &Release, expected: [Option<&str>; 2]) -> Result<()> {
+    let template = release.pod_template()?;
+    let all = template["spec"]["containers"][0]["env"].as_array();
+    let found = ["TS_NUM", "ENABLE_SSL"]
+        .map(|name| all?.iter().find(|it| it["name"] == name)?["value"].as_str());
+    ensure!(found == expected, "{found:?}");
+    Ok(())
+}
+
 #[test]
 #[ignore = "needs a control plane: make kubernetes-test"]
 fn kube_ovns_deployment_is_taken_over_and_given_back() -> Result<()> {
     with_masters(3, |release| {
         let plane = &release.plane;
-        fs::write(plane.path("old.json"), old_deployment().to_string())?;
-        plane.run(&["kubectl", "create", "serviceaccount", "ovn"])?;
-        plane.run(&["kubectl", "apply", "--filename=old.json"])?;
-        release.wait_for_rollout(&THREE)?;
-        release.write_row(&THREE)?;
+        install_old(release)?;
         let old = release.pod_template()?;
 
         follow(release, "kubernetes.md#take-a-backup")?;
@@ -97,5 +130,65 @@ fn kube_ovns_deployment_is_taken_over_and_given_back() -> Result<()> {
         ensure!(release.pod_template()? == old);
         ensure!(plane.run(&["helm", "list", "--short"])?.is_empty());
         release.check_row(&THREE)
+    })
+}
+
+#[test]
+#[ignore = "needs a control plane: make kubernetes-test"]
+fn node_is_replaced_between_a_takeover_and_the_way_back() -> Result<()> {
+    with_masters(4, |release| {
+        let label = |host, label| {
+            release
+                .plane
+                .run(&["kubectl", "label", "node", host, label])
+        };
+        label("host3", "kube-ovn/role-")?;
+        install_old(release)?;
+        let old = release.pod_template()?.to_string();
+        follow(release, "kubernetes.md#take-over")?;
+        release.wait_for_rollout(&THREE)?;
+
+        let hosts = [0, 1, 3];
+        release.remove_third_member()?;
+        follow(release, "kubernetes.md#replace-a-node")?;
+        release.wait_for_rollout(&hosts)?;
+        check_variables(release, [Some("5"), None])?;
+
+        label("host2", "kube-ovn/role-")?;
+        label("host3", "kube-ovn/role=master")?;
+        write_installer(release, &old_deployment(hosts))?;
+        follow(release, "kubernetes.md#go-back-after-an-upgrade")?;
+        release.wait_for_rollout(&hosts)?;
+        release.check_replaced_with_quorum(9)?;
+        let expected: Value = serde_json::from_str(&old.replace("10.77.3.1", "10.77.4.1"))?;
+        ensure!(release.pod_template()? == expected);
+        release.check_row(&hosts)
+    })
+}
+
+#[test]
+#[ignore = "needs a control plane: make kubernetes-test"]
+fn unset_values_stay_as_they_are() -> Result<()> {
+    with_masters(3, |release| {
+        let (three, image) = (nodes(&THREE), format!("--set=image={MISSING_IMAGE}"));
+        let upgrade = |flag: &str, expected: [&str; 2]| {
+            release.upgrade(&[&three, &image, "--force-conflicts", flag])?;
+            check_variables(release, expected.map(Some))
+        };
+        upgrade("--reset-values", ["3", "false"])?;
+        let deployment = "deployment/ovn-ic-server";
+        release.plane.run(&[
+            "kubectl",
+            "set",
+            "env",
+            deployment,
+            "TS_NUM=7",
+            "ENABLE_SSL=true",
+        ])?;
+        upgrade("--reuse-values", ["7", "true"])?;
+        release.plane.run(&["kubectl", "delete", deployment])?;
+        upgrade("--reset-values", ["7", "true"])?;
+        upgrade("--set=transitSwitches=0,tls=false", ["0", "false"])?;
+        upgrade("--reset-values", ["0", "false"])
     })
 }

@@ -3,6 +3,7 @@
 mod control_plane;
 mod kubelet;
 mod manual;
+mod neighbours;
 mod release;
 mod stories;
 

@@ -1,7 +1,7 @@
 //! Operations on a Helm release of the chart, and queries of its state, as an administrator would run them.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use test_harness::cluster::network::Namespaces;
 use test_harness::programs::require;
 use test_harness::world::ctl::timeout_option;
@@ -94,7 +94,18 @@ impl Release {
         })
     }
 
-    pub fn wait_for_ready_pods(&self, count: usize) -> Result<()> {
+    /// Removes the member on host 2 from a cluster of three, and waits until its pod is not ready.
+    pub fn remove_third_member(&self) -> Result<()> {
+        let pods = self.pods()?;
+        let first = pods.iter().map(Pod).find(|pod| pod.host() == Some(0));
+        let first = first.context("no pod on the first host")?;
+        let remove = json!(["ovn-ic-db", "cluster", "remove", "10.77.3.1"]);
+        let output = first.command(&self.plane, &remove)?.output()?;
+        ensure!(output.status.success(), "{output:?}");
+        self.wait_for_ready_pods(2)
+    }
+
+    fn wait_for_ready_pods(&self, count: usize) -> Result<()> {
         wait_until(&format!("{count} ready pods"), || {
             Ok(self.plane.get(DEPLOYMENT)?["status"]["readyReplicas"] == count)
         })

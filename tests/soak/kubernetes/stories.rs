@@ -123,13 +123,7 @@ fn host_is_replaced_only_after_the_removal_of_its_member() -> Result<()> {
         release.check_rejected(&[&nodes(&hosts)], "would lose its quorum without 10.77.3.1")?;
         release.check_rejected(&[&nodes(&[0])], "would lose its quorum")?;
 
-        let pods = release.pods()?;
-        let first = pods.iter().map(Pod).find(|pod| pod.host() == Some(0));
-        let first = first.context("no pod on the first host")?;
-        let remove = json!(["ovn-ic-db", "cluster", "remove", "10.77.3.1"]);
-        let output = first.command(&release.plane, &remove)?.output()?;
-        ensure!(output.status.success(), "{output:?}");
-        release.wait_for_ready_pods(2)?;
+        release.remove_third_member()?;
         release.upgrade(&[&nodes(&hosts)])?;
         release.wait_for_rollout(&hosts)?;
         release.check_replaced_with_quorum(3)?;

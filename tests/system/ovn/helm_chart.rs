@@ -73,12 +73,16 @@ fn manifest_is_the_chart_with_three_nodes() -> Result<()> {
 /// `POD_IP` without `NODE_IPS` is an error.
 #[test]
 fn chart_with_one_node_is_no_cluster() -> Result<()> {
-    let pods = template(&json!({"nodes": ["192.168.65.3"], "tls": true}), 1)?;
+    let pods = template(
+        &json!({"nodes": ["192.168.65.3"], "tls": true, "transitSwitches": 0}),
+        1,
+    )?;
     for name in ["NODE_IPS", "POD_IP"] {
         ensure!(variables(&pods, name).is_empty(), "{pods}");
     }
     ensure!(variables(&pods, "OVN_IC_DB_HTTP") == ["192.168.65.3:6649"]);
     ensure!(variables(&pods, "ENABLE_SSL") == ["true"]);
+    ensure!(variables(&pods, "TS_NUM") == ["0"]);
     Ok(())
 }
 
