@@ -2,10 +2,16 @@
 # Pushes the images of a release, each for both architectures under one tag: .github/push-images.sh DIRECTORY NAME VERSION
 #
 # DIRECTORY is the result of merge-dist.sh. NAME includes the registry, to which Docker must be logged in.
+# The working directory must be a clone with all tags.
 set -eu
 directory=$1 version=$3
 # Unlike the name of a GitHub repository, that of an image cannot have capitals.
 name=$(printf %s "$2" | tr '[:upper:]' '[:lower:]')
+
+# A release candidate, or a fix for an older version, must not move the tag latest.
+releases=$(git tag --list 'v*')
+highest=$(printf '%s\n' "$releases" "v$version" | grep -Ex 'v[0-9]+\.[0-9]+\.[0-9]+' | sort --version-sort | tail -n 1)
+if [ "$highest" = "v$version" ]; then latest=$name:latest; else latest=; fi
 
 # Takes ARCHIVE, the architecture that it must have, and the tag to push it as.
 push() {
@@ -20,7 +26,7 @@ for kind in '' -minimal; do
     archive=$directory/ovn-ic-db-$version-image$kind image=$name:$version$kind
     push "$archive.tar" amd64 "$image-amd64"
     push "$archive-aarch64.tar" arm64 "$image-arm64"
-    for tag in "$image" "$name:latest$kind"; do
+    for tag in "$image" ${latest:+"$latest$kind"}; do
         docker manifest create --amend "$tag" "$image-amd64" "$image-arm64"
         docker manifest push --purge "$tag"
     done

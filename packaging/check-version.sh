@@ -62,7 +62,8 @@ check_program() {
 check_sources() {
     # Packages of this workspace have no source. The fuzzers' own package is not released.
     for file in Cargo.lock fuzz/Cargo.lock; do
-        packages=$(awk -v RS= -F '"' '/^\[\[package/ && !/\nsource = / && $2 != "ovsdb-fuzz" { print $2 "=" $4 }' $file)
+        # With a separator of one character, POSIX also splits the fields at line ends.
+        packages=$(awk -v RS= -F '"+' '/^\[\[package/ && !/\nsource = / && $2 != "ovsdb-fuzz" { print $2 "=" $4 }' $file)
         for package in ${packages:-the_workspace=}; do
             check "$file: ${package%=*}" "${package#*=}"
         done

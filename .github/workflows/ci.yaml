@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       # A wrong tag fails here, and not after the tests.
       - run: packaging/check-version.sh
-      - name: make test
+      - name: make lint and make test
         run: >-
           .github/in-debian.sh sh -ec '
           rustup component add clippy rustfmt;
@@ -66,6 +66,8 @@ jobs:
         with:
           persist-credentials: false
           sparse-checkout: .github
+          # The other tags decide whether this release is the latest.
+          fetch-depth: 0
       - uses: actions/download-artifact@v7
         with:
           pattern: dist-*
@@ -78,7 +80,9 @@ jobs:
         env:
           REGISTRY: ${{ vars.REGISTRY }}
           TOKEN: ${{ github.token }}
-      - run: gh release create "$RELEASE_TAG" --verify-tag --generate-notes dist-X64/*
+      - run: |
+          case $RELEASE_TAG in *-*) prerelease=true ;; *) prerelease=false ;; esac
+          gh release create "$RELEASE_TAG" --verify-tag --generate-notes --prerelease="$prerelease" dist-X64/*
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

@@ -41,10 +41,21 @@ done
 
 "$repository/.github/merge-dist.sh" amd64 arm64
 (cd amd64 && sha256sum --check SHA256SUMS && says '^11 ' wc -l SHA256SUMS)
+git init --quiet
+git -c user.name=test -c user.email=test@example.org commit --quiet --allow-empty --message test
+for tag in v1.2.2 v1.2.3 v2.0.0-rc1; do git tag $tag; done
 "$repository/.github/push-images.sh" amd64 $registry/Owner/ovn-ic-db 1.2.3
 for tag in 1.2.3 latest 1.2.3-minimal latest-minimal; do
     for architecture in amd64 arm64; do
         docker pull --platform linux/$architecture $registry/owner/ovn-ic-db:$tag
         says "^$architecture$" docker image inspect --format '{{.Architecture}}' $registry/owner/ovn-ic-db:$tag
     done
+done
+
+git tag v1.10.0
+for file in amd64/*-image*.tar; do cp "$file" "${file/1.2.3/2.0.0-rc1}"; done
+for version in 1.2.3 2.0.0-rc1; do
+    "$repository/.github/push-images.sh" amd64 $registry/other $version
+    test -d $work/registry/docker/registry/v2/repositories/other/_manifests/tags/$version
+    test ! -e $work/registry/docker/registry/v2/repositories/other/_manifests/tags/latest
 done
