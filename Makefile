@@ -78,8 +78,8 @@ test-runner: $(NEXTEST)
 check: lint ## the lints and `cargo test`; needs no root and no OVN
 	$(CARGO) test $(LOCKED)
 
-test: ## that, and real OVN, packets, containers and the package; installs what it can
-	@$(SETUP)/run-tests.sh $(NEXTEST) nextest run $(LOCKED)
+test: ## `cargo test`, and real OVN, packets, containers and the package; installs what it can
+	@CARGO="$(CARGO)" $(SETUP)/run-tests.sh $(NEXTEST) $(LOCKED)
 
 doctests:
 	$(CARGO) test $(LOCKED) --workspace --doc
@@ -196,13 +196,14 @@ package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) 
 	$(SETUP)/install-packages.sh lintian
 	package=$$(VERSION=0.0.1 DPKG_DEB_COMPRESSOR_TYPE=none \
 		$(EARLIER_SOURCE)/packaging/make-deb.sh "$(abspath $(EARLIER_OVN_IC_DB))" "$(abspath $(EARLIER_SOURCE))") && \
-		EARLIER_PACKAGE="$$package" $(call system_tests,soak::(package|archive)::)
+		archive=$$($(EARLIER_SOURCE)/packaging/make-archive.sh $(EARLIER_OVN_IC_DB) "$(abspath $(EARLIER_SOURCE))") && \
+		EARLIER_PACKAGE="$$package" EARLIER_ARCHIVE="$$archive" $(call system_tests,soak::(package|archive)::)
 
 # A part of the names of the stories to run.
 STORIES ?=
 
 # Each story starts a control plane of its own.
-kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Helm chart on a real control plane, whose programs are in PATH (STORIES)
+kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Helm chart on a real control plane, whose programs are in PATH; as root (STORIES)
 	$(WITH_EARLIER) EARLIER_CHART="$(abspath $(EARLIER_SOURCE))/packaging/chart" \
 		$(call system_tests,soak::kubernetes::) --test-threads 1 $(STORIES)
 

@@ -2,9 +2,9 @@
 # Installs the Debian packages that the tests need, and those in the arguments. None of their services is started, or
 # enabled for the next boot. With --missing, only prints the packages that are not installed.
 set -eu
-packages="binutils chromium chromium-driver docker-compose ethtool faketime gpg iproute2 iputils-arping iputils-ping jq
-    mmdebstrap nftables openssl openvswitch-common openvswitch-switch ovn-central ovn-common ovn-host ovn-ic ovn-ic-db procps
-    prometheus python3-openvswitch python3-venv shellcheck"
+packages="binutils chromium chromium-driver debian-archive-keyring docker-compose ethtool faketime gpg iproute2
+    iputils-arping iputils-ping jq mmdebstrap nftables openssl openvswitch-common openvswitch-switch ovn-central ovn-common
+    ovn-host ovn-ic ovn-ic-db procps prometheus python3-openvswitch python3-venv shellcheck"
 
 find_missing() {
     for package in $packages "$@"; do
@@ -55,6 +55,15 @@ trap 'exit 1' HUP INT TERM
 printf '#!/bin/sh\nexit 101\n' >$policy
 chmod +x $policy
 
-apt-get update -qq
+install() {
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove "$@"
+}
+
+# A broken source may be one that these packages do not come from.
+apt-get update -qq || true
 # shellcheck disable=SC2086
-DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove $missing
+if ! install $missing; then
+    # apt installs nothing if one package is unavailable or conflicts with an installed one.
+    for package in $missing; do install "$package" || true; done
+    [ -z "$(find_missing "$@")" ]
+fi

@@ -1,12 +1,15 @@
 #!/bin/sh
-# The steps of `make test`: run-tests.sh RUNNER...
+# The steps of `make test`: run-tests.sh NEXTEST [FLAG of cargo...]
 #
-# Says what the machine lacks, installs what it can, and runs the lints and all tests that the machine supports. RUNNER
-# is the command line of nextest. With REQUIRE_ALL=1, a machine that lacks anything is a failure.
+# Installs what it can, runs all tests that the machine then supports, and ends by naming those that it left out. With
+# REQUIRE_ALL=1, a machine that lacks anything is a failure.
 set -eu
 cd "$(dirname "$0")/../../.."
 setup=tests/kit/setup
-make=${MAKE:-make}
+make="${MAKE:-make} --no-print-directory"
+cargo=${CARGO:-cargo}
+nextest=$1
+shift
 
 is_root() {
     [ "$(id -u)" = 0 ]
@@ -23,62 +26,58 @@ has_memory_for_files() {
         [ "$free" -ge $((6 << 30)) ] && ! findmnt --options +noexec /dev/shm >/dev/null
 }
 
-# Records a need that is not met, and the directories of tests/system that depend on it. Each directory includes the
-# needs of those before it, so the first call names the most.
+# Takes a description, and the needs of needs.txt that are not met. Adds their tests to `left_out`.
 lacking=
 left_out=
 lacks() {
+    if [ "${REQUIRE_ALL:-0}" != 0 ]; then
+        echo "error: with REQUIRE_ALL, no test may be left out, but this machine lacks $1" >&2
+        exit 1
+    fi
     lacking="$lacking
   $1"
-    left_out=${left_out:-$2}
-}
-
-missing=$($setup/install-packages.sh --missing)
-if [ -n "$missing" ] && ! { is_root && command -v apt-get >/dev/null; }; then
-    lacks "Debian packages, which 'make packages' installs as root:$missing" "ovn namespaces root docker"
-fi
-has_namespaces || lacks "namespaces: 'unshare' is not permitted" "namespaces root docker"
-is_root || lacks "root" "root docker"
-[ -c /dev/net/tun ] || lacks "the device /dev/net/tun" "root docker"
-timeout 30 docker version >/dev/null 2>&1 || lacks "Docker: 'docker version' reaches no daemon" "docker"
-
-report() {
-    echo "This machine lacks:$lacking"
-    printf 'Left out:'
-    for directory in $left_out; do printf ' tests/system/%s' "$directory"; done
-    echo
+    shift
+    for need; do
+        lines=$(grep -E "^$need( |\$)" $setup/needs.txt || echo "$need ovn:: namespaces:: root:: docker::")
+        left_out="$left_out $(echo "$lines" | sed 's/^[^ ]*//')"
+    done
+    # One prefix on each line, without those that a shorter one covers.
+    left_out=$(echo "$left_out" | tr ' ' '\n' | LC_ALL=C sort |
+        awk 'NF && (last == "" || index($0, last) != 1) { print; last = $0 }')
 }
 
 runs() {
-    case " $left_out " in *" $1 "*) return 1 ;; esac
+    ! echo "$left_out" | grep -qx "$1::"
 }
 
-if [ -z "$left_out" ]; then
-    echo "This machine has root, namespaces and Docker: no test is left out."
-else
-    report
-    if [ "${REQUIRE_ALL:-0}" != 0 ]; then
-        echo "error: with REQUIRE_ALL, no test may be left out" >&2
-        exit 1
-    fi
-fi
+report() {
+    [ -z "$lacking" ] || echo "This machine lacks:$lacking"
+    [ -z "$left_out" ] || printf 'Tests that are left out:\n%s\n' "$(echo "$left_out" | sed 's/.*/  &*/')"
+}
 
-# Installing waits for the network and the disk, so it runs alongside the lints.
-preparations=test-runner
-if runs ovn; then preparations="packages $preparations"; fi
-if runs docker; then preparations="base-images $preparations"; fi
-# A shell makes its background jobs ignore Ctrl-C.
+has_namespaces || lacks "namespaces: 'unshare' is not permitted" namespaces
+is_root || lacks root root
+[ -c /dev/net/tun ] || lacks "the device /dev/net/tun" tun
+grep -qs '^0*1 ' /proc/net/if_inet6 || lacks "the IPv6 address ::1" ipv6
+timeout 30 docker version >/dev/null 2>&1 || lacks "Docker: 'docker version' reaches no daemon" docker
+
+if is_root && command -v apt-get >/dev/null; then $setup/install-packages.sh || true; fi
+missing=$($setup/install-packages.sh --missing)
 # shellcheck disable=SC2086
-env --default-signal=INT $make --no-print-directory $preparations &
-status=0
-$make --no-print-directory lint || status=$?
-wait $!
-[ $status = 0 ] || exit $status
+[ -z "$missing" ] || lacks "Debian packages, which 'make packages' installs as root:$missing" $missing
+if runs ovn; then
+    ovn-ic --version | grep -qF ' 23.03.' || lacks "OVN 23.03, as in Debian 12" ovn-23.03
+    openssl version | grep -qF 'OpenSSL 3.0.' || lacks "OpenSSL 3.0, as in Debian 12" openssl-3.0
+    $setup/install-python.sh || lacks "packages from PyPI: $setup/install-python.sh failed" python
+    $setup/unpack-newer-ovsdb.sh || lacks "OVN 25.03: $setup/unpack-newer-ovsdb.sh failed" newer-ovn
+fi
+! runs docker || $setup/make-bases.sh >/dev/null || lacks "base images: $setup/make-bases.sh failed" docker
+if ! $make test-runner >/dev/null; then
+    lacks "cargo-nextest: 'make test-runner' failed, so 'cargo test' runs the tests"
+    nextest=
+fi
+report
 
-filter='all()'
-for directory in $left_out; do
-    filter="$filter - (binary(system) & test(/^$directory::/))"
-done
 if [ -z "${TMPDIR:-}" ] && has_memory_for_files; then
     # While one test writes an image or a snapshot, a disk delays the fsync of all others, and their clusters lose leaders.
     TMPDIR=$(mktemp -d /dev/shm/XXXX)
@@ -93,8 +92,20 @@ if runs ovn; then export TEST_WITH_OVSDB_TOOL=1; fi
 # Most system tests wait for timers of real programs, so several share a CPU. The limit bounds their memory.
 threads=$(($(nproc) * 4))
 [ $threads -le 24 ] || threads=24
-# nextest runs no doctests. They come first, so that its summary is the last line.
-$make --no-print-directory doctests || status=$?
-"$@" --workspace --no-fail-fast --test-threads "${NEXTEST_TEST_THREADS:-$threads}" --filterset "$filter" || status=$?
-[ -z "$left_out" ] || report
+threads=${NEXTEST_TEST_THREADS:-$threads}
+pattern="^($(echo "$left_out" | paste -sd '|'))"
+status=0
+if [ -n "$nextest" ]; then
+    # nextest runs no doctests. They come first, so that its summary is the last line.
+    $make doctests || status=$?
+    "$nextest" nextest run "$@" --workspace --no-fail-fast --test-threads "$threads" \
+        --filterset "all()${left_out:+ - test(/$pattern/)}" || status=$?
+else
+    skipped=
+    [ -z "$left_out" ] || skipped=$($cargo test "$@" --workspace --tests -- --list |
+        sed -En "/$pattern/s/(.*): test\$/--skip=\\1/p")
+    # shellcheck disable=SC2086
+    $cargo test "$@" --workspace --no-fail-fast -- --test-threads "$threads" --exact $skipped || status=$?
+fi
+report
 exit $status

@@ -3,13 +3,16 @@
 # That suite changes over time, so only the slow tests use it. The machine's installed packages are not changed. Does
 # nothing if all programs are unpacked already.
 #
-#   DEBIAN_MIRROR  where packages come from [where apt gets those of the machine's own release]
+#   DEBIAN_MIRROR  where packages come from [where apt gets those of Debian]
 set -eu
 cd "$(dirname "$0")/../../.."
 # shellcheck source=tests/kit/setup/wrap-programs.sh
 . tests/kit/setup/wrap-programs.sh
 place=$(realpath -m "${CARGO_TARGET_DIR:-target}")/ovn-26.03
 if has_programs "$place"; then exit 0; fi
+# shellcheck disable=SC2016
+mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Component: main' | head -n 1)}
+[ -n "$mirror" ] || { echo "apt knows no mirror of Debian: run apt-get update, or set DEBIAN_MIRROR" >&2 && exit 1; }
 mkdir -p "$(dirname "$place")"
 work=$(mktemp -d "$place.XXXXXX")
 trap 'rm -rf "$work"' EXIT
@@ -19,7 +22,7 @@ chmod 755 "$work"
 apt=$work/apt
 mkdir -p "$apt/sources" "$apt/lists/partial" "$apt/cache/archives/partial"
 : >"$apt/status"
-echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) sid main" >"$apt/sources.list"
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror sid main" >"$apt/sources.list"
 private_apt() {
     apt-get -qq -o Dir::Etc::SourceList="$apt/sources.list" -o Dir::Etc::SourceParts="$apt/sources" \
         -o Dir::State::Lists="$apt/lists" -o Dir::State::status="$apt/status" \

@@ -3,7 +3,7 @@
 # mixed-version clusters and zones. The machine's installed packages are not changed. Does nothing if all programs are
 # unpacked already.
 #
-#   DEBIAN_MIRROR  where packages come from [where apt gets those of the machine's own release]
+#   DEBIAN_MIRROR  where packages come from [mmdebstrap's default]
 set -eu
 cd "$(dirname "$0")/../../.."
 # shellcheck source=tests/kit/setup/wrap-programs.sh
@@ -16,6 +16,5 @@ trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
 # Extracting runs no script of a package, so it needs no chroot.
 if [ "$(id -u)" = 0 ]; then mode=root; else mode=chrootless; fi
-# shellcheck disable=SC2046
-mmdebstrap --quiet --mode=$mode --variant=extract --include="$packages" trixie "$work/root" $(mirror)
+mmdebstrap --quiet --mode=$mode --variant=extract --include="$packages" trixie "$work/root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"}
 wrap_programs "$work" "$place"

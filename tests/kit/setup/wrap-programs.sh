@@ -13,19 +13,6 @@ has_programs() {
     done
 }
 
-# Prints where apt gets the packages of the machine's own release, unless DEBIAN_MIRROR is set.
-mirror() {
-    if [ -n "${DEBIAN_MIRROR:-}" ]; then
-        echo "$DEBIAN_MIRROR"
-        return
-    fi
-    # shellcheck source=/dev/null
-    release=$(. /etc/os-release && echo "${VERSION_CODENAME:-stable}")
-    # shellcheck disable=SC2016
-    apt-get indextargets --format '$(RELEASE) $(COMPONENT) $(REPO_URI)' 'Created-By: Packages' |
-        awk -v release="$release" '($1 == release || $1 == "stable") && $2 == "main" { print $3; exit }'
-}
-
 # wrap_programs WORK PLACE: writes a wrapper for each program below WORK/root, and renames WORK to PLACE.
 wrap_programs() {
     # The release's own dynamic loader brings its own C library.
