@@ -24,8 +24,6 @@ const OVN_SETTINGS: &str = "/etc/sysconfig/ovn";
 const OWN_USER: &str = "ovn-ic-db";
 /// The directories that the unit creates as root.
 const DIRECTORIES: [&str; 3] = ["/etc/ovn", "/run/ovn", "/var/log/ovn"];
-/// The exit status of a service whose mounts systemd could not set up.
-const NAMESPACE_FAILURE: i32 = 226;
 
 /// Writes or updates the drop-in where it is needed. Fails, and leaves the service as it is, if its user lacks access.
 pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
@@ -86,14 +84,17 @@ fn works_as_it_is(path: &Path, variables: &[&str]) -> Result<bool> {
     if !has_run && property("--property=SubState") != "running" {
         return Ok(false);
     }
-    let list = format!(
-        "--property=InaccessiblePaths={}",
-        property("--property=InaccessiblePaths")
-    );
-    let trial = Command::new("systemd-run")
-        .args(["--quiet", "--wait", "--collect", &list, "true"])
-        .output();
-    Ok(!trial.is_ok_and(|it| it.status.code() == Some(NAMESPACE_FAILURE)))
+    // Unlike `--wait`, this type waits for the result without D-Bus.
+    let starts_with = |paths: &str| {
+        let list = format!("--property=InaccessiblePaths={paths}");
+        output_of(
+            "systemd-run",
+            &["--collect", "--service-type=oneshot", &list, "true"],
+        )
+        .is_some()
+    };
+    // A trial that also fails without the list says nothing about it.
+    Ok(starts_with(&property("--property=InaccessiblePaths")) || !starts_with(""))
 }
 
 /// Returns the user and the group of OVN's daemons, or those of the service on a host without them.
