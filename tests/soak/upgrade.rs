@@ -2,11 +2,12 @@
 
 use anyhow::Result;
 use serde_json::json;
-use test_harness::cluster::Kind;
+use test_harness::cluster::{Kind, Options};
 use test_harness::node::Node;
 
 use crate::docker::operations::prepared_hosts;
 use crate::docker::slips::NodeHost;
+use crate::ovn::cluster::hand_over::moves::only_an_answered_ovn_ic_at_a_follower_moves;
 use crate::ovn::cluster::takeover::migrate_both_ways;
 use crate::ovn::cluster::world::zones_stay_current_in_an_upgrade_from;
 
@@ -20,6 +21,15 @@ fn cluster_of_earlier_version_is_upgraded_and_back() -> Result<()> {
 #[ignore = "needs the program of an earlier version: make upgrade-test"]
 fn zones_stay_current_in_an_upgrade_and_back() -> Result<()> {
     zones_stay_current_in_an_upgrade_from(Kind::EarlierOvnIcDb)
+}
+
+#[test]
+#[ignore = "needs the program of an earlier version: make upgrade-test"]
+fn ovn_ic_moves_away_from_a_follower_of_the_earlier_version() -> Result<()> {
+    only_an_answered_ovn_ic_at_a_follower_moves(&Options {
+        kinds: vec![Kind::OvnIcDb, Kind::EarlierOvnIcDb, Kind::EarlierOvnIcDb],
+        ..Options::steady()
+    })
 }
 
 #[test]

@@ -174,6 +174,13 @@ impl Rows {
         names.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Returns the UUID of the row of a database with this service model.
+    pub(crate) fn uuid_of(&self, model: Model) -> Option<Uuid> {
+        let rows = self.rows.lock();
+        let row = rows.values().find(|(_, status)| status.model == model);
+        row.map(|(uuid, _)| *uuid)
+    }
+
     /// Sets the schema in a database's row. Does nothing if it has no row.
     pub(crate) fn set_schema(
         &self,

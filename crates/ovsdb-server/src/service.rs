@@ -106,6 +106,7 @@ pub struct Service {
     pub(crate) program_methods: ProgramMethods,
     policy: OnceLock<Arc<dyn Policy>>,
     pub(crate) resume_check: OnceLock<ResumeCheck>,
+    move_check: OnceLock<clients::MoveCheck>,
     /// Whether clients may use conditional monitoring.
     conditional_monitoring: AtomicBool,
     /// Runtime for the sessions above [`MAX_LOCAL_SESSIONS`](sessions::MAX_LOCAL_SESSIONS), if set.
@@ -157,6 +158,7 @@ impl Service {
             program_methods: ProgramMethods::default(),
             policy: OnceLock::new(),
             resume_check: OnceLock::new(),
+            move_check: OnceLock::new(),
             conditional_monitoring: AtomicBool::new(true),
             overflow_runtime: OnceLock::new(),
             database_changes,

@@ -38,6 +38,7 @@ use crate::pod_labels::PodLabels;
 use crate::schemas::Schemas;
 use crate::start_screen::StartScreen;
 use crate::tls_rows::TlsCheck;
+use crate::view::sessions::is_ovn_ic;
 use crate::view::{Interconnection, InterconnectionConfig, register_skip_time};
 
 /// Reply to the control command `version`.
@@ -327,6 +328,9 @@ fn observe(
     settings: &Settings,
 ) -> Arc<ObservedServer> {
     let context = server.context();
+    context
+        .service
+        .set_move_check(move |it| is_ovn_ic(database, it));
     let nodes = settings.cluster.iter().flat_map(|it| &it.nodes.all);
     let guard = Guard::install(
         database.database(),

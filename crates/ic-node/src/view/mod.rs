@@ -15,6 +15,7 @@ mod guard;
 mod handle;
 mod join_wait;
 mod methods;
+mod moving_sessions;
 mod own_report;
 pub(crate) mod peers;
 mod raft_report;

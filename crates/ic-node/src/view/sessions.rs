@@ -10,12 +10,14 @@ use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_net::failed_hosts;
 use ovsdb_net::peer::LOCAL_SOCKET;
+use ovsdb_server::hand_over::MOVE_TIME;
 use ovsdb_server::report::behavior::Behavior;
 use ovsdb_server::server_database;
 use ovsdb_server::service::ClientSession;
 
 use super::follow::session_number;
 use super::milliseconds;
+use super::moving_sessions::under_way;
 use super::spellings::Spellings;
 use crate::observed_server::ObservedServer;
 
@@ -48,16 +50,20 @@ impl SessionReader {
         }
     }
 
-    /// Returns the open sessions of `ovn-ic`.
+    /// Returns the open sessions of `ovn-ic`, and those that are moving to another member.
     pub fn open(&self, now: Timestamp) -> Vec<Session> {
         let mut sessions = Vec::new();
         for (database, server, _) in &self.servers {
-            let open = server.service.open_sessions().into_iter();
-            let open = open.filter(|session| is_ovn_ic(*database, &session.behavior));
+            let mut open = server.service.open_sessions();
+            open.retain(|session| is_ovn_ic(*database, &session.behavior));
+            let instant = Instant::now();
+            let recently = instant.checked_sub(MOVE_TIME).unwrap_or(instant);
+            let ended = server.service.sessions_ended_after(recently).into_iter();
+            open.extend(under_way(&open, ended.map(|(_, it)| it), instant));
             // Only an enforced rule is evidence of a session's zone. Until then the rule may be wrong, which
             // `guard enforce` must be able to detect.
             let is_enforced = server.guard.rules().mode() == Mode::Enforce;
-            sessions.extend(open.map(|session| {
+            sessions.extend(open.into_iter().map(|session| {
                 let caller = is_enforced.then(|| server.guard.identity_of(session.id));
                 let zones = caller.flatten().map(|caller| caller.zones);
                 let locks = || server.service.lock_status(session.id).held;

@@ -1,6 +1,7 @@
 //! The leader's part: it starts a session for each client that a member vouches for.
 
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use ovsdb::Uuid;
 use ovsdb_net::peer::client_host;
@@ -13,6 +14,7 @@ use ovsdb_util::ticks;
 use tokio::sync::mpsc;
 
 use super::followers::{CHECK_INTERVAL, Contact, Followers};
+use super::moves::{MovableSession, MoveDecision, OtherMembers};
 use super::route::followed_leader;
 use super::{HandOver, VouchedClient};
 use crate::remote_context::RemoteContext;
@@ -73,6 +75,22 @@ impl HandOver {
                 Err(_) => {}
             }
         }
+    }
+
+    /// Decides whether a session that is due is told to move now.
+    pub(crate) fn decide_move(&self, session: &mut MovableSession) -> MoveDecision {
+        // The sessions of a former leader end anyway.
+        let Some(node) = self.node.upgrade().filter(|_| self.is_leading()) else {
+            return MoveDecision::Stay;
+        };
+        let mut members = node.members();
+        members.remove(&node.identity().server_id);
+        let is_silent = |&id: &Uuid| !node.is_connected(id) || node.is_silent(id);
+        let others = OtherMembers {
+            count: members.len(),
+            is_any_silent: members.keys().any(is_silent),
+        };
+        self.moves.lock().decide(session, others, Instant::now())
     }
 
     /// Ends the sessions of members that were removed or hang.

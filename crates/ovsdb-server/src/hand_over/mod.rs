@@ -6,7 +6,7 @@
 //!
 //! `opening` recognizes such a session, `route` decides where it is served, `client` is what the leader learns of the
 //! client, `leader` starts its session there, and `followers` says when the leader closes it. `session/handed_over.rs`
-//! carries this out at the follower.
+//! carries this out at the follower. `moves` says when the leader sends a client on to its next address.
 
 mod client;
 pub(crate) mod copy;
@@ -15,6 +15,7 @@ mod failures;
 mod followers;
 mod leader;
 mod leader_only;
+pub(crate) mod moves;
 pub mod opening;
 pub(crate) mod requests;
 pub(crate) mod role_check;
@@ -40,6 +41,8 @@ pub use self::client::VouchedClient;
 use self::failures::Failures;
 pub(crate) use self::leader::FollowerLink;
 use self::leader_only::LeaderOnlyClients;
+pub use self::moves::MOVE_TIME;
+use self::moves::Moves;
 use self::route::{Failure, MAX_OPENING_TIME, Route, followed_leader, route};
 use crate::abandonment::SharedInterruptions;
 use crate::service::{LEADER_TIMEOUT, Service};
@@ -48,6 +51,7 @@ use crate::service::{LEADER_TIMEOUT, Service};
 pub(crate) struct HandOver {
     node: Weak<Node>,
     pub(crate) leader_only: Mutex<LeaderOnlyClients>,
+    pub(crate) moves: Mutex<Moves>,
     leadership: watch::Receiver<Leadership>,
     pub(crate) interruptions: SharedInterruptions,
     /// Cancelled when the member stops.
@@ -76,6 +80,7 @@ impl HandOver {
         let member = Arc::new(HandOver {
             node: Arc::downgrade(node),
             leader_only: Mutex::default(),
+            moves: Mutex::default(),
             leadership,
             interruptions,
             stop,

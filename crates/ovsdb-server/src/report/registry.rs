@@ -154,6 +154,10 @@ impl SessionRegistration {
         self.stats.behavior.lock().via.clone()
     }
 
+    pub(crate) fn behavior(&self) -> Arc<Behavior> {
+        Arc::clone(&self.stats.behavior.lock())
+    }
+
     /// Updates the record of the client's behavior.
     pub(crate) fn record(&self, change: impl FnOnce(&mut Behavior)) {
         change(Arc::make_mut(&mut self.stats.behavior.lock()));

@@ -3,9 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ovsdb::Uuid;
+
 use super::Service;
 use crate::locks::SessionId;
 use crate::report::behavior::Behavior;
+use crate::server_database::Model;
+
+pub(super) type MoveCheck = Box<dyn Fn(&Behavior) -> bool + Send + Sync>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientSession {
@@ -19,6 +24,21 @@ pub struct ClientSession {
 }
 
 impl Service {
+    /// Selects the handed-over clients that a leader sends on to their next address. They must reconnect by themselves.
+    /// Must be called once, before clients are accepted.
+    pub fn set_move_check(&self, check: impl Fn(&Behavior) -> bool + Send + Sync + 'static) {
+        let _ = self.move_check.set(Box::new(check));
+    }
+
+    pub(crate) fn is_movable(&self, behavior: &Behavior) -> bool {
+        self.move_check.get().is_some_and(|check| check(behavior))
+    }
+
+    /// Returns the UUID of the clustered database's row in `_Server`. A service with the hand-over has only one.
+    pub(crate) fn clustered_row(&self) -> Option<Uuid> {
+        self.rows.uuid_of(Model::Clustered)
+    }
+
     /// Returns a session that is open or has just ended.
     pub fn client_session(&self, session: SessionId) -> Option<ClientSession> {
         self.session_registry.session(session)

@@ -30,6 +30,7 @@ impl Session {
         if let Some(monitor) = LibraryMonitor::parse(params) {
             self.behavior.uses_library = true;
             self.registration.record(|it| it.add_monitor(monitor));
+            self.schedule_move();
         }
     }
 

@@ -37,6 +37,13 @@ impl Session {
         }
     }
 
+    pub(super) fn log_moved(&self) {
+        if self.is_connect_logged {
+            let (peer, span) = (&self.peer, &self.service.span);
+            tracing::info!(parent: span, "{peer}: asked to try its next address, to reach the leader directly");
+        }
+    }
+
     pub(super) fn log_disconnected(&self) {
         if self.is_connect_logged {
             let (peer, span) = (&self.peer, &self.service.span);

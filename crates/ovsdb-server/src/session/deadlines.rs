@@ -1,4 +1,4 @@
-//! The timers of a session: the inactivity probe, the check of the client's host, and timeouts of `wait`.
+//! The timers of a session: the inactivity probe, the check of the client's host, timeouts of `wait`, and a move.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,10 @@ impl Session {
         let probe = self.probe.next_deadline();
         let waits = self.transactions.next_deadline();
         let host = self.host.as_ref().map(HostCheck::next_deadline);
-        [probe, waits, host].into_iter().flatten().min()
+        [probe, waits, host, self.move_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub(super) fn check_host(&mut self, now: Instant) -> Result<(), SessionExit> {

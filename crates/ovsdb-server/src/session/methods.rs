@@ -80,6 +80,7 @@ impl Session {
                     (1, Some(aware)) => {
                         self.change_aware = aware;
                         self.registration.record(|it| it.is_change_aware = aware);
+                        self.schedule_move();
                         self.result(id, b"{}");
                     }
                     _ => self.syntax_error(&request, "true or false parameter expected"),

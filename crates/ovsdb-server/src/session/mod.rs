@@ -14,6 +14,7 @@ mod locks;
 mod memory;
 mod methods;
 mod monitors;
+mod moving;
 mod pending;
 mod program_call;
 mod reading;
@@ -54,6 +55,7 @@ use access::Supervised;
 use exit::SessionExit;
 use memory::SessionMemory;
 use monitors::Monitors;
+use moving::MoveState;
 use pending::PendingTransactions;
 use transactions::Submission;
 
@@ -120,6 +122,7 @@ struct Session {
     role_check: RoleCheck,
     /// `None` unless a follower has handed the session over to this server.
     link: Option<FollowerLink>,
+    move_state: MoveState,
     input: Framer,
     /// Last time at which the connection had nothing to read.
     drained_at: Instant,
@@ -217,6 +220,7 @@ pub(crate) async fn run(
         library: None,
         role_check: RoleCheck::Start,
         link: introduction.link,
+        move_state: MoveState::Unrecognized,
         stream,
         peer,
         input: Framer::default(),
@@ -328,6 +332,7 @@ impl Session {
         if !self.backlog && self.mailbox.has_updates() {
             self.flush_monitors();
         }
+        self.move_if_due();
         let was_full = self.outbox.len() >= HIGH_WATER;
         self.send()?;
         self.input.tidy();

@@ -195,6 +195,23 @@ impl Session {
         is_complete
     }
 
+    /// Tells only this client that the server is not the leader. Returns false if the client does not monitor `_Server`
+    /// as the C library does.
+    pub(super) fn deny_leadership(&mut self) -> bool {
+        let mut monitors = self.monitors.all.iter();
+        let monitor =
+            monitors.find(|it| it.served.reserved && it.format() == UpdateFormat::Update2);
+        let (Some(monitor), Some(row)) = (monitor, self.service.clustered_row()) else {
+            return false;
+        };
+        let updates = format!(r#",{{"Database":{{"{row}":{{"modify":{{"leader":false}}}}}}}}"#);
+        envelope::notification(&mut self.outbox, monitor.format().method(), |outbox| {
+            outbox.copy(&monitor.id);
+            outbox.copy(updates.as_bytes());
+        });
+        true
+    }
+
     /// Handles databases that were added, removed or converted. A change-aware client loses its monitors and
     /// blocked transactions of removed or converted databases. Any other client is disconnected so that it
     /// reconnects.

@@ -6,6 +6,7 @@ mod day;
 mod doctor;
 mod hosts;
 mod ledger;
+mod moves;
 mod nodes;
 mod outsiders;
 mod plan;

@@ -3,6 +3,7 @@
 pub mod endings;
 mod identity;
 mod libraries;
+pub mod moves;
 
 use std::net::SocketAddr;
 use std::process::Command;
