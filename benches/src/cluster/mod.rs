@@ -4,14 +4,16 @@
 //! join it. The measured database is `OVN_IC_Southbound`, as `ovn-ic-db run` serves only the interconnection databases.
 //! It serves `OVN_IC_Northbound` too, which stays empty.
 //!
-//! Both have the defaults of `ovsdb-server`: an election timer of 1 s, a probe for a client that is silent for 5 s, and
-//! in a standalone server no sync unless a transaction asks for it.
+//! Both have the election timer of 5 s that is the default of ovn-ic-db and of Kube-OVN. The rest are the defaults of
+//! `ovsdb-server`: a probe for a client that is silent for 5 s, and in a standalone server no sync unless a transaction
+//! asks for it.
 
 mod setup;
 
 use std::ffi::OsString;
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -20,6 +22,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 use test_harness::cluster::network::Namespaces;
+use test_harness::process::output_of;
 
 use crate::contender::{Endpoint, Programs, Role, appctl, end_of};
 use crate::dataset;
@@ -44,6 +47,8 @@ pub struct Cluster {
     port: u16,
     unix: bool,
     has_http: bool,
+    /// Number of members, from the first, that run `ovsdb-server` whatever the role is.
+    unmigrated: usize,
     /// The start of the command line that enters each member's namespace. Empty on loopback.
     within: Vec<Vec<OsString>>,
 }
@@ -63,15 +68,17 @@ impl Cluster {
         cluster.launch(programs, role, rows)
     }
 
-    /// Starts each member in its own namespace, on a database with one row.
+    /// Starts each member in its own namespace, on a database with one row. Those before `measured` run `ovsdb-server`.
     pub fn start_in(
         links: &Namespaces,
         programs: &Programs,
         role: Role,
         parent: &Path,
-        members: usize,
+        measured: Range<usize>,
     ) -> Result<Self> {
+        let members = measured.end;
         let mut cluster = Self::new(parent, members)?;
+        cluster.unmigrated = measured.start;
         cluster.addresses = (0..members).map(Namespaces::address).collect();
         cluster.within = (0..members).map(|member| links.at_node(member)).collect();
         cluster.launch(programs, role, 1)
@@ -101,6 +108,7 @@ impl Cluster {
             port,
             unix: false,
             has_http: false,
+            unmigrated: 0,
             within: Vec::new(),
         })
     }
@@ -108,7 +116,10 @@ impl Cluster {
     fn launch(mut self, programs: &Programs, role: Role, rows: usize) -> Result<Self> {
         for member in 0..self.addresses.len() {
             self.make_files(member, rows)?;
-            let mut command = match programs.ovn_ic_db(role) {
+            let mut command = match programs
+                .ovn_ic_db(role)
+                .filter(|_| member >= self.unmigrated)
+            {
                 Some(ovn_ic_db) => self.ovn_ic_db(member, ovn_ic_db, role),
                 None => self.ovsdb_server_command(member, programs.ovsdb_server()),
             };
@@ -130,6 +141,11 @@ impl Cluster {
         Ok(())
     }
 
+    pub fn freeze(&self, member: usize) -> Result<()> {
+        let pid = self.members[member].id().to_string();
+        output_of(Command::new("kill").args(["-STOP", &pid])).map(drop)
+    }
+
     /// Starts a killed member on its files, and returns at once.
     pub fn restart(&mut self, member: usize) -> Result<()> {
         self.members[member] = spawn(&mut self.commands[member])?;
@@ -146,6 +162,11 @@ impl Cluster {
 
     pub fn northbound(&self, member: usize) -> SocketAddr {
         (self.addresses[member], self.port).into()
+    }
+
+    /// Returns the northbound and the southbound Raft port.
+    pub fn raft_ports(&self) -> [u16; 2] {
+        [self.port + 2, self.port + 3]
     }
 
     pub fn http(&self, member: usize) -> SocketAddr {

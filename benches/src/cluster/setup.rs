@@ -32,9 +32,10 @@ impl Cluster {
     pub(super) fn make_files(&self, member: usize, rows: usize) -> Result<()> {
         let member_dir = self.member_dir(member);
         std::fs::create_dir(&member_dir)?;
+        let [northbound, southbound] = self.raft_ports();
         for (stem, name, port) in [
-            ("ovn_ic_nb_db", "OVN_IC_Northbound", self.port + 2),
-            ("ovn_ic_sb_db", DATABASE, self.port + 3),
+            ("ovn_ic_nb_db", "OVN_IC_Northbound", northbound),
+            ("ovn_ic_sb_db", DATABASE, southbound),
         ] {
             let (file, own) = (
                 member_dir.join(stem).with_extension("db"),
@@ -51,7 +52,8 @@ impl Cluster {
                     std::fs::rename(source, file)?;
                     continue;
                 }
-                tool.arg("create-cluster").args([&file, &source]).arg(own);
+                tool.args(["--election-timer=5000", "create-cluster"]);
+                tool.args([&file, &source]).arg(own);
             } else {
                 tool.arg("join-cluster").arg(&file).args([name, &own]);
                 tool.arg(self.raft_address(0, port));
@@ -85,6 +87,10 @@ impl Cluster {
             .arg(format!("--log-file={}", at("log").display()))
             .arg("-vconsole:off")
             .arg(at("ovn_ic_sb_db.db"));
+        // A migrated member needs a cluster for each database.
+        if self.unmigrated > 0 {
+            command.arg(at("ovn_ic_nb_db.db"));
+        }
         command
     }
 
@@ -104,7 +110,6 @@ impl Cluster {
             command
                 .env("LOCAL_IP", &addresses[member])
                 .env("NODE_IPS", addresses.join(","))
-                .env("OVN_IC_DB_ELECTION_TIMER", "1000")
                 .env("ENABLE_BIND_LOCAL_IP", "true");
         }
         if self.has_http {

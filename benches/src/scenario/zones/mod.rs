@@ -10,6 +10,7 @@
 
 pub mod endurance;
 pub mod failover;
+mod faults;
 mod fleet;
 mod guard;
 mod redial;
@@ -42,6 +43,9 @@ const REST: Duration = Duration::from_millis(500);
 /// Time between two new routes. In a real system they find the server idle.
 const PAUSE: Duration = Duration::from_millis(5);
 
+/// Maximum time for the zones to reach the leader. The leader of ovn-ic-db moves a zone every 10 s at most.
+const SETTLE_TIME: Duration = Duration::from_secs(60);
+
 const MIB: f64 = (1 << 20) as f64;
 
 pub fn run(run: &mut Run<'_>) -> Result<()> {
@@ -69,6 +73,7 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
         is_current = trial.gentle_start(ROUTES_PER_ZONE)?;
     }
     let new_route = if is_current {
+        trial.settle()?;
         trial.new_routes(run.zones.new_routes)?
     } else {
         Measurement::unfinished().remark("not even a gentle start made all zones current")
@@ -226,6 +231,15 @@ impl Trial {
             }
         }
         Ok(true)
+    }
+
+    /// Waits until all zones are connected to the leader itself. Any that are not by then are measured where they are.
+    fn settle(&mut self) -> Result<()> {
+        let end = Instant::now() + SETTLE_TIME;
+        while Instant::now() < end && self.fleet.spread()[self.cluster.leader()?] < self.zones {
+            self.fleet.run_for(REST)?;
+        }
+        Ok(())
     }
 
     /// The zones take turns to write one route, each when the last zone has the one before.
