@@ -8,6 +8,7 @@ pub mod control;
 pub mod database_server;
 mod file_renewal;
 pub mod logging;
+mod panic_hook;
 pub mod pid_file;
 pub mod program;
 pub mod remote_reconciler;

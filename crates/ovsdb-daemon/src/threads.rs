@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use ovsdb_util::ticks;
+use ovsdb_util::{panics, ticks};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// Time after which an idle blocking thread ends. Until then, its allocator cache keeps pages of its last work in use.
@@ -70,6 +70,7 @@ impl Threads {
     pub fn run<T>(self, server: impl Future<Output = T>) -> T {
         ticks::align();
         let outcome = self.main.block_on(server);
+        panics::set_stopped();
         // Its sessions cannot go on without the main runtime.
         if let Some(overflow) = self.overflow {
             overflow.shutdown_background();

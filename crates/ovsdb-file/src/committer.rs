@@ -22,16 +22,16 @@
 //! and nothing is appended after them before the repair has succeeded.
 
 use std::collections::VecDeque;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use ovsdb_util::panics;
 use tracing::Span;
 
 use crate::compact::{self, Compactor, UnsyncedRename};
 use crate::queue::{Committing, Queue};
-use crate::queue_item::{CompactedFile, QueueItem, WriteCallback};
+use crate::queue_item::{CompactedFile, QueueItem};
 use crate::{Appender, Batch, LogError, RecordBuffer, SyncPolicy};
 
 /// The maximum time between a write and its sync.
@@ -239,8 +239,7 @@ impl Committer {
         } in batches
         {
             self.buffer.is_acknowledged_early &= !durable;
-            panicked =
-                panicked || catch_unwind(AssertUnwindSafe(|| encode(&mut self.buffer))).is_err();
+            panicked = panicked || panics::catch(|| encode(&mut self.buffer)).is_none();
             waiting.push_back((start + self.buffer.len() as u64, durable, done));
         }
         let written = if panicked {
@@ -259,7 +258,7 @@ impl Committer {
                 while waiting.front().is_some_and(|(_, durable, _)| !durable) {
                     if let Some((end, _, done)) = waiting.pop_front() {
                         acknowledged = end;
-                        call(done, Ok(()));
+                        done(Ok(()));
                     }
                 }
                 if waiting.is_empty() {
@@ -294,7 +293,7 @@ impl Committer {
             "a durable batch succeeds only after its sync"
         );
         for (_, _, done) in waiting {
-            call(done, outcome.clone());
+            done(outcome.clone());
         }
         outcome
     }
@@ -312,7 +311,7 @@ impl Committer {
 
     fn fail_item(&mut self, item: QueueItem, error: &Arc<LogError>) {
         match item {
-            QueueItem::Batch(batch) => call(batch.done, Err(error.clone())),
+            QueueItem::Batch(batch) => (batch.done)(Err(error.clone())),
             QueueItem::Compact(compaction) => {
                 self.compacting.store(false, Ordering::Release);
                 (compaction.done)(Err(error.clone()));
@@ -334,12 +333,5 @@ impl Committer {
         let publish = |appender: &Appender| self.stats.publish(appender);
         self.unsynced_rename =
             compact::complete(compacted, &mut self.appender, &self.compacting, publish);
-    }
-}
-
-/// Calls a callback, and logs if it panics.
-fn call(done: WriteCallback, result: Result<(), Arc<LogError>>) {
-    if catch_unwind(AssertUnwindSafe(|| done(result))).is_err() {
-        tracing::error!("callback of the log panicked");
     }
 }

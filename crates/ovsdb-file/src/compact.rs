@@ -17,6 +17,7 @@
 //! must contain all records, so nothing is appended, and the compaction is not reported as done, until that sync
 //! succeeds.
 
+use ovsdb_util::panics;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -80,8 +81,8 @@ pub(crate) fn start<C: Committing + Send + 'static>(
             writer.finish()?;
             Ok((writer, file))
         };
-        let file = std::panic::catch_unwind(std::panic::AssertUnwindSafe(build))
-            .unwrap_or_else(|_| Err(LogError::Encoder { file: path.clone() }));
+        let file =
+            panics::catch(build).unwrap_or_else(|| Err(LogError::Encoder { file: path.clone() }));
         if file.is_err() {
             let _ = fs.remove(&temporary);
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ovsdb_net::stream::Connection;
 use ovsdb_net::tls::PendingConnections;
 use ovsdb_util::descriptors::ClientDescriptor;
+use ovsdb_util::panics;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
@@ -112,6 +113,6 @@ impl Service {
                 }
             }
         };
-        (id, tokio::spawn(session))
+        (id, tokio::spawn(panics::contain(session)))
     }
 }

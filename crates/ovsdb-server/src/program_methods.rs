@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ovsdb_util::blocking::spawn_blocking_work;
+use ovsdb_util::panics;
 use tokio::sync::Semaphore;
 
 use crate::policy::Peer;
@@ -86,13 +86,11 @@ impl ProgramMethods {
         tokio::spawn(async move {
             // The semaphore is never closed.
             let _permit = calls.acquire_owned().await;
-            let answered = spawn_blocking_work(move || handler(&call)).await;
-            done(match answered {
-                Ok(Ok(answer)) if answer.len() > MAX_ANSWER => {
+            done(match panics::catch_blocking(move || handler(&call)).await.flatten() {
+                Ok(answer) if answer.len() > MAX_ANSWER => {
                     Err(format!("the result is longer than {MAX_ANSWER} bytes"))
                 }
-                Ok(answer) => answer,
-                Err(error) => Err(error.to_string()),
+                result => result,
             });
         });
     }

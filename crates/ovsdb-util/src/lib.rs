@@ -1,10 +1,11 @@
 //! Shared utilities: counters, escaping of untrusted text, long-running work that must not delay other tasks,
-//! periodic timers, and limits on the file descriptors and log lines that a peer can consume.
+//! periodic timers, the effect of panics, and limits on the file descriptors and log lines that a peer can consume.
 
 pub mod blocking;
 pub mod counters;
 pub mod descriptors;
 mod log_rate_limiter;
+pub mod panics;
 pub mod text;
 pub mod ticks;
 mod token_bucket;

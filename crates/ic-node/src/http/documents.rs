@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ovsdb_util::blocking::spawn_blocking_work;
+use ovsdb_util::panics::catch_blocking;
 use tokio::sync::Mutex;
 
 use crate::view::{InterconnectionHandle, json};
@@ -32,12 +32,12 @@ impl CachedPage {
             return Ok(page.clone());
         }
         let view = handle.view();
-        let made = spawn_blocking_work(move || {
+        let made = catch_blocking(move || {
             let page = Bytes::from(ic_page::render(&view));
             *cached = Some((update, Instant::now(), page.clone()));
             page
         });
-        made.await.map_err(|error| error.to_string())
+        made.await
     }
 }
 
@@ -68,12 +68,12 @@ impl TraceRequest {
         handle: &InterconnectionHandle,
     ) -> Result<Bytes, String> {
         let (TraceRequest { from, to }, handle) = (self, handle.clone());
-        let made = spawn_blocking_work(move || {
+        let made = catch_blocking(move || {
             let result = handle.trace(&from, &to);
             let query = ic_page::TraceQuery { from, to, result };
             ic_page::with_trace(&String::from_utf8_lossy(&html), &query).into()
         });
-        made.await.map_err(|error| error.to_string())
+        made.await
     }
 }
 
@@ -134,7 +134,7 @@ impl ApiRequest {
     /// If it cannot be made.
     pub async fn answer(self, handle: &InterconnectionHandle) -> Result<ApiAnswer, String> {
         let handle = handle.clone();
-        let made = spawn_blocking_work(move || match self {
+        let made = catch_blocking(move || match self {
             ApiRequest::View => handle.json().map(ApiAnswer::Json),
             ApiRequest::Zone(name) => match handle.zone(&name) {
                 Some(view) => json(&view).map(ApiAnswer::Json),
@@ -148,7 +148,7 @@ impl ApiRequest {
                 )),
             },
         });
-        made.await.map_err(|error| error.to_string())?
+        made.await?
     }
 }
 

@@ -30,6 +30,7 @@ use ovsdb_net::stream::Stream;
 use ovsdb_net::tls::{PendingConnections, Tls};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
+use ovsdb_util::panics;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
@@ -110,7 +111,7 @@ impl HttpServer {
 
     /// Accepts connections and responds to requests, until the returned task is dropped.
     pub fn start(self, context: HttpContext) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(tokio::spawn(self.serve(Arc::new(context))))
+        AbortOnDropHandle::new(tokio::spawn(panics::contain(self.serve(Arc::new(context)))))
     }
 
     async fn serve(self, context: Arc<HttpContext>) {

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use ic_schemas::IcDatabase;
 use ic_settings::PodSettings;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
+use ovsdb_util::panics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -64,7 +65,7 @@ impl PodLabels {
             logged_failures: BTreeSet::new(),
         };
         Some(PodLabels {
-            task: tokio::spawn(reconciler.run(stopped)),
+            task: tokio::spawn(panics::contain(reconciler.run(stopped))),
             stop,
         })
     }

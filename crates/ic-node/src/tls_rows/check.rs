@@ -12,7 +12,7 @@ use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::peer::LOCAL_SOCKET;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::service::Service;
-use ovsdb_util::blocking::spawn_blocking_work;
+use ovsdb_util::panics::catch_blocking;
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
 
@@ -54,7 +54,7 @@ impl TlsCheck {
     async fn run(self: Arc<Self>, context: Weak<ServerContext>) {
         while let Some(context) = context.upgrade() {
             let check = Arc::clone(&self);
-            let report = spawn_blocking_work(move || check.compare(&context)).await;
+            let report = catch_blocking(move || check.compare(&context)).await;
             *self.last.lock() = report.ok().flatten().unwrap_or_default();
             ticks::pause(INTERVAL).await;
         }

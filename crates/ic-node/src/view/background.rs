@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
+use ovsdb_util::panics;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 /// A value that is lent to one job at a time on a blocking thread. Nothing queues up behind a job that hangs.
 pub struct Background<T> {
-    /// `None` during a job, and after one has panicked.
+    /// `None` during a job.
     value: Option<T>,
     /// The job in progress, and when it has started.
     job: Option<(JoinHandle<T>, Instant)>,
@@ -40,7 +41,8 @@ impl<T: Send + 'static> Background<T> {
     pub fn start(&mut self, work: impl FnOnce(&mut T) + Send + 'static) {
         if let Some(mut value) = self.value.take() {
             let job = spawn_blocking(move || {
-                work(&mut value);
+                // A job that has panicked is logged, and the next one starts over.
+                panics::catch(|| work(&mut value));
                 value
             });
             self.job = Some((job, Instant::now()));
@@ -58,6 +60,17 @@ impl<T: Send + 'static> Background<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn job_that_panics_returns_the_value() {
+        let mut background = Background::new(true);
+        background.start(|is_fatal| {
+            *is_fatal = panics::is_fatal();
+            panic!("broken");
+        });
+        background.finish().await;
+        assert_eq!(background.idle(), Some(&false));
+    }
 
     #[tokio::test]
     async fn job_that_hangs_blocks_no_caller_and_admits_no_other() {

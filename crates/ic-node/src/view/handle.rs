@@ -9,7 +9,7 @@ use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::STOPPED;
 use ic_view::text::Text;
 use ic_view::view::{Event, Trace, View, is_starting};
-use ovsdb_util::blocking;
+use ovsdb_util::{blocking, panics};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
@@ -35,6 +35,8 @@ struct Shared {
 struct Current {
     view: Arc<View>,
     made: Instant,
+    /// Whether a later pass has panicked.
+    has_failed: bool,
     /// The view as JSON text, for all clients that ask for it.
     json: Arc<OnceLock<Result<Bytes, String>>>,
     report: MemberReport,
@@ -48,6 +50,7 @@ impl InterconnectionHandle {
             current: Mutex::new(Current {
                 view: Arc::new(view),
                 made: Instant::now(),
+                has_failed: false,
                 json: Arc::default(),
                 report: MemberReport::default(),
             }),
@@ -63,7 +66,7 @@ impl InterconnectionHandle {
     pub fn check_current(&self) -> Result<(), String> {
         let current = self.0.current.lock();
         let age = current.made.elapsed();
-        if age < MAX_AGE || is_starting(&current.view.databases) {
+        if !current.has_failed && (age < MAX_AGE || is_starting(&current.view.databases)) {
             Ok(())
         } else {
             Err(format!("{STOPPED} {} s ago; see the log", age.as_secs()))
@@ -124,6 +127,13 @@ impl InterconnectionHandle {
         blocking::lock(&self.0.observer)
     }
 
+    /// Runs a step of the observer. Returns false if it has panicked, which makes the view unavailable until the next one.
+    pub(super) fn run_step(&self, step: impl FnOnce()) -> bool {
+        let is_done = panics::catch(step).is_some();
+        self.0.current.lock().has_failed |= !is_done;
+        is_done
+    }
+
     pub(super) fn set_report(&self, report: MemberReport) {
         self.0.current.lock().report = report;
     }
@@ -134,6 +144,7 @@ impl InterconnectionHandle {
         let mut current = self.0.current.lock();
         let old = std::mem::replace(&mut current.view, Arc::clone(&view));
         (current.json, current.made) = (Arc::default(), Instant::now());
+        current.has_failed = false;
         drop(current);
         if differ(&old, &view) {
             self.0.changes.send_modify(|number| *number += 1);
@@ -217,6 +228,20 @@ mod tests {
             handle.0.current.lock().made -= MAX_AGE;
             assert!(call(method).is_err_and(|why| why.starts_with(STOPPED)));
         }
+    }
+
+    #[test]
+    fn view_is_unavailable_from_a_panic_until_the_next_view() {
+        let handle = InterconnectionHandle::new(Observer::new("10.0.0.1".to_owned()));
+        assert!(!handle.run_step(|| panic!("broken")));
+        assert!(handle.run_step(|| assert!(!panics::is_fatal())));
+        assert!(
+            handle
+                .check_current()
+                .is_err_and(|why| why.starts_with(STOPPED))
+        );
+        handle.set_view(View::default());
+        assert_eq!(handle.check_current(), Ok(()));
     }
 
     #[test]

@@ -16,6 +16,7 @@ use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_server::report;
 use ovsdb_util::blocking::block_if_large;
+use ovsdb_util::panics;
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
@@ -89,7 +90,8 @@ impl Peers {
         };
         let states = &self.states;
         self.running.retain(|host, task| {
-            let stays = wanted.contains(host);
+            // A task ends only by a panic, and is then started again below.
+            let stays = wanted.contains(host) && !task.is_finished();
             if !stays {
                 task.abort();
                 states.lock().remove(host);
@@ -102,7 +104,7 @@ impl Peers {
                 states.lock().insert(host.clone(), PeerState::default());
                 let servers = Arc::clone(&self.servers);
                 let asking = ask_always(host.clone(), self.ports, servers, Arc::clone(states));
-                let task = self.tasks.spawn(asking);
+                let task = self.tasks.spawn(panics::contain(asking));
                 self.running.insert(host.clone(), task);
             }
         }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use ic_schemas::IcDatabase;
 use ovsdb_server::service::Service;
 use ovsdb_util::blocking::spawn_blocking_work;
 use ovsdb_util::ticks;
@@ -22,6 +21,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Pause between two reads of the commits while new clients are writing. A database remembers the clients of only its
 /// last 100 commits, and a zone whose only commit is missed stays unidentified.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
+/// Pause after a panic. The same rows may cause it again, and must not fill the log.
+const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
 /// Runs passes until `stopped` is ready, and then saves the files.
 pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
@@ -87,16 +88,19 @@ fn next_commit(services: &[Arc<Service>]) -> impl Future<Output = ()> {
     }
 }
 
-/// Runs a step on a blocking thread. Returns `None` if it has failed, which is logged.
+/// Runs a step on a blocking thread. After a panic, the observer starts again from the rows. Returns `None` if the runtime
+/// is shutting down.
 async fn work(mut driver: Driver, step: fn(&mut Driver)) -> Option<Driver> {
     let done = spawn_blocking_work(move || {
-        step(&mut driver);
-        driver
+        let has_failed = !driver.handle.clone().run_step(|| step(&mut driver));
+        (driver, has_failed)
     });
-    let db = IcDatabase::Southbound.short();
-    done.await
-        .inspect_err(|error| {
-            tracing::error!(db, "the view of the interconnection has failed: {error}")
-        })
-        .ok()
+    let (mut driver, has_failed) = done.await.ok()?;
+    if has_failed {
+        // The next pass resets the observer, as it does when the databases have been loaded.
+        driver.served.fill(false);
+        driver.expects_writers = false;
+        sleep(RESTART_PAUSE).await;
+    }
+    Some(driver)
 }

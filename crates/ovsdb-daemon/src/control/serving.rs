@@ -11,6 +11,7 @@ use ovsdb::jsonrpc::limits::MAX_CONTROL_REQUEST;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::message_log;
+use ovsdb_util::panics;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -44,7 +45,7 @@ pub async fn serve(
                 }
                 Ok(connection) => {
                     let client = serve_client(connection, commands.clone(), stopped.clone());
-                    clients.spawn(client.in_current_span());
+                    clients.spawn(panics::contain(client.in_current_span()));
                 }
                 Err(error) => break Err(error),
             },

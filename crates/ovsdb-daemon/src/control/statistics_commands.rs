@@ -8,6 +8,7 @@ use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::memory_stats::{self, MemoryStats};
 use ovsdb_server::service::Service;
 use ovsdb_util::counters::{Counter, CounterLabel, Histogram, LabeledCounters};
+use ovsdb_util::panics;
 
 use crate::control::coverage;
 use crate::control::coverage::Totals;
@@ -62,8 +63,7 @@ pub fn register(
 
 async fn memory(sources: StatisticsSources) -> CommandOutput {
     // It reads every row, which takes long for a large database.
-    let stats = tokio::task::spawn_blocking(move || sources.memory_stats()).await;
-    let stats = stats.map_err(|error| error.to_string())?;
+    let stats = panics::catch_blocking(move || sources.memory_stats()).await?;
     Ok(memory_stats::line(&stats))
 }
 

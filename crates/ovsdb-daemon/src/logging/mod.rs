@@ -130,16 +130,7 @@ impl Logging {
         tracing::subscriber::set_global_default(subscriber)?;
         // It is not set yet: the line above fails for a second log.
         let _ = GLOBAL.set(logging.clone());
-        let print = std::panic::take_hook();
-        // The process may end with the panic. To print it to a console that hangs would block the thread for good.
-        std::panic::set_hook(Box::new(move |panic| {
-            if flush() {
-                print(panic)
-            } else {
-                tracing::error!("{panic}");
-                flush();
-            }
-        }));
+        crate::panic_hook::install();
         Ok(logging)
     }
 

@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 
+use ovsdb_util::panics;
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -45,6 +46,7 @@ impl<T: Send + 'static> PendingConnections<T> {
                 oldest.abort();
             }
         }
+        let admit = panics::contain(admit);
         self.by_age.push_back(match &self.runtime {
             Some(runtime) => self.tasks.spawn_on(admit, runtime),
             None => self.tasks.spawn(admit),

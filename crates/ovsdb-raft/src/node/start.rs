@@ -54,6 +54,9 @@ pub enum StartError {
     /// The file cannot be used.
     #[error(transparent)]
     Log(#[from] ovsdb_file::LogError),
+    /// The task that opens the file did not finish.
+    #[error("cannot open the Raft log: {0}")]
+    Interrupted(#[from] tokio::task::JoinError),
     /// The file contains invalid data.
     #[error("{file}: {error}")]
     Contents {
@@ -200,7 +203,15 @@ impl Node {
             inbox: member.inbox.clone(),
         };
         let event_loop = event_loop::run(member.clone(), opened, events);
-        let task = tokio::spawn(event_loop.in_current_span());
+        let stop = member.stop.clone();
+        let task = async move {
+            event_loop.await;
+            assert!(
+                stop.is_cancelled(),
+                "the event loop runs until the member stops"
+            );
+        };
+        let task = tokio::spawn(task.in_current_span());
         Ok(Node {
             member,
             task: Mutex::new(Some(task)),
@@ -232,9 +243,6 @@ impl RunningMember {
                 file_snapshot,
             })
         });
-        match opening.await {
-            Ok(opened) => opened,
-            Err(error) => Err(StartError::Listen(std::io::Error::other(error))),
-        }
+        opening.await?
     }
 }

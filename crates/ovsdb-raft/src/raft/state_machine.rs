@@ -129,12 +129,13 @@ impl StateMachine {
         let mut progress = self.shared.progress.lock();
         let mut settings_changed = progress.last.term != last.term;
         for entry in entries {
-            debug_assert_eq!(
+            assert_eq!(
                 entry.index - 1,
                 progress.last.index,
                 "entries are applied without gaps"
             );
-            debug_assert!(entry.term >= progress.last.term, "terms never fall");
+            // The log rejects an entry whose term falls, whether it comes from a peer or from the file.
+            assert!(entry.term >= progress.last.term, "terms never fall");
             let at = Position {
                 term: entry.term,
                 index: entry.index,
@@ -168,7 +169,7 @@ impl StateMachine {
     fn current_snapshot(&mut self) -> Option<Arc<DatabaseSnapshot>> {
         let progress = self.shared.progress();
         let (index, version) = self.replica.version()?;
-        debug_assert!(
+        assert!(
             index >= progress.last.index,
             "the replica may be ahead, but never behind"
         );
@@ -301,6 +302,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &Meta,
         snapshot: Arc<DatabaseSnapshot>,
     ) -> io::Result<()> {
+        // openraft compares terms first, so a faulty peer could trigger this by a snapshot with a wrong term.
         debug_assert!(
             snapshot.meta.index > self.shared.last().index,
             "a snapshot undoes no applied entry"

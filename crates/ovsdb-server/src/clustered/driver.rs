@@ -56,6 +56,10 @@ pub(super) async fn run(
             return;
         };
         let Some(first) = first else {
+            assert!(
+                stop.is_cancelled(),
+                "the driver runs until the member stops"
+            );
             return run_blocking(|| clustered.end_work(&mut events));
         };
         clustered.handle(first).await;

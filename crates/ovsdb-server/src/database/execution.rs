@@ -7,6 +7,7 @@ use std::time::Instant;
 use ovsdb::{Error, Uuid};
 use ovsdb_engine::{Changes, Commit, Outcome, Version};
 use ovsdb_util::blocking::{self, TimeSlice};
+use ovsdb_util::panics::PanicScope;
 use parking_lot::MutexGuard;
 use tokio::runtime::Handle;
 
@@ -21,6 +22,7 @@ use crate::standalone::transaction_id;
 pub(super) struct WriterGuard<'a> {
     writer: MutexGuard<'a, Writer>,
     _after_unlock: QueueRunner<'a>,
+    _fatal: PanicScope,
 }
 
 struct QueueRunner<'a>(&'a Database);
@@ -53,6 +55,7 @@ impl Database {
         WriterGuard {
             writer: blocking::lock(&self.writer),
             _after_unlock: QueueRunner(self),
+            _fatal: PanicScope::fatal(),
         }
     }
 
@@ -64,6 +67,8 @@ impl Database {
     /// Executes queued jobs for one time slice. `can_do_io` is whether the caller can do I/O for them. Other sessions may
     /// fill the queue constantly, and the caller has its own client to serve: a separate task executes the rest.
     pub(super) fn execute_queue(&self, can_do_io: bool) -> Option<DeferredIo> {
+        // A session executes the jobs of others too, and a panic could leave the head ahead of the log.
+        let _fatal = PanicScope::fatal();
         let time_slice = TimeSlice::begin();
         let mut deferred_io = None;
         while let Some(mut writer) = self.writer.try_lock() {

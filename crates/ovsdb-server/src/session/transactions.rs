@@ -9,6 +9,7 @@ use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{ExecutionContext, Meter, Outcome, Supervision, Transaction, convert};
 use ovsdb_util::blocking::{block_if_large, block_if_many_rows, run_blocking};
+use ovsdb_util::panics::PanicScope;
 
 use super::memory::LARGE_MESSAGE;
 use super::pending::{Counted, MAX_BLOCKED, ReplyBody, count};
@@ -39,6 +40,8 @@ fn submit(served: &ServedDatabase, job: Job, commits_inline: bool) {
     if !commits_inline {
         served.database.submit(job);
     } else if let Some(deferred_io) = served.database.submit_inline(job) {
+        // All later commits wait for this one.
+        let _fatal = PanicScope::fatal();
         run_blocking(deferred_io);
     }
 }

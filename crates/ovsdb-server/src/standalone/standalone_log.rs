@@ -4,7 +4,6 @@
 //! their write fails later, clients have already seen them. They are kept in memory and written before anything else.
 //! Until that succeeds, no further proposal is acknowledged early.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -321,22 +320,16 @@ fn same_schema(a: &Arc<Schema>, b: &Arc<Schema>) -> bool {
 /// Calls the callbacks of all known outcomes. The mutex is released during each call.
 fn run_callbacks(state: &mut MutexGuard<'_, State>) {
     for (done, outcome) in std::mem::take(&mut state.unordered) {
-        MutexGuard::unlocked(state, || run_callback(done, outcome));
+        MutexGuard::unlocked(state, || done(outcome));
     }
     if state.is_calling_back {
         return;
     }
     state.is_calling_back = true;
     while let Some((done, outcome)) = state.completions.next() {
-        MutexGuard::unlocked(state, || run_callback(done, outcome));
+        MutexGuard::unlocked(state, || done(outcome));
     }
     state.is_calling_back = false;
-}
-
-fn run_callback(done: CommitCallback, outcome: Result<(), Error>) {
-    if catch_unwind(AssertUnwindSafe(|| done(outcome))).is_err() {
-        tracing::error!("commit callback panicked");
-    }
 }
 
 fn random() -> u64 {
