@@ -45,7 +45,7 @@ fn truncation_and_bit_flips_are_detected_at_every_byte() {
                 Ok(end) if end.torn.is_some() => {
                     assert_eq!((end.offset, record), (offsets[2], offsets[2]))
                 }
-                Ok(end) => assert_eq!(end.records, 3),
+                Ok(_) => panic!("the flip of bit {bit:#x} in byte {at} was not detected"),
                 Err(LogError::Damaged { offset, .. }) => {
                     assert!(offset == record && record < offsets[2])
                 }
