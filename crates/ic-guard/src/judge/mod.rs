@@ -153,7 +153,7 @@ impl Judge {
         })
     }
 
-    /// Returns the number of routes or ports that judging a transaction may have to read in addition to the changed
+    /// Returns the number of routes and ports that judging a transaction may have to read in addition to the changed
     /// ones.
     pub fn rows_to_read(&self, proposed: Proposed<'_>, rules: &Rules) -> usize {
         let schema = proposed.before.schema();
@@ -166,11 +166,12 @@ impl Judge {
             || global_table(schema).is_some_and(is_changed)
             || rules.mode() != Mode::Off
                 && (tables.renames_zone(proposed) || !has_ledger && is_changed(tables.routes));
-        match is_all {
-            true => proposed.after.table(tables.routes).len(),
-            false if tables.changes_ports(proposed) => proposed.after.table(tables.ports).len(),
-            false => 0,
+        // A changed port can change the withheld next hops, and all routes are then marked again.
+        if !is_all && (rules.mode() != Mode::Enforce || !tables.changes_ports(proposed)) {
+            return 0;
         }
+        let rows = |it: &Version| it.table(tables.routes).len() + it.table(tables.ports).len();
+        rows(proposed.before).max(rows(proposed.after))
     }
 
     /// Frees the index, which keeps the routes of the last judged version in memory.

@@ -1,6 +1,6 @@
 //! A database whose transactions a [`Judge`] reviews, with a short notation for operations.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,6 +15,8 @@ use serde_json::{Map, Value, json};
 pub struct Database {
     pub version: Version,
     pub judge: RefCell<Judge>,
+    /// The estimate for the last reviewed transaction.
+    pub rows_to_read: Cell<usize>,
     rules: RefCell<RulesCache>,
 }
 
@@ -103,6 +105,7 @@ impl Database {
         let mut database = Database {
             version: Version::empty(Arc::new(schema)),
             judge: RefCell::default(),
+            rows_to_read: Cell::default(),
             rules: RefCell::default(),
         };
         database.transact(None, &format!("insert {} @global", database.global()));
@@ -127,11 +130,13 @@ impl Database {
     pub fn transact(&mut self, author: Option<Author<'_>>, text: &str) -> String {
         let reported = RefCell::new("ok".to_owned());
         let rules_of = |version: &Version| self.rules.borrow_mut().rules_of(version);
-        let review = |proposed: Proposed<'_>| match self
-            .judge
-            .borrow_mut()
-            .judge(proposed, author, &rules_of)
-        {
+        let judge = |proposed: Proposed<'_>| {
+            let mut judge = self.judge.borrow_mut();
+            self.rows_to_read
+                .set(judge.rows_to_read(proposed, &rules_of(proposed.before)));
+            judge.judge(proposed, author, &rules_of)
+        };
+        let review = |proposed: Proposed<'_>| match judge(proposed) {
             Verdict::Refused(violation) => {
                 let author = author.expect("local clients may do everything");
                 let rules = rules_of(proposed.before);

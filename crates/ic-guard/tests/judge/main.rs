@@ -20,6 +20,26 @@ fn host(address: &str) -> Option<Author<'static>> {
     })
 }
 
+#[test]
+fn estimate_includes_all_routes_if_a_port_changes() {
+    let mut database = Database::new(IcDatabase::Southbound);
+    for (operations, expected) in [
+        (
+            "insert Availability_Zone @az1 name=az1; rule zone.az1 from=10.0.1.1 prefixes=10.1.0.0/16; rule mode enforce",
+            0,
+        ),
+        ("route @a @az1 10.1.1.0/24; route @b @az1 10.1.2.0/24", 2),
+        ("route @c @az1 10.1.3.0/24", 0),
+        (
+            "insert Port_Binding @p logical_port=p transit_switch=ts tunnel_key=1 availability_zone=@az1 address=a",
+            4,
+        ),
+    ] {
+        assert_eq!(database.transact(None, operations), "ok");
+        assert_eq!(database.rows_to_read.get(), expected, "{operations}");
+    }
+}
+
 /// A line is `start nb|sb`, or `AUTHOR: OPERATIONS`. The author is `local`, `unguarded`, or an address with `lock` or
 /// `certificate=NAME` after it. The output is the outcome, and the withheld routes if they have changed.
 #[test]
