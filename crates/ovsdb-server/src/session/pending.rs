@@ -1,5 +1,6 @@
 //! Pending and blocked transactions of a session, and the order of their replies.
 
+use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -50,7 +51,7 @@ impl ReplyBody {
     }
 }
 
-/// Returns the memory for a transaction with this request ID in bytes. A blocked one also has the canonical ID.
+/// Returns the memory for a transaction with this request ID in bytes, including the canonical ID.
 fn entry_size(id: &[u8]) -> usize {
     size_of::<Pending>() + 2 * id.len()
 }
@@ -63,6 +64,7 @@ struct Pending {
     number: u64,
     /// ID of the request as JSON.
     id: Vec<u8>,
+    canonical_id: Vec<u8>,
     length: usize,
     served: Arc<ServedDatabase>,
     arrived: Instant,
@@ -141,6 +143,7 @@ impl PendingTransactions {
         self.pending.push_back(Pending {
             number: self.next_number,
             id: request.id.source().to_vec(),
+            canonical_id: request.id.canonical_bytes(),
             length: request.length,
             served: served.clone(),
             arrived,
@@ -282,9 +285,10 @@ impl PendingTransactions {
             .collect()
     }
 
-    /// Returns whether a transaction with this request ID is pending.
+    /// Returns whether a transaction with this request ID is pending, however the ID is spelled.
     pub(super) fn is_pending(&self, id: Json<'_>) -> bool {
-        self.pending.iter().any(|p| p.id == id.source())
+        let id = LazyCell::new(|| id.canonical_bytes());
+        self.pending.iter().any(|p| p.canonical_id == *id)
     }
 
     /// Re-executes the blocked transactions whose timeout has expired. They end with "timed out".
