@@ -85,6 +85,7 @@ impl RunningMember {
             Body::VoteReply(reply) => {
                 let body = Body::VoteReply(reply.clone());
                 if !reply.is_prevote {
+                    self.note_vote(from, reply.term, reply.vote);
                     self.wire
                         .replies
                         .deliver_higher_vote(from, reply.term, &body);

@@ -171,12 +171,16 @@ impl RunningMember {
         open.chain(broken).collect()
     }
 
-    /// Adds the members to `status`, whose `role` and `log` must already be set.
+    /// Adds the members to `status`, whose `role`, `term`, `vote` and `log` must already be set.
     fn add_servers(&self, status: &mut MemberStatus, instance: &RaftInstance, members: &Servers) {
         let replication = instance.raft.metrics().borrow_watched().replication.clone();
+        let mut votes = self.report.lock().votes.clone();
+        votes.extend(status.vote.map(|it| (status.server_id, (status.term, it))));
+        votes.retain(|_, (term, _)| status.role == Role::Candidate && *term == status.term);
         let core = self.core.lock();
         for (id, address) in members {
             let mut server = ServerStatus::new(*id, address, Phase::Stable);
+            server.vote = votes.get(id).map(|(_, candidate)| *candidate);
             let matched = if *id == status.server_id {
                 status.log.end.saturating_sub(1)
             } else {

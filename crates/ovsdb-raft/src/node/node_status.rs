@@ -1,5 +1,6 @@
 //! The leadership that a member reports to its clients, and what it records for its status.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::core::MemberCore;
@@ -33,6 +34,8 @@ pub(super) struct Diagnostics {
     pub(super) decision: Option<String>,
     /// Members of other clusters that were rejected.
     pub(super) foreign_members: ForeignMembers,
+    /// The term and the candidate of the last vote that each member has reported to this server.
+    pub(super) votes: BTreeMap<ServerId, (Term, ServerId)>,
     /// Whether the server was connected to a quorum at any time since startup.
     pub(super) was_connected: bool,
 }
@@ -48,6 +51,15 @@ impl Diagnostics {
 }
 
 impl RunningMember {
+    /// Records the vote in a reply for the status.
+    pub(super) fn note_vote(&self, voter: ServerId, term: Term, candidate: ServerId) {
+        if self.wire.peers.is_member(voter) && !candidate.is_nil() {
+            let votes = &mut self.report.lock().votes;
+            votes.retain(|_, (other, _)| *other >= term);
+            votes.insert(voter, (term, candidate));
+        }
+    }
+
     /// Determines the current leadership, and notifies the replica if it has changed.
     pub(super) fn update_leadership(&self, instance: &RaftInstance) {
         self.decide(instance, |core, raft, now| {

@@ -88,3 +88,33 @@ async fn status_follows_leadership_and_quorum() {
     .await;
     cluster.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn candidate_shows_the_votes_of_its_term() {
+    let mut cluster = LocalCluster::start().await;
+    let first = cluster.leader().await;
+    cluster.member(first).insert(1).await;
+    wait_until_async("the row on all members", || {
+        cluster.members().all(|member| member.numbers() == [1])
+    })
+    .await;
+    cluster.stop(first).await;
+    let second = cluster.leader().await;
+    cluster.stop(3 - first - second).await;
+    let mut candidate = status(&cluster, second);
+    wait_until_async("a candidate", || {
+        candidate = status(&cluster, second);
+        candidate.role == Role::Candidate
+    })
+    .await;
+    let own = candidate
+        .servers
+        .iter()
+        .find(|it| it.id == candidate.server_id);
+    assert_eq!(own.expect("its own entry").vote, candidate.vote);
+    assert!(
+        candidate.to_string().contains("(self) (voted for "),
+        "{candidate}"
+    );
+    cluster.stop_all().await;
+}
