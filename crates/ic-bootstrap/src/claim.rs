@@ -94,9 +94,8 @@ impl StandaloneServer {
     pub(super) fn may_outrank(self, node: &Host, own: &Candidate) -> bool {
         let data = match self {
             StandaloneServer::Has(data) => data,
-            // Its data is unknown, and a guess must not keep this node from its zones.
-            StandaloneServer::Closed => return !own.data.has_zones(),
-            StandaloneServer::Pending => StandaloneData::Both,
+            // Its data is unknown, and a wait costs less than displacing a server that is in use.
+            StandaloneServer::Closed | StandaloneServer::Pending => StandaloneData::Both,
         };
         // If the settings select that node, this one waits for it anyway.
         let (claim, node) = (Claim::Data, node.clone());
