@@ -86,12 +86,17 @@ impl ProgramMethods {
         tokio::spawn(async move {
             // The semaphore is never closed.
             let _permit = calls.acquire_owned().await;
-            done(match panics::catch_blocking(move || handler(&call)).await.flatten() {
-                Ok(answer) if answer.len() > MAX_ANSWER => {
-                    Err(format!("the result is longer than {MAX_ANSWER} bytes"))
-                }
-                result => result,
-            });
+            done(
+                match panics::catch_blocking(move || handler(&call))
+                    .await
+                    .flatten()
+                {
+                    Ok(answer) if answer.len() > MAX_ANSWER => {
+                        Err(format!("the result is longer than {MAX_ANSWER} bytes"))
+                    }
+                    result => result,
+                },
+            );
         });
     }
 

@@ -116,6 +116,57 @@ fn recovery_is_undone_when_the_new_cluster_is_gone() -> Result<()> {
 }
 
 #[test]
+fn member_that_missed_the_undo_does_not_stay_the_leader() -> Result<()> {
+    const SIDE: Side = Side::Northbound;
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    let id = cluster
+        .node(2)
+        .control(SIDE, &["cluster/cid", SIDE.database()])?;
+    let marked = cluster
+        .node(2)
+        .control(SIDE, &["cluster/sid", SIDE.database()])?;
+    cluster.node_mut(2).stop()?;
+    let mark = format!("replaced-{}", id.trim());
+    fs::write(cluster.node(2).file("nb").with_added_extension(mark), "")?;
+    cluster.node_mut(2).launch()?;
+    cluster.wait(2, "health", 1, REPLACED)?;
+    let elections = |cluster: &Cluster| {
+        cluster
+            .node(2)
+            .said()
+            .matches("elected leader db=nb")
+            .count()
+    };
+    let before = elections(&cluster);
+    eventually(|| {
+        if elections(&cluster) == before {
+            let leader = cluster.wait_for_leader(SIDE, |it| it != 2)?;
+            cluster.node(leader).control(
+                SIDE,
+                &[
+                    "ovn-ic-db/transfer-leadership",
+                    SIDE.database(),
+                    marked.trim(),
+                ],
+            )?;
+        }
+        ensure!(
+            elections(&cluster) > before,
+            "the marked member was not elected"
+        );
+        Ok(())
+    })?;
+    cluster.wait_for_leader(SIDE, |it| it != 2)?;
+    cluster.expect(
+        2,
+        "cluster keep-this --only=nb",
+        0,
+        "the recovery is undone",
+    )?;
+    cluster.wait(2, "health", 0, "healthy").map(drop)
+}
+
+#[test]
 fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
     let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
     force_recovery(&mut cluster)?;

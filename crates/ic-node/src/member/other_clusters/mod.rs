@@ -190,6 +190,7 @@ impl ConflictContext {
             replacement.set_action(action, conflicts);
             replacement.apply(&mut reported);
             replacement.store(id).await;
+            replacement.yield_to_majority(action).await;
             if let ConflictAction::Discard(_)
             | ConflictAction::AskAdministrator(_)
             | ConflictAction::Replaced(_)

@@ -9,6 +9,7 @@ use ic_bootstrap::conflict::{CANNOT_JOIN, ClusterSummary, ConflictAction, Confli
 use ic_bootstrap::lineage::replaces;
 use ic_bootstrap::member_nodes;
 use ic_files::replaced_mark;
+use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::spawn_blocking_work;
@@ -112,6 +113,13 @@ impl<'a> Replacement<'a> {
                 .iter()
                 .any(|it| it.fact(RECOVERY_FACT) == Some(value))
         };
+        if self.fact != Some(REPLACED)
+            && has_fact(REPLACED)
+            && let Some(node) = self.member.node()
+        {
+            // The marked member may have this one's announcement only from before it served.
+            node.repeat_announcement();
+        }
         let is_told = has_fact(UNDONE) && !self.was_undone_elsewhere;
         // If no other member serves, the nodes were removed after they had replaced the cluster.
         let is_mistaken = conflicts.was_replaced_by_removed_nodes(own)
@@ -134,6 +142,26 @@ impl<'a> Replacement<'a> {
                 "the recovery is undone, and cluster {} {state}",
                 own.id
             )));
+        }
+    }
+
+    /// Transfers the leadership if no successor is in sight, and a majority is not replaced. This member has then missed
+    /// `cluster keep-this`, and as the leader it would keep all others from serving.
+    pub(super) async fn yield_to_majority(&self, action: ConflictAction) {
+        let leads = self.member.leadership().borrow().leading.is_some();
+        let (true, ConflictAction::Replaced(None), Some(node)) =
+            (leads, action, self.member.node())
+        else {
+            return;
+        };
+        let members = node.members();
+        let serves = |id: &ServerId| {
+            let announcement = node.announcement(*id).filter(|_| node.is_connected(*id));
+            announcement.is_some_and(|it| member_nodes(&it).is_some())
+        };
+        let serving: Vec<ServerId> = members.keys().copied().filter(serves).collect();
+        if serving.len() * 2 > members.len() {
+            node.transfer_leadership(serving.first().copied()).await;
         }
     }
 

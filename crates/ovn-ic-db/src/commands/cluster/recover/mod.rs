@@ -70,7 +70,11 @@ fn create_clusters(flags: &RecoverFlags) -> anyhow::Result<()> {
         let mut plan = RecoveryPlan::new(&recovered, flags.local_address.as_deref(), now)
             .with_context(|| path.display().to_string())?;
         plan.transactions.extend(last_transaction);
-        let old = OldCluster::of(&recovered.file)?;
+        let old = match OldCluster::of(&recovered.file) {
+            // Only the check reads the settings.
+            Err(_) if flags.force => None,
+            old => old?,
+        };
         prepared.push(Recovery {
             path,
             lock,
