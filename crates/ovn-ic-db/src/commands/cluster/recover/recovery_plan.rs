@@ -94,7 +94,9 @@ impl RecoveryPlan {
                 ovsdb_util::text::line(&added.join(", "))
             );
         }
-        let old: Option<Uuid> = (file.member.as_ref()).and_then(|it| it.header.identity.cluster_id);
+        // A server that has left must not replace its cluster, not even after a wiped member has joined it.
+        let member = file.member.as_ref().filter(|it| !it.left);
+        let old = member.and_then(|it| it.header.identity.cluster_id);
         let spec = NewClusterSpec {
             server_id: Uuid::new_v4(),
             cluster_id: old
