@@ -176,7 +176,7 @@ mod tests {
                 },
                 body,
             },
-            held: ovsdb_raft::wire::transport::MessageMemory::default(),
+            reservation: ovsdb_raft::wire::transport::MessageMemory::default(),
         }
     }
 

@@ -5,7 +5,7 @@ mod call;
 pub mod exit;
 mod fetch;
 pub mod flags;
-mod global_ids;
+mod global_external_ids;
 mod leader;
 mod nodes;
 mod remotes;
@@ -18,7 +18,7 @@ pub mod zones;
 
 pub use call::{call_once, database_status};
 pub use fetch::{Fetched, fetch, fetch_for_update};
-pub use global_ids::GlobalIds;
+pub use global_external_ids::GlobalExternalIds;
 pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};
 pub use remotes::{ServerAddresses, local_socket};
 pub use transaction_outcome::{TransactionOutcome, read_results};

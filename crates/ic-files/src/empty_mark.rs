@@ -54,8 +54,8 @@ pub fn added_to(version: &Version, value: Option<&str>) -> anyhow::Result<Versio
 /// The value is always new, as the old cluster's members know transactions that these contents lack. A database that
 /// has yet to be filled stays one, because the hold of a backup would end by itself.
 pub fn added_after_recovery(version: &Version) -> anyhow::Result<Version> {
-    let is_unfilled = value(version).is_some() && !is_of_backup(version);
-    let value = is_unfilled.then(|| Uuid::new_v4().to_string());
+    let was_created_empty = value(version).is_some() && !is_of_backup(version);
+    let value = was_created_empty.then(|| Uuid::new_v4().to_string());
     added_to(version, value.as_deref())
 }
 

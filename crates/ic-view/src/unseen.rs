@@ -42,7 +42,7 @@ pub fn distinct(pings: impl IntoIterator<Item = Check>) -> Vec<Check> {
 }
 
 /// Returns the check that repeats a command with the databases of two zones.
-pub fn look(command: &[&str]) -> Check {
+pub fn zone_check(command: &[&str]) -> Check {
     let words: Vec<String> = command.iter().map(shell_word).collect();
     Check {
         at: String::new(),
@@ -52,7 +52,7 @@ pub fn look(command: &[&str]) -> Check {
 }
 
 /// Returns the check that repeats a command next to a zone's databases, where the `ovn-trace` of its release is.
-pub fn look_from_zone(zone: &str, platform: Platform, command: &[&str]) -> Check {
+pub fn local_zone_check(zone: &str, platform: Platform, command: &[&str]) -> Check {
     let words: Vec<String> = command.iter().map(shell_word).collect();
     let arguments: String = format!(
         "{} --host {} --zone-nb unix:/var/run/ovn/ovnnb_db.sock --zone-sb unix:/var/run/ovn/ovnsb_db.sock",
@@ -83,6 +83,6 @@ pub fn checks(view: &View) -> Vec<Check> {
         .flat_map(|zone| &zone.ports)
         .filter_map(|it| it.gateway.as_ref());
     let mut checks = distinct(gateways.map(|it| ping(it, None)));
-    checks.push(look(&["doctor"]));
+    checks.push(zone_check(&["doctor"]));
     checks
 }

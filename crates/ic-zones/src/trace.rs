@@ -259,7 +259,7 @@ fn conclude_path(trace: &mut Trace, probe: &Probe, journey: &Journey, are_zones:
     if probe.journeys.iter().any(|it| !it.is_read) {
         trace
             .checks
-            .push(unseen::look(&["trace", &trace.from, &trace.to]));
+            .push(unseen::zone_check(&["trace", &trace.from, &trace.to]));
     }
 }
 

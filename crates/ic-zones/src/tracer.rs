@@ -57,7 +57,8 @@ impl<'t> Runs<'t> {
 
     /// Returns the commands that repeat `command` in each zone that needs its own `ovn-trace`.
     pub fn checks_in_zones(&self, evidence: &Evidence, command: &[&str]) -> Vec<Check> {
-        let check = |zone: &String| unseen::look_from_zone(zone, evidence.platform(zone), command);
+        let check =
+            |zone: &String| unseen::local_zone_check(zone, evidence.platform(zone), command);
         self.zones_without_tool.iter().map(check).collect()
     }
 

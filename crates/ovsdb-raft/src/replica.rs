@@ -42,8 +42,8 @@ pub trait Replica: Send + Sync + 'static {
     fn leadership_changed(&self, leadership: &Leadership);
 
     /// Delivers a message from a server that supports extension messages. The sender is not necessarily a member.
-    /// `held` must be kept as long as the message.
-    fn received(&self, from: ServerId, message: ExtensionMessage, held: MessageMemory);
+    /// `reservation` must be kept as long as the message.
+    fn received(&self, from: ServerId, message: ExtensionMessage, reservation: MessageMemory);
 
     /// Reports that a connection to a member was lost, along with any replies that were in flight on it.
     fn disconnected(&self, from: ServerId);

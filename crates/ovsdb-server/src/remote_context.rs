@@ -74,7 +74,7 @@ pub struct RemoteContext {
     name: String,
     options: ArcSwap<SessionOptions>,
     /// Whether the sessions are kept from the databases, because their clients are not known to be admitted.
-    is_held: AtomicBool,
+    is_paused: AtomicBool,
 }
 
 impl RemoteContext {
@@ -82,7 +82,7 @@ impl RemoteContext {
         Arc::new(RemoteContext {
             name: name.to_owned(),
             options: ArcSwap::from_pointee(options),
-            is_held: AtomicBool::new(false),
+            is_paused: AtomicBool::new(false),
         })
     }
 
@@ -101,14 +101,14 @@ impl RemoteContext {
         self.options.store(Arc::new(options));
     }
 
-    pub(crate) fn is_held(&self) -> bool {
-        self.is_held.load(Ordering::Acquire)
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Acquire)
     }
 
-    /// Holds or releases the sessions, and returns whether the state changed. If so, the caller must notify them, as it
+    /// Pauses or resumes the sessions, and returns whether the state changed. If so, the caller must notify them, as it
     /// does for new options.
-    pub(crate) fn set_held(&self, is_held: bool) -> bool {
-        self.is_held.swap(is_held, Ordering::AcqRel) != is_held
+    pub(crate) fn set_paused(&self, is_paused: bool) -> bool {
+        self.is_paused.swap(is_paused, Ordering::AcqRel) != is_paused
     }
 }
 

@@ -11,8 +11,8 @@ use ovsdb_engine::{Row, RowChange, Table, Version};
 
 use super::cells::Cells;
 use super::marks::RouteTables;
-use super::places::ZoneRoutes;
 use super::ports::{self, WithheldHops};
+use super::quota::ZoneRoutes;
 use crate::rules::Rules;
 
 #[derive(Debug)]

@@ -9,8 +9,8 @@ use ovsdb_engine::{Amendments, Proposed, Row, RowChange, RowFilter, Version};
 
 use super::cells::{Cells, zone_name};
 use super::ledger::Ledger;
-use super::places::{Route, ZoneRoutes};
 use super::ports::{self, WithheldHops};
+use super::quota::{Route, ZoneRoutes};
 use crate::mark::MARK_KEY;
 use crate::rules::{Mode, Rules};
 
@@ -232,8 +232,10 @@ impl RouteTables {
         for (zone, Replaced { removed, added }) in zones {
             let name = self.zone_name(after, zone);
             let stored = ledger.and_then(|it| it.zone(zone)).unwrap_or(&none);
-            let places = stored.place(rules, name, &removed, &added).into_iter();
-            marks.extend(places.filter_map(|(id, is_published)| {
+            let decisions = stored
+                .apply_quota(rules, name, &removed, &added)
+                .into_iter();
+            marks.extend(decisions.filter_map(|(id, is_published)| {
                 marked(
                     after,
                     self.routes,

@@ -9,8 +9,8 @@ mod cells;
 mod ledger;
 mod marks;
 mod ownership;
-mod places;
 mod ports;
+mod quota;
 mod stored_rules;
 mod violation;
 

@@ -6,7 +6,7 @@
 //!
 //! [`empty_mark`] is the stored state. The observer decides when the hold ends.
 
-mod unfilled;
+mod state;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ic_files::empty_mark;
-use ic_observer::hold::{HoldEnd, UnfilledDatabase};
+use ic_observer::hold::{HoldEnd, HoldReport};
 use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
 use ic_protocol::external_ids::mutation;
@@ -28,7 +28,7 @@ use ovsdb_server::resume_check::ResumeRequest;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use self::unfilled::{MAX_TRANSACTIONS, Unfilled, short_id};
+use self::state::{HoldState, MAX_TRANSACTIONS, short_id};
 use crate::observed_server::ObservedServer;
 use crate::view::{remembered, timestamp};
 
@@ -59,7 +59,7 @@ pub(crate) struct Hold {
     /// Weak, because the server's service owns the hold.
     server: Weak<ObservedServer>,
     is_enabled: bool,
-    unfilled: Mutex<Unfilled>,
+    state: Mutex<HoldState>,
     /// Whether the mark is being removed.
     is_ending: AtomicBool,
 }
@@ -74,7 +74,7 @@ impl Hold {
         let hold = Arc::new(Hold {
             server: Arc::downgrade(server),
             is_enabled,
-            unfilled: Mutex::new(Unfilled::new(known)),
+            state: Mutex::new(HoldState::new(known)),
             is_ending: AtomicBool::new(false),
         });
         if is_enabled {
@@ -92,23 +92,23 @@ impl Hold {
     }
 
     /// Calls `read` with the state of a marked database. Returns `None` if the database has no mark.
-    fn with_unfilled<T>(
+    fn with_state<T>(
         &self,
         database: &Database,
-        read: impl FnOnce(&mut Unfilled, &Version) -> T,
+        read: impl FnOnce(&mut HoldState, &Version) -> T,
     ) -> Option<T> {
-        let mut unfilled = self.unfilled.lock();
+        let mut state = self.state.lock();
         let version = &database.committed().version;
         let mark = empty_mark::value(version);
-        if unfilled.known.mark != mark.unwrap_or_default() {
-            *unfilled = Unfilled::new(KnownTransactions {
+        if state.known.mark != mark.unwrap_or_default() {
+            *state = HoldState::new(KnownTransactions {
                 mark: mark.unwrap_or_default().to_owned(),
                 ids: Vec::new(),
             });
         }
         mark?;
-        database.with_history(|history| unfilled.learn(history, version.id()));
-        Some(read(&mut unfilled, version))
+        database.with_history(|history| state.learn(history, version.id()));
+        Some(read(&mut state, version))
     }
 
     fn admits(&self, request: ResumeRequest<'_>) -> bool {
@@ -125,8 +125,8 @@ impl Hold {
             // The OVN release that added this table is also the first that writes nothing while it is held.
             is_silent: monitors("Transit_Router"),
         };
-        let is_first = self.with_unfilled(request.database, |unfilled, _| {
-            (!unfilled.has_had(transaction)).then(|| unfilled.hold(attempt))
+        let is_first = self.with_state(request.database, |state, _| {
+            (!state.has_had(transaction)).then(|| state.hold(attempt))
         });
         if is_first.flatten() == Some(true) {
             tracing::warn!(
@@ -140,21 +140,21 @@ impl Hold {
     }
 
     /// Returns what the observer needs to know, or `None` if the database has no mark.
-    pub(crate) fn report(&self, now: Timestamp) -> Option<UnfilledDatabase> {
+    pub(crate) fn report(&self, now: Timestamp) -> Option<HoldReport> {
         let database = self.database()?;
-        self.with_unfilled(&database, |unfilled, version| unfilled.report(now, version))
+        self.with_state(&database, |state, version| state.report(now, version))
     }
 
     /// Returns the state to persist across a restart, or `None` if the database has no mark.
     pub(crate) fn known_transactions(&self) -> Option<KnownTransactions> {
         let database = self.database()?;
-        self.with_unfilled(&database, |unfilled, _| unfilled.known.clone())
+        self.with_state(&database, |state, _| state.known.clone())
     }
 
     /// Adds the transaction IDs that another member knows. They may predate this member's join.
     pub(crate) fn learn_from_member(&self, known: &KnownTransactions) {
         if let Some(database) = self.database() {
-            self.with_unfilled(&database, |unfilled, _| unfilled.learn_from(known));
+            self.with_state(&database, |state, _| state.learn_from(known));
         }
     }
 

@@ -207,7 +207,7 @@ impl ClusterMember {
             LocalFile::Clustered(file)
                 if self.cluster.is_none() || state == LocalFileState::Member =>
             {
-                if self.ask_other_nodes(&file).await.has_fellow
+                if self.ask_other_nodes(&file).await.has_cluster_peer
                     && old_copy::is_alone(file.replayed())
                 {
                     MemberPhase::OldCopy(file)

@@ -44,8 +44,8 @@ use ic_settings::{RowAuthority, Settings};
 
 /// Interval at which the list of keys is compared with the keys in use.
 const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which the progress of a member is checked while its port is held.
-const HOLD_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// Interval at which the progress of a member is checked while its port is paused.
+const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What a server does if its port must accept only TLS, but the keys are unusable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,8 +70,8 @@ pub(crate) struct TlsRows {
     /// Whether the port follows the rows.
     is_decided: watch::Sender<bool>,
     /// Index of the entry that the member must apply before the port is released, unless it catches up first. `None` if
-    /// the port is not held.
-    held_until: Mutex<Option<Index>>,
+    /// the port is not paused.
+    paused_until: Mutex<Option<Index>>,
     /// Ensures that the warning about a port that ignores the rows is logged only once.
     warning: Once,
 }
@@ -108,7 +108,7 @@ impl TlsRows {
             member_address,
             key_list: directories.run.join(Directories::key_list_name(database)),
             is_decided: watch::Sender::new(false),
-            held_until: Mutex::default(),
+            paused_until: Mutex::default(),
             warning: Once::new(),
         });
         if let Some(version) = version {
@@ -122,7 +122,7 @@ impl TlsRows {
         Ok(rows)
     }
 
-    /// Examines the file of a member that is about to start, and holds back the port's clients while the member's rows
+    /// Examines the file of a member that is about to start, and pauses the port's clients while the member's rows
     /// may be out of date. A member starts from a snapshot, which can contain a `ptcp:` row that has since been
     /// removed.
     ///
@@ -135,7 +135,7 @@ impl TlsRows {
         {
             self.examine(version, WithoutKeys::ClosePort).await?;
         }
-        let held_until = match file.membership() {
+        let paused_until = match file.membership() {
             // Whatever the settings are, the first snapshot may be older than the guard's rules.
             FileMembership::Joining | FileMembership::NotAMember => Some(Index::MAX),
             _ if self.authority != RowAuthority::Full => None,
@@ -144,13 +144,13 @@ impl TlsRows {
             }
             FileMembership::Member | FileMembership::Left => None,
         };
-        *self.held_until.lock() = held_until;
+        *self.paused_until.lock() = paused_until;
         let service = &self.context.service;
-        self.port.set_held(held_until.is_some(), service);
+        self.port.set_paused(paused_until.is_some(), service);
         Ok(())
     }
 
-    /// Releases the port once the member has applied the rows in its file. Then waits until the member has caught up
+    /// Resumes the port once the member has applied the rows in its file. Then waits until the member has caught up
     /// with its cluster, and examines the rows again. If that closes the port, keeps the member from being the leader.
     ///
     /// # Errors
@@ -158,15 +158,15 @@ impl TlsRows {
     pub async fn follow_member(self: &Arc<Self>, member: &ClusteredDatabase) -> anyhow::Result<()> {
         let mut leadership = member.leadership();
         let has_data = || member.database().is_some();
-        let held_until = *self.held_until.lock();
-        if let Some(index) = held_until {
+        let paused_until = *self.paused_until.lock();
+        if let Some(index) = paused_until {
             let is_applied = || member.node().is_some_and(|node| node.applied() >= index);
             while !(has_data() && (is_applied() || leadership.borrow().connected)) {
-                tokio::time::sleep(HOLD_CHECK_INTERVAL).await;
+                tokio::time::sleep(PAUSE_CHECK_INTERVAL).await;
             }
             // A joining server sees the rows of its cluster for the first time.
             self.examine_member(member).await?;
-            self.port.set_held(false, &self.context.service);
+            self.port.set_paused(false, &self.context.service);
         }
         // The member owns the sender, so waiting cannot fail.
         drop(leadership.wait_for(|it| it.connected && has_data()).await);

@@ -1,8 +1,8 @@
 //! Feeds this server's activity to the observer, and publishes the resulting view.
 //!
-//! A pass (`Driver::look`) runs once a second, and soon after each commit. It reads the new commits, the open sessions,
-//! this server's state and the other members' replies, and builds the view. It runs on a blocking thread, and the
-//! pauses are much longer than the work, so that clients do not notice it.
+//! A pass (`Driver::refresh`) runs once a second, and soon after each commit. It reads the new commits, the open
+//! sessions, this server's state and the other members' replies, and builds the view. It runs on a blocking thread, and
+//! the pauses are much longer than the work, so that clients do not notice it.
 
 mod background;
 mod client_changes;
@@ -13,6 +13,7 @@ mod files;
 mod follow;
 mod guard;
 mod handle;
+mod host_aliases;
 mod join_wait;
 mod methods;
 mod moving_sessions;
@@ -23,7 +24,6 @@ mod recent_durations;
 pub(crate) mod remembered;
 mod schedule;
 pub(crate) mod sessions;
-mod spellings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -48,10 +48,10 @@ use self::clock::milliseconds;
 use self::files::{Files, SaveZones};
 use self::follow::DatabaseFollower;
 use self::guard::Guards;
+use self::host_aliases::HostAliases;
 use self::own_report::OwnReporter;
 use self::peers::{PeerAnswer, Peers};
 use self::sessions::SessionReader;
-use self::spellings::Spellings;
 use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
@@ -164,8 +164,8 @@ struct Driver {
     nodes: BTreeSet<String>,
     /// The hosts of the members at the last report.
     members: BTreeSet<String>,
-    /// The spellings of the nodes at the last report.
-    spellings: Spellings,
+    /// The aliases of the nodes at the last report.
+    aliases: HostAliases,
     peers: Peers,
     files: Files,
     step: ClockStep,
@@ -210,7 +210,7 @@ impl Driver {
             expects_writers: false,
             nodes: config.nodes.map(|(_, all)| all).unwrap_or_default(),
             members: BTreeSet::new(),
-            spellings: Spellings::default(),
+            aliases: HostAliases::default(),
             event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
         }
     }
@@ -236,7 +236,7 @@ impl Driver {
     }
 
     /// Brings the observer up to date, and makes the view.
-    fn look(&mut self) {
+    fn refresh(&mut self) {
         self.check_start();
         let now = timestamp();
         let commits = self.next_commits(now);
@@ -247,7 +247,7 @@ impl Driver {
         self.writers = writers;
         let (sessions, visits) = (self.sessions.open(now), self.sessions.visits(now));
         let counters = counters::read(&self.servers);
-        let unfilled = self.hold.report(now);
+        let hold_report = self.hold.report(now);
         let answers = self.peers.take_answers(now);
         let disk_free = self.files.disk_free();
         let report = self.due_report(now, disk_free);
@@ -265,9 +265,9 @@ impl Driver {
             observer.client_changes(now, follower.take_client_changes());
         }
         observer.sessions(now, sessions);
-        observer.failures(sessions::failures(now, &self.spellings));
+        observer.failures(sessions::failures(now, &self.aliases));
         observer.visits(visits);
-        observer.set_unfilled(unfilled);
+        observer.set_hold_report(hold_report);
         observer.counters(now, counters);
         if let Some(report) = report {
             self.handle.set_report(report.clone());
@@ -276,7 +276,7 @@ impl Driver {
         for (host, answer) in answers {
             match answer {
                 PeerAnswer::Report(mut report) => {
-                    self.spellings.apply(&mut report);
+                    self.aliases.apply(&mut report);
                     // Trust only current members: a cluster that `cluster recover` of 0.4.0 has replaced has the same
                     // mark, but different transactions.
                     if let Some(known) = report.transactions_of_hold.take()
@@ -353,10 +353,11 @@ impl Driver {
         }
         let member_count: usize = hosts.len();
         hosts.extend(self.nodes.iter().cloned());
-        self.spellings = Spellings(hosts.iter().filter_map(|it| Host::parse(it)).collect());
+        self.aliases = HostAliases(hosts.iter().filter_map(|it| Host::parse(it)).collect());
         let members = hosts.iter().take(member_count).skip(1);
-        self.members = members.map(|it| self.spellings.of(it)).collect();
-        let mut hosts: BTreeSet<String> = hosts.iter().map(|it| self.spellings.of(it)).collect();
+        self.members = members.map(|it| self.aliases.canonical(it)).collect();
+        let mut hosts: BTreeSet<String> =
+            hosts.iter().map(|it| self.aliases.canonical(it)).collect();
         hosts.remove(&self.host);
         // Until the files are read, it is unknown whether the other members accept only TLS.
         let mut accepts = self.servers.iter().map(|(_, server)| &server.accepts);
@@ -372,14 +373,14 @@ impl Driver {
         report.transactions_of_hold = self.hold.known_transactions();
         // The name of a standalone server must not be looked up.
         let own = Host::parse(&self.host).filter(|_| !hosts.is_empty());
-        let loopback = own.and_then(|own| own_name::loopback_address(&own, &self.spellings.0));
+        let loopback = own.and_then(|own| own_name::loopback_address(&own, &self.aliases.0));
         report.loopback_address = loopback.map(|ip| ip.to_string());
         report.disk_free = disk_free;
         report.guard = self.guards.report(&report);
         report.schemas = Some(self.schemas.report());
         report.nodes = self.nodes.iter().cloned().collect();
         report.unreachable.extend(self.peers.unreachable());
-        self.spellings.apply(&mut report);
+        self.aliases.apply(&mut report);
         Some(report)
     }
 

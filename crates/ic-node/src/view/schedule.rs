@@ -26,7 +26,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
 /// Runs passes until `stopped` is ready, and then saves the files.
 pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
-    let Some(mut driver) = look_until(driver, stopped).await else {
+    let Some(mut driver) = refresh_until(driver, stopped).await else {
         return;
     };
     driver.files.finish().await;
@@ -36,7 +36,7 @@ pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
     }
 }
 
-async fn look_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> Option<Driver> {
+async fn refresh_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> Option<Driver> {
     let servers = driver.servers.iter();
     let services: Vec<_> = servers
         .map(|(_, server)| Arc::clone(&server.service))
@@ -45,7 +45,7 @@ async fn look_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> O
         // Subscribe first, so that a commit during the pass also ends the wait that follows.
         let changed = next_commit(&services);
         let started = Instant::now();
-        driver = work(driver, Driver::look).await?;
+        driver = work(driver, Driver::refresh).await?;
         let ended = Instant::now();
         let pause: Duration = ((ended - started) * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
         let earliest: Instant = ticks::near(ended + pause);

@@ -16,9 +16,9 @@ use ovsdb_server::server_database;
 use ovsdb_server::service::ClientSession;
 
 use super::follow::session_number;
+use super::host_aliases::HostAliases;
 use super::milliseconds;
 use super::moving_sessions::under_way;
-use super::spellings::Spellings;
 use crate::observed_server::ObservedServer;
 
 /// The tables that each release of `ovn-ic` monitors.
@@ -131,10 +131,10 @@ fn visit(database: IcDatabase, session: ClientSession, time: Timestamp) -> Optio
 }
 
 /// Returns the last failure of each host at any port.
-pub fn failures(now: Timestamp, spellings: &Spellings) -> Vec<HostFailure> {
+pub fn failures(now: Timestamp, aliases: &HostAliases) -> Vec<HostFailure> {
     let failures = failed_hosts::all().into_iter();
     let failures = failures.map(|(host, failure)| HostFailure {
-        node_name: spellings.name_of(&host),
+        node_name: aliases.name_of(&host),
         host,
         port: failure.port,
         reason: failure.reason,

@@ -22,7 +22,7 @@ const MAX_SWITCHES: usize = 1_024;
 
 /// What a server knows of a northbound database that was created empty.
 #[derive(Debug, Clone, Default)]
-pub struct UnfilledDatabase {
+pub struct HoldReport {
     /// The hosts whose sessions it has closed.
     pub held: Vec<HeldHost>,
     /// When a client last added a transit switch. `None` if no switch was created by a client.
@@ -40,7 +40,7 @@ pub enum HoldEnd {
 #[derive(Debug, Default)]
 pub(crate) struct HoldWatch {
     /// `None` if the database holds no zone back.
-    pub(crate) own: Option<UnfilledDatabase>,
+    pub(crate) own: Option<HoldReport>,
     /// The held hosts, each with [`HostEvidence::served`].
     pub(crate) hosts: BTreeMap<String, (HeldHost, usize)>,
     /// The missing switches that the zones are known to have had. The rows that reveal them do not last: a new zone

@@ -81,7 +81,7 @@ impl Members {
             .is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
         let is_leader = [member.northbound, member.southbound].contains(&Some(Role::Leader));
         let mut databases = self.own_databases();
-        let is_reached = databases.any(|it| self.is_fellow_follower(now, &it.name, &member.host));
+        let is_reached = databases.any(|it| self.is_peer_follower(now, &it.name, &member.host));
         self.fresh(now, &member.host).is_none() && !is_heard && !is_leader && !is_reached
     }
 

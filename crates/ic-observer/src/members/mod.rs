@@ -353,7 +353,7 @@ impl Members {
             Role::Joining
         };
         let is_heard = member.is_heard() && self.leader_report(now, name).is_some();
-        (is_heard || self.is_fellow_follower(now, name, host)).then_some(role)
+        (is_heard || self.is_peer_follower(now, name, host)).then_some(role)
     }
 
     /// Returns the state of this server's databases, including what the cluster knows about them.

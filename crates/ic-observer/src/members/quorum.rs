@@ -145,7 +145,7 @@ impl Members {
 
     /// Returns whether a member counts as connected for a database whose leader sends this server no report, because
     /// this server has a Raft connection with it.
-    pub(super) fn is_fellow_follower(&self, now: Timestamp, name: &str, host: &str) -> bool {
+    pub(super) fn is_peer_follower(&self, now: Timestamp, name: &str, host: &str) -> bool {
         let Some(own) = self.own_report().and_then(|it| raft_of(it, name)) else {
             return false;
         };

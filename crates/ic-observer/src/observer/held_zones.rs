@@ -9,7 +9,7 @@ use ic_view::view::{FindingKind, Subject, Timestamp};
 
 use super::Observer;
 use crate::hold::decision::{HoldEvidence, HostEvidence, RECONNECT_TIME};
-use crate::hold::{HoldEnd, HoldWatch, UnfilledDatabase, issue};
+use crate::hold::{HoldEnd, HoldReport, HoldWatch, issue};
 use crate::reports::clients::{HeldHost, Side};
 use crate::reports::member::Sighting;
 use crate::time::Time;
@@ -27,8 +27,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(45);
 impl Observer {
     /// Sets the state of the northbound database: `None` unless it was created empty or from a backup and has not been
     /// filled.
-    pub fn set_unfilled(&mut self, unfilled: Option<UnfilledDatabase>) {
-        self.hold.own = unfilled;
+    pub fn set_hold_report(&mut self, hold_report: Option<HoldReport>) {
+        self.hold.own = hold_report;
     }
 
     /// Returns why the hold is to end, as of the last tick. `None` if it continues, or if there is none.

@@ -7,7 +7,7 @@ use ic_rows::row::Row;
 
 use super::scene::{Client, Scene};
 use super::script::{self, DAY, pass_time, read_time};
-use crate::hold::UnfilledDatabase;
+use crate::hold::HoldReport;
 use crate::reports::clients::{ClientChange, HeldHost, HostFailure, Rejection, Side, Visit};
 
 /// Runs a command that [`script::execute`] does not know.
@@ -122,7 +122,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             }));
             // Only the first server has closed the sessions.
             for server in &mut scene.servers {
-                server.observer.set_unfilled(Some(UnfilledDatabase {
+                server.observer.set_hold_report(Some(HoldReport {
                     held: std::mem::take(&mut held),
                     last_addition: None,
                 }));
@@ -130,11 +130,11 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         }
         ["a", "client", "has", "filled", "the", "database"] => {
             for server in &mut scene.servers {
-                let unfilled = UnfilledDatabase {
+                let hold_report = HoldReport {
                     held: Vec::new(),
                     last_addition: Some(now),
                 };
-                server.observer.set_unfilled(Some(unfilled));
+                server.observer.set_hold_report(Some(hold_report));
             }
         }
         [
@@ -156,8 +156,8 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         }
         ["hold", verb @ ("begins" | "ends")] => {
             for server in &mut scene.servers {
-                let unfilled = (*verb == "begins").then(UnfilledDatabase::default);
-                server.observer.set_unfilled(unfilled);
+                let hold_report = (*verb == "begins").then(HoldReport::default);
+                server.observer.set_hold_report(hold_report);
             }
         }
         ["show", "hold"] => {

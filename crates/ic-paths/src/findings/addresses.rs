@@ -10,7 +10,7 @@ use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, Platform, Subject};
 
 use super::named_zones::{NamedZone, names, zones_key};
-use super::remedies::{self, FreeAddresses, MAX_MENDED};
+use super::remedies::{self, FreeAddresses, MAX_FIXES};
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::analysis::Analysis;
 use crate::links::Clash;
@@ -117,14 +117,14 @@ fn commands(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses)
         }
     }
     let mut commands = Vec::new();
-    for zone in zones.iter().take(MAX_MENDED + 1) {
+    for zone in zones.iter().take(MAX_FIXES + 1) {
         let mut plain = Vec::new();
         let mut ports = changed
             .values()
             .filter(|(port, _)| port.zone == zone.id)
             .peekable();
         let rejoin = ports.peek().map(|_| ic_view::kube_ovn::rejoin(&zone.name));
-        for (port, clashes) in ports.take(MAX_MENDED) {
+        for (port, clashes) in ports.take(MAX_FIXES) {
             let lines = remedies::resolve_clashes(port, clashes, free);
             plain.extend(lines.into_iter().map(|line| zone.command(line)));
         }

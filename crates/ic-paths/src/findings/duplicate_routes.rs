@@ -9,7 +9,7 @@ use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, Platform};
 use ovsdb_util::text::shell_word;
 
-use super::remedies::MAX_MENDED;
+use super::remedies::MAX_FIXES;
 use super::{CONFLICT_GRACE, list, zones};
 use crate::analysis::Analysis;
 
@@ -51,7 +51,7 @@ pub fn remedy(prefixes: &[String]) -> Text {
 /// Returns the commands that show the next hops of these prefixes, and remove one.
 pub fn commands(platform: Platform, zone: &str, prefixes: &[String]) -> Vec<Command> {
     let mut commands = platform.nbctl(zone, |nbctl| format!("{nbctl} lr-route-list ROUTER"));
-    for prefix in prefixes.iter().take(MAX_MENDED) {
+    for prefix in prefixes.iter().take(MAX_FIXES) {
         let remove = |nbctl: &str| {
             format!(
                 "{nbctl} lr-route-del ROUTER {} NEXT-HOP",

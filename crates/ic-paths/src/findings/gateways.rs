@@ -12,7 +12,7 @@ use ovsdb_util::text::shell_word;
 
 use super::MISSING_GRACE;
 use super::named_zones::NamedZone;
-use super::remedies::{self, MARK_GATEWAY, MAX_MENDED};
+use super::remedies::{self, MARK_GATEWAY, MAX_FIXES};
 use crate::analysis::Analysis;
 use crate::links::GatewayFault;
 use crate::topology::TransitPort;
@@ -36,7 +36,7 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
         let gateway = gateway.filter_map(|id| analysis.gateway(*id)).min()?;
         let zone = NamedZone::new(analysis, *id);
         let mut issue = issue(&zone, first, &gateway.host);
-        let routed = ports.iter().filter(|port| port.is_routed).take(MAX_MENDED);
+        let routed = ports.iter().filter(|port| port.is_routed).take(MAX_FIXES);
         let bind = |port: &&TransitPort| bind(&zone, port, &gateway.chassis);
         issue.commands = routed.flat_map(bind).collect();
         // The northbound row decides where such a port is, so the zone cannot bind it elsewhere.

@@ -8,7 +8,7 @@ use ic_view::text::{Span, text};
 use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Subject};
 
 use super::named_zones::{NamedZone, text_key};
-use super::remedies::MAX_MENDED;
+use super::remedies::MAX_FIXES;
 use super::{CONFLICT_GRACE, list};
 use crate::analysis::Analysis;
 
@@ -34,7 +34,7 @@ pub fn invalid_routes(analysis: &Analysis) -> Vec<Issue> {
             issue.evidence = text!("{} of the zone's routes have an invalid prefix.", ids.len());
         }
         let remove = |id: &_| Command::new("", format!("{IC_SBCTL} destroy Route {}", uuid(*id)));
-        issue.commands = ids.iter().take(MAX_MENDED).map(remove).collect();
+        issue.commands = ids.iter().take(MAX_FIXES).map(remove).collect();
         issue.grace = CONFLICT_GRACE;
         Some(issue)
     });

@@ -202,7 +202,7 @@ fn connect_commands(
         })
     };
     let former = analysis.topology.routed(zone.id).filter(is_in_the_way);
-    let removals = former.take(remedies::MAX_MENDED).map(|port| {
+    let removals = former.take(remedies::MAX_FIXES).map(|port| {
         let (lrp, lsp) = (
             remedies::router_port("ovn-nbctl", port),
             shell_word(&port.name),

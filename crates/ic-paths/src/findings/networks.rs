@@ -11,7 +11,7 @@ use ovsdb_util::text::shell_word;
 
 use super::MISSING_GRACE;
 use super::named_zones::NamedZone;
-use super::remedies::{self, FreeAddresses, MAX_MENDED};
+use super::remedies::{self, FreeAddresses, MAX_FIXES};
 use crate::analysis::Analysis;
 use crate::survey::Stray;
 use crate::topology::TransitPort;
@@ -134,7 +134,7 @@ fn issue(analysis: &Analysis, zone: &NamedZone, stray: &Stray) -> Issue {
 fn commands(zone: &NamedZone, strays: &[&Stray], free: &mut FreeAddresses) -> Vec<Command> {
     let ports = strays
         .chunk_by(|a, b| a.port.id == b.port.id)
-        .take(MAX_MENDED);
+        .take(MAX_FIXES);
     let commands = ports.filter_map(|strays| {
         let port = &strays.first()?.port;
         if port.addresses.ips().next().is_none() {

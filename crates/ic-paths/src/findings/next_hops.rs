@@ -14,7 +14,7 @@ use ipnet::{IpNet, Ipv6Net};
 use ovsdb_util::text::shell_word;
 
 use super::named_zones::NamedZone;
-use super::remedies::{self, FreeAddresses, MAX_MENDED};
+use super::remedies::{self, FreeAddresses, MAX_FIXES};
 use super::{CONFLICT_GRACE, MISSING_GRACE, list};
 use crate::analysis::Analysis;
 use crate::topology::TransitPort;
@@ -99,7 +99,7 @@ fn unknown<'a>(
             );
             Command::new("", format!("{find} | xargs -r {IC_SBCTL} destroy Route"))
         };
-        issue.commands = left.iter().take(MAX_MENDED).map(remove).collect();
+        issue.commands = left.iter().take(MAX_FIXES).map(remove).collect();
     }
     issue.grace = MISSING_GRACE;
     issue
@@ -127,7 +127,7 @@ fn without_ipv6(
             .into();
     issue.effect = "No zone has a route to these subnets.".into();
     let mut sets_subnets = false;
-    for switch in switches.iter().take(MAX_MENDED) {
+    for switch in switches.iter().take(MAX_FIXES) {
         let declared = analysis.switches.networks(switch);
         let used = analysis.survey.networks.get(*switch).into_iter().flatten();
         let known = used.clone().chain(&declared).find(|it| it.addr().is_ipv6());
@@ -146,7 +146,7 @@ fn without_ipv6(
         let zones = std::iter::once(zone.id).chain(others);
         let ports = zones.flat_map(|id| analysis.topology.routed_on(id, switch));
         let ports = ports.filter(|port| port.networks(true).next().is_none());
-        let ports = ports.take(MAX_MENDED);
+        let ports = ports.take(MAX_FIXES);
         (issue.commands).extend(ports.flat_map(|port| added.commands(analysis, port, network)));
     }
     if sets_subnets {

@@ -10,7 +10,7 @@ use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, Subject};
 
 use super::named_zones::{NamedZone, names, zones_key};
-use super::remedies::{self, MAX_MENDED};
+use super::remedies::{self, MAX_FIXES};
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::analysis::Analysis;
 use crate::overlaps::Overlap;
@@ -228,7 +228,7 @@ fn same_subnets(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap]) 
         _ if has_others => Text::from("Other zones spread connections across these zones."),
         _ => Text::from("The zones cannot reach each other at these addresses."),
     };
-    let changed = changed.iter().take(MAX_MENDED);
+    let changed = changed.iter().take(MAX_FIXES);
     issue.commands = changed.flat_map(|zone| commands(zone, overlaps)).collect();
     issue
 }
@@ -281,7 +281,7 @@ fn switches<'a>(analysis: &'a Analysis, overlaps: &[Overlap]) -> BTreeSet<&'a st
 /// which `disableInterConnection` fills too, holds for all routers of a zone and also stops learning, so it would cut off
 /// paths that work.
 fn commands(zone: &NamedZone, overlaps: &[Overlap]) -> Vec<Command> {
-    let networks = networks_of(zone, overlaps, MAX_MENDED).into_iter();
+    let networks = networks_of(zone, overlaps, MAX_FIXES).into_iter();
     let patterns: String = networks.map(|network| format!(" -e {network}")).collect();
     zone.platform.commands(
         [zone.command(format!("kubectl get subnet | grep -wF{patterns}"))],

@@ -14,7 +14,7 @@ use crate::links::Clash;
 use crate::topology::{Topology, TransitPort};
 
 /// Maximum number of zones or ports that an issue has commands for.
-pub const MAX_MENDED: usize = 8;
+pub const MAX_FIXES: usize = 8;
 
 /// The command that makes a chassis a gateway.
 pub const MARK_GATEWAY: &str = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";

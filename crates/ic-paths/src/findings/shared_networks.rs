@@ -11,7 +11,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::CONFLICT_GRACE;
 use super::named_zones::{NamedZone, names, text_key};
-use super::remedies::{self, FreeAddresses, MAX_MENDED};
+use super::remedies::{self, FreeAddresses, MAX_FIXES};
 use crate::analysis::Analysis;
 use crate::topology::{Topology, TransitPort};
 
@@ -121,7 +121,7 @@ fn commands(
     free: &mut FreeAddresses,
 ) -> Vec<Command> {
     let topology = &analysis.topology;
-    if topology.zone_count(switch) > MAX_MENDED {
+    if topology.zone_count(switch) > MAX_FIXES {
         return Vec::new();
     }
     let zones = NamedZone::sorted(analysis, topology.zones_on(switch));
@@ -134,7 +134,7 @@ fn commands(
         commands.push(remedies::set_subnets(switch, &subnets));
     }
     for zone in &zones {
-        for port in topology.routed_on(zone.id, switch).iter().take(MAX_MENDED) {
+        for port in topology.routed_on(zone.id, switch).iter().take(MAX_FIXES) {
             if let Some(address) = free.draw(switch, network) {
                 commands.extend(zone.nbctl(|it| remedies::set_addresses(it, port, &[address])));
             }

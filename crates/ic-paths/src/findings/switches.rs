@@ -7,7 +7,7 @@ use ic_view::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
 use super::MISSING_GRACE;
 use super::named_zones::{NamedZone, text_key};
-use super::remedies::{MAX_MENDED, create_switch};
+use super::remedies::{MAX_FIXES, create_switch};
 use crate::analysis::Analysis;
 
 /// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
@@ -44,7 +44,7 @@ fn several_datapaths(analysis: &Analysis, name: &str) -> Issue {
     );
     issue.evidence = "The switch has several Datapath_Binding rows.".into();
     issue.effect = "Zones that use different keys cannot reach each other over this switch.".into();
-    let others = analysis.switches.datapaths(name).skip(1).take(MAX_MENDED);
+    let others = analysis.switches.datapaths(name).skip(1).take(MAX_FIXES);
     let remove = |id| command(format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(id)));
     issue.commands = others.map(remove).collect();
     issue.subjects = vec![Subject::Switch(name.to_owned())];

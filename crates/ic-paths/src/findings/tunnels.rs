@@ -11,7 +11,7 @@ use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Subject};
 use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, text_key, zones_key};
-use super::remedies::MAX_MENDED;
+use super::remedies::MAX_FIXES;
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::analysis::Analysis;
 use crate::links::{Clash, MAX_VXLAN_KEY, VXLAN};
@@ -155,7 +155,7 @@ pub fn tunnel_mismatches(analysis: &Analysis) -> Vec<Issue> {
             issue.commands = small_key_commands(analysis, long_key);
             return Some(issue);
         }
-        let plain = mismatches.values().take(MAX_MENDED).map(|mismatch| {
+        let plain = mismatches.values().take(MAX_FIXES).map(|mismatch| {
             let setting = match wanted_type(mismatch) {
                 Some(kind) => format!("ovn-encap-type={}", shell_word(kind)),
                 None => "ovn-encap-ip=ADDRESS".to_owned(),
@@ -193,7 +193,7 @@ fn small_key_commands(analysis: &Analysis, long_key: &LongKey) -> Vec<Command> {
     let datapaths = analysis
         .switches
         .datapaths(&long_key.switch)
-        .take(MAX_MENDED);
+        .take(MAX_FIXES);
     datapaths.map(|id| Command::new("", destroy(id))).collect()
 }
 

@@ -11,7 +11,7 @@ use ic_view::{kube_ovn, ovn_bugs};
 use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, text_key, zones_key};
-use super::remedies::{MARK_GATEWAY, MAX_MENDED, create_switch};
+use super::remedies::{MARK_GATEWAY, MAX_FIXES, create_switch};
 use super::{MISSING_GRACE, list};
 use crate::analysis::Analysis;
 
@@ -308,7 +308,7 @@ pub fn unknown_check_targets(analysis: &Analysis) -> Vec<Issue> {
         );
         issue.effect = "No zone checks the health of those backends.".into();
         let list = |nbctl: &str| format!("{nbctl} --columns=name,ip_port_mappings list Load_Balancer");
-        issue.commands = (sources.iter().take(MAX_MENDED)).flat_map(|it| it.nbctl(list)).collect();
+        issue.commands = (sources.iter().take(MAX_FIXES)).flat_map(|it| it.nbctl(list)).collect();
         issue.subjects = sources.iter().map(NamedZone::subject).collect();
         issue.grace = MISSING_GRACE;
         Some(issue)

@@ -111,7 +111,7 @@ impl Analysis {
             back.iter()
                 .map(|it| self.way(it, from, self.zone_name(source))),
         );
-        let look = ic_view::unseen::look(&["trace", &trace.from, &trace.to]);
+        let zone_check = ic_view::unseen::zone_check(&["trace", &trace.from, &trace.to]);
         let directions = std::iter::once((there, to)).chain(back.iter().map(|it| (it, from)));
         let open = directions.filter(|(it, _)| it.outcome != Outcome::Arrived);
         // A missing link decides, even if the other direction is unknown.
@@ -121,7 +121,7 @@ impl Analysis {
                 .chain(back)
                 .flat_map(|it| &it.walk.steps);
             trace.checks = ic_view::unseen::distinct(steps.filter_map(|it| self.tunnel_check(it)));
-            trace.checks.push(look);
+            trace.checks.push(zone_check);
             return trace;
         };
         let (reason, issue) = (
@@ -137,7 +137,7 @@ impl Analysis {
         if is_unknown {
             trace.conclude_unknown(&reason);
             trace.remedy = "Check that the routers have routes to each other.".into();
-            trace.commands = vec![Command::new(look.at, look.line)];
+            trace.commands = vec![Command::new(zone_check.at, zone_check.line)];
             return trace;
         }
         let text = match (there.outcome, is_partial(direction)) {

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use super::raft_instance::RaftInstance;
 use super::rpc::NO_QUORUM_COMMENT;
-use super::{RunningMember, chance};
+use super::{RunningMember, jitter};
 use crate::entry::{Entry, Index, ServerId, Term};
 use crate::failure_test::FailureTest;
 use crate::raft::{RaftEntry, TypeConfig, Vote, log_id, to_raft};
@@ -39,7 +39,7 @@ impl RunningMember {
         core.timer.appended(
             Instant::now(),
             is_ovsdb_server.then_some(is_heartbeat),
-            chance(),
+            jitter(),
         );
         if core
             .leadership

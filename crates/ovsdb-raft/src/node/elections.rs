@@ -12,7 +12,7 @@ use super::core::assumed_votes::Contact;
 use super::core::elections::{TimerAction, VoteDecision};
 use super::network::bare;
 use super::raft_instance::RaftInstance;
-use super::{RunningMember, chance};
+use super::{RunningMember, jitter};
 use crate::entry::ServerId;
 use crate::raft::{LogId, TypeConfig, Vote, log_id};
 use crate::status::ElectionReason;
@@ -56,7 +56,7 @@ impl RunningMember {
             let progress = self.wire.peers.progress(server);
             if progress.by_peer().is_some() {
                 self.decide(instance, |core, raft, _| {
-                    core.on_progress(raft, server, progress, chance())
+                    core.on_progress(raft, server, progress, jitter())
                 });
             }
         }
@@ -156,7 +156,7 @@ impl RunningMember {
         };
         votes.increment();
         if response.vote_granted {
-            self.core.lock().timer.postpone(Instant::now(), chance());
+            self.core.lock().timer.postpone(Instant::now(), jitter());
         } else if response.vote.leader_id.term < request.term {
             // The candidate lacks entries, but this server must adopt its term. Otherwise `ovsdb-server` members could
             // wait for each other.

@@ -13,7 +13,7 @@ use super::foreign_members::ForeignMember;
 use super::health_issues::without_port;
 use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
-use super::{Events, OpenedStore, RunningMember, chance};
+use super::{Events, OpenedStore, RunningMember, jitter};
 use crate::file::ClusterFile;
 use crate::raft::error_text;
 use crate::wire::Body;
@@ -208,7 +208,7 @@ async fn handle_events(
             }
             () = tokio::time::sleep_until(deadline.into()) => {
                 member.note_progress(instance);
-                let action = member.decide(instance, |core, raft, now| core.on_deadline(raft, now, chance()));
+                let action = member.decide(instance, |core, raft, now| core.on_deadline(raft, now, jitter()));
                 member.on_timer(instance, action).await;
             }
             _ = ticks.tick() => {
@@ -261,11 +261,11 @@ async fn on_event(
         ConnectionEvent::Received {
             link,
             message,
-            held,
+            reservation,
         } => {
             let from = message.head.from;
             member.core.lock().on_message(from, Instant::now());
-            member.on_message(instance, link, message, held);
+            member.on_message(instance, link, message, reservation);
         }
         ConnectionEvent::Connected {
             link,
@@ -292,7 +292,7 @@ async fn on_event(
                 && !member.wire.peers.is_connected(server)
             {
                 member.decide(instance, |core, raft, now| {
-                    core.on_process_ended(raft, server, now, chance())
+                    core.on_process_ended(raft, server, now, jitter())
                 });
                 // That process's clients are already reconnecting to this server.
                 member.update_leadership(instance);
@@ -309,7 +309,7 @@ impl RunningMember {
         let ConnectionEvent::Received {
             link,
             message,
-            held,
+            reservation,
         } = event
         else {
             return self.on_link_event(&event);
@@ -319,7 +319,7 @@ impl RunningMember {
             Body::InstallSnapshotRequest(_) => self.wire.peers.close(link),
             Body::Extension(extension) if is_no_member(&extension) => {}
             Body::Extension(_) | Body::ExecuteCommandReply(_) => {
-                self.inbox.received(from, message.body, held)
+                self.inbox.received(from, message.body, reservation)
             }
             _ => {}
         }

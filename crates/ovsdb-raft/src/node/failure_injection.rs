@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::raft_instance::RaftInstance;
 use super::rpc::RpcClient;
-use super::{Node, RunningMember, chance};
+use super::{Node, RunningMember, jitter};
 use crate::failure_test::{self, FailureTest};
 
 /// Maximum time to wait for the send queues to become empty before a crash. The process then exits anyway.
@@ -70,7 +70,7 @@ impl Node {
             .core
             .lock()
             .timer
-            .set_delayed(delayed, Instant::now(), chance());
+            .set_delayed(delayed, Instant::now(), jitter());
         let Some(instance) = member.instance() else {
             return;
         };
@@ -78,7 +78,7 @@ impl Node {
         if wire.failing.take(FailureTest::ForceElection) && !instance.is_leader() {
             let member = member.clone();
             let action = member.decide(&instance, |core, raft, now| {
-                core.campaign(raft, now, chance())
+                core.campaign(raft, now, jitter())
             });
             tokio::spawn(async move { member.on_timer(&instance, action).await });
         }

@@ -59,8 +59,8 @@ impl RunningMember {
                 _ = retry.tick() => self.request_join(),
                 event = events.recv() => match event {
                     None => return Err(ExitReason::Stopped),
-                    Some(ConnectionEvent::Received { link, message, held }) => {
-                        if self.on_message_while_joining(store, link, message, held, &mut confirmed_by).await? {
+                    Some(ConnectionEvent::Received { link, message, reservation }) => {
+                        if self.on_message_while_joining(store, link, message, reservation, &mut confirmed_by).await? {
                             return Ok(());
                         }
                     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use openraft::async_runtime::WatchReceiver;
 
 use super::raft_instance::RaftInstance;
-use super::{Node, RunningMember, chance};
+use super::{Node, RunningMember, jitter};
 use crate::entry::{ServerId, Term};
 use crate::wire::transport::RECEIPT_INTERVAL;
 
@@ -143,7 +143,7 @@ impl RunningMember {
     /// The store may be in the next term already, with a vote for the successor that is still being synced. That election
     /// is left alone.
     async fn step_down(&self, instance: &RaftInstance, term: Term) {
-        self.core.lock().timer.postpone(Instant::now(), chance());
+        self.core.lock().timer.postpone(Instant::now(), jitter());
         instance.take_term(term.saturating_add(1)).await;
     }
 

@@ -19,7 +19,7 @@ use ovsdb_util::blocking::spawn_blocking_work;
 
 use super::core::install_queue::{InstallAction, ReceivedSnapshot};
 use super::raft_instance::RaftInstance;
-use super::{RunningMember, chance};
+use super::{RunningMember, jitter};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::ServerId;
 use crate::failure_test::FailureTest;
@@ -108,7 +108,7 @@ impl RunningMember {
             // The reply contains the later term, which makes the sender step down.
             return Ok(());
         }
-        self.core.lock().timer.heard(Instant::now(), chance());
+        self.core.lock().timer.heard(Instant::now(), jitter());
         let committed = instance.store.commit_index();
         if request.last_term > request.term {
             return Err("its last entry has a later term than its leader".to_owned());

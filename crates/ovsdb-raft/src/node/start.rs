@@ -18,7 +18,7 @@ use super::core::MemberCore;
 use super::node_status::Diagnostics;
 use super::replica_inbox::ReplicaInbox;
 use super::rpc::RpcClient;
-use super::{Counters, Events, Node, OpenedStore, RunningMember, chance, event_loop, members};
+use super::{Counters, Events, Node, OpenedStore, RunningMember, event_loop, jitter, members};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::Servers;
 use crate::file::{ClusterFile, Identity, LogStart};
@@ -174,7 +174,7 @@ impl Node {
                 identity.server_id,
                 timer,
                 Instant::now(),
-                chance(),
+                jitter(),
             )),
             identity,
             inbox: ReplicaInbox::start(replica.clone(), stop.clone()),

@@ -105,7 +105,12 @@ impl ClusteredDatabase {
     }
 
     /// Runs a conversion that another member has forwarded, and replies to that member.
-    pub(super) fn receive_conversion_request(&self, from: Uuid, data: Bytes, held: MessageMemory) {
+    pub(super) fn receive_conversion_request(
+        &self,
+        from: Uuid,
+        data: Bytes,
+        reservation: MessageMemory,
+    ) {
         let (Some(itself), Some(node)) = (self.itself.upgrade(), self.node.get()) else {
             return;
         };
@@ -118,7 +123,7 @@ impl ClusteredDatabase {
                     format!("ignoring malformed request forwarded by server {from}")
                 });
             };
-            drop((data, held));
+            drop((data, reservation));
             let mut core = itself.core();
             match core.conversions.for_member {
                 // A repeated request: the reply follows when the conversion ends.

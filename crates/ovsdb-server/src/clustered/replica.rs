@@ -82,13 +82,13 @@ impl Replica for ClusteredDatabase {
         self.post(Event::LeadershipChanged);
     }
 
-    fn received(&self, from: ServerId, message: ExtensionMessage, held: MessageMemory) {
+    fn received(&self, from: ServerId, message: ExtensionMessage, reservation: MessageMemory) {
         match &*message.kind {
-            TRANSACTIONS => self.receive_transactions(from, message.data, held),
+            TRANSACTIONS => self.receive_transactions(from, message.data, reservation),
             ANSWERS => block_if_large(message.data.len(), || {
                 self.receive_answers(from, &message.data)
             }),
-            CONVERT => self.receive_conversion_request(from, message.data, held),
+            CONVERT => self.receive_conversion_request(from, message.data, reservation),
             CONVERTED => self.receive_converted(&message.data),
             other => tracing::debug!(
                 db = &*self.name,

@@ -120,9 +120,12 @@ impl ClusteredDatabase {
     ///
     /// A request that an outage may have delayed is also rejected. Its client may have given up in the meantime, which
     /// only the follower can see.
-    pub(super) fn receive_transactions(&self, from: Uuid, data: Bytes, held: MessageMemory) {
+    pub(super) fn receive_transactions(&self, from: Uuid, data: Bytes, reservation: MessageMemory) {
         let is_queued = self.node.get().is_some_and(|it| !it.may_be_delayed(from))
-            && (self.queued_requests.try_send((from, data.clone(), held))).is_ok();
+            && (self
+                .queued_requests
+                .try_send((from, data.clone(), reservation)))
+            .is_ok();
         if !is_queued && let Some(request) = ForwardRequest::read(&data) {
             self.reject(from, &request);
         }
@@ -372,7 +375,7 @@ pub(super) async fn execute_all(
             next = requests.recv() => next,
             () = stop.cancelled() => None,
         };
-        let Some((from, data, _held)) = next else {
+        let Some((from, data, _reservation)) = next else {
             return;
         };
         #[cfg(feature = "testing")]

@@ -22,20 +22,20 @@ pub(super) struct Supervised {
 }
 
 impl Supervised {
-    /// Checks a new session against the policy. Returns `None` if the policy does not apply to it. `is_held` is whether
-    /// its remote is waiting for up-to-date rows, as on a joining member.
+    /// Checks a new session against the policy. Returns `None` if the policy does not apply to it. `is_paused` is
+    /// whether its remote is waiting for up-to-date rows, as on a joining member.
     pub(super) fn admit(
         service: &Service,
         session: SessionId,
-        is_held: bool,
+        is_paused: bool,
     ) -> Option<Supervised> {
         let peer = service.peer_of(session).flatten()?;
         // A starting member serves its snapshot before it applies the later entries in its file, so its rules may be
         // stale.
         let is_starting = service.is_starting();
-        // Skip the check while the remote is held. The policy records refusals, which would be spurious until the port
-        // has current rules and TLS settings.
-        let rules = service.policy_and_rules().filter(|_| !is_held);
+        // Skip the check while the remote is paused. The policy records refusals, which would be spurious until the
+        // port has current rules and TLS settings.
+        let rules = service.policy_and_rules().filter(|_| !is_paused);
         let is_provisional = is_starting || rules.is_none();
         let access = match rules {
             Some((policy, now)) => policy.admit(&now.version, &peer),
@@ -62,11 +62,11 @@ impl Session {
     /// Repeats the admission check for a client that connected before the rules were available. Returns false if its
     /// request must wait, or if it is denied, which ends the session.
     pub(super) fn confirm_admission(&mut self) -> bool {
-        if self.is_held() {
+        if self.is_paused() {
             return false;
         }
         // This is read first, so that the rules are at least as new as the release of the remote.
-        let is_too_early = self.is_early || self.remote.is_held();
+        let is_too_early = self.is_early || self.remote.is_paused();
         if let Some(client) = self.supervised.as_mut().filter(|it| it.is_provisional)
             && let Some((policy, now)) = self.service.policy_and_rules()
         {

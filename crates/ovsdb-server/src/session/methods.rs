@@ -117,9 +117,10 @@ impl Session {
             let details = format!("{method} request params must begin with <db-name>");
             return Err(Error::syntax(params, details));
         };
-        // Check admission again: another thread may have added the database since the request passed the hold check.
+        // Check admission again: another thread may have added the database since the request passed the `is_paused`
+        // check.
         let served = self.service.served(&name).filter(|it| it.is_offered());
-        let is_admitted = !self.remote.is_held() && !self.is_provisional();
+        let is_admitted = !self.remote.is_paused() && !self.is_provisional();
         let served = served.filter(|served| served.reserved || is_admitted);
         served.ok_or_else(|| {
             if self.service.is_announced(&name) || self.service.is_awaited(&name) {

@@ -187,7 +187,7 @@ pub(crate) async fn run(
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
 ) {
-    let supervised = Supervised::admit(&service, id, remote.is_held());
+    let supervised = Supervised::admit(&service, id, remote.is_paused());
     if supervised.as_ref().is_some_and(Supervised::is_denied) {
         service.counters.session_ends.count(SessionEnd::Server);
         return service.leave(id);
@@ -305,9 +305,9 @@ impl Session {
         }
         let more = loop {
             self.handle_mailbox(events)?;
-            let was_held = !self.can_handle_request();
+            let was_paused = !self.can_handle_request();
             if let Some(library) = self.opening.library()
-                && !was_held
+                && !was_paused
             {
                 Box::pin(self.hand_over_if_due(library)).await?;
             }
@@ -318,7 +318,7 @@ impl Session {
             // A request that had to wait, before or during this turn, may be able to continue now. Nothing else would
             // wake the session for it: its bytes are already read, and the events that it waited for are already
             // handled.
-            let is_incomplete = handled == 0 && !was_held && !self.stalled;
+            let is_incomplete = handled == 0 && !was_paused && !self.stalled;
             let is_exhausted = self.input.unhandled() == 0 || is_incomplete;
             if is_exhausted || !self.can_handle_request() {
                 break false;
@@ -381,13 +381,15 @@ impl Session {
 
     /// Returns whether the next request can be handled.
     fn can_handle_request(&self) -> bool {
-        self.wants_input() && (!self.stalled || self.transactions.all_answered()) && !self.is_held()
+        self.wants_input()
+            && (!self.stalled || self.transactions.all_answered())
+            && !self.is_paused()
     }
 
     /// Returns whether requests wait until the client is known to be admitted. A server without data still answers, so
     /// that other nodes learn what it waits for.
-    fn is_held(&self) -> bool {
-        self.remote.is_held() && self.service.has_data()
+    fn is_paused(&self) -> bool {
+        self.remote.is_paused() && self.service.has_data()
     }
 
     fn interest(&self) -> Option<Interest> {

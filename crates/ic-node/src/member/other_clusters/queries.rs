@@ -41,7 +41,7 @@ pub struct Survey {
     /// The nodes with members of other clusters. The new member does not connect to them.
     pub foreign: Vec<MembershipReply>,
     /// Whether another node belongs to the member's own cluster.
-    pub has_fellow: bool,
+    pub has_cluster_peer: bool,
     /// Whether such a node is connected to a quorum.
     pub has_leader: bool,
 }
@@ -67,7 +67,7 @@ impl ConflictContext {
             match reply {
                 Ok(Some(reply)) if reply.1.cluster != own => survey.foreign.push(reply),
                 Ok(Some((_, membership))) => {
-                    (survey.has_fellow, survey.has_leader) = (true, membership.connected);
+                    (survey.has_cluster_peer, survey.has_leader) = (true, membership.connected);
                     if membership.connected {
                         break;
                     }

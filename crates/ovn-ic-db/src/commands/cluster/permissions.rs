@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use anyhow::Result;
-use ic_client::GlobalIds;
+use ic_client::GlobalExternalIds;
 use ic_protocol::added_nodes::{self, AddedNodes};
 use ic_protocol::external_ids::IdChanges;
 use ic_schemas::IcDatabase;
@@ -16,7 +16,8 @@ const COMMAND: &str = "ovn-ic-db cluster";
 
 /// Returns whether this machine's member has a permission for the node. This needs no leader.
 pub async fn exists(local: &LocalMembers, database: IcDatabase, host: &str) -> Result<bool> {
-    let ids = GlobalIds::read_copy(&local.socket(database), database, local.limit()).await?;
+    let ids =
+        GlobalExternalIds::read_copy(&local.socket(database), database, local.limit()).await?;
     let nodes = AddedNodes::parse(ids.iter().map(|(k, v)| (&**k, &**v)));
     Ok(!removal(&nodes, host).is_empty())
 }
@@ -28,7 +29,8 @@ pub async fn grant(
     host: &str,
     addresses: &[IpAddr],
 ) -> Result<(bool, AddedNodes)> {
-    let mut ids = GlobalIds::read(&[local.socket(database)], database, local.limit()).await?;
+    let mut ids =
+        GlobalExternalIds::read(&[local.socket(database)], database, local.limit()).await?;
     let nodes = AddedNodes::parse(ids.pairs());
     let is_change = nodes.0.get(host).is_none_or(|it| it != addresses);
     if is_change {
@@ -40,8 +42,9 @@ pub async fn grant(
 
 /// Revokes the permission of the node with this name or address. Returns whether it had one.
 pub async fn revoke(local: &LocalMembers, database: IcDatabase, host: &str) -> Result<bool> {
-    let mut ids = GlobalIds::read(&[local.socket(database)], database, local.limit()).await?;
-    let decide = |ids: &GlobalIds| Ok(removal(&AddedNodes::parse(ids.pairs()), host));
+    let mut ids =
+        GlobalExternalIds::read(&[local.socket(database)], database, local.limit()).await?;
+    let decide = |ids: &GlobalExternalIds| Ok(removal(&AddedNodes::parse(ids.pairs()), host));
     Ok(!ids.change(COMMAND, decide).await?.is_empty())
 }
 

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context, anyhow, ensure};
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, user_name};
-use ic_client::{GlobalIds, exit};
+use ic_client::{GlobalExternalIds, exit};
 use ic_schemas::IcDatabase;
 use ic_terminal::paragraph;
 use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance};
@@ -96,7 +96,7 @@ async fn store(
     decide: impl Fn(&[&str]) -> anyhow::Result<(String, Option<String>)>,
 ) -> anyhow::Result<String> {
     let database = IcDatabase::Southbound;
-    let ids = GlobalIds::read(query.servers.of(database), database, query.limit).await;
+    let ids = GlobalExternalIds::read(query.servers.of(database), database, query.limit).await;
     let mut ids = ids.context("nothing was changed")?;
     let changes = ids.change("ovn-ic-db doctor", |ids| {
         let keys = ids.pairs().filter_map(|it| it.0.strip_prefix(KEY_PREFIX));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail};
-use ic_client::GlobalIds;
+use ic_client::GlobalExternalIds;
 use ic_client::view_query::ViewQuery;
 use ic_guard::mark::EMPTIED_KEY;
 use ic_guard::rules::Rules;
@@ -21,7 +21,7 @@ pub type StoredRules = BTreeMap<String, String>;
 
 /// One database's copy of the rules, with the connection that it was read on.
 pub struct RulesCopy {
-    pub ids: GlobalIds,
+    pub ids: GlobalExternalIds,
     pub access: AccessReport,
     pub rules: Rules,
     /// The registered zones. Empty for the northbound database.
@@ -33,7 +33,8 @@ pub struct RulesCopy {
 impl RulesCopy {
     /// Reads the rules from a server that has a leader.
     pub async fn read(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<RulesCopy> {
-        let mut ids = GlobalIds::read(query.servers.of(database), database, query.limit).await?;
+        let mut ids =
+            GlobalExternalIds::read(query.servers.of(database), database, query.limit).await?;
         let server = &mut ids.server;
         let access = server.guard_access(query.limit).await?;
         let access = access.with_context(|| format!("{}: {}", server.remote, super::NO_GUARD))?;
@@ -117,7 +118,7 @@ pub async fn change(
     southbound: &mut RulesCopy,
     mut edit: impl FnMut(&RulesCopy) -> anyhow::Result<StoredRules>,
 ) -> anyhow::Result<StoredChange> {
-    for _ in 0..GlobalIds::MAX_ATTEMPTS {
+    for _ in 0..GlobalExternalIds::MAX_ATTEMPTS {
         let old = southbound.rules.clone();
         let new = Rules::parse(edit(southbound).context("not changed")?);
         if southbound.write(&new).await? {
@@ -146,7 +147,7 @@ async fn copy_to_northbound(
     southbound: &mut RulesCopy,
     written: &Rules,
 ) -> anyhow::Result<Rules> {
-    for _ in 0..GlobalIds::MAX_ATTEMPTS {
+    for _ in 0..GlobalExternalIds::MAX_ATTEMPTS {
         let mut northbound = RulesCopy::read(query, IcDatabase::Northbound).await?;
         // Read in this order, the rules of a concurrent command are either copied here or make this write fail. The
         // southbound connection is closed if the change has cut off this command.

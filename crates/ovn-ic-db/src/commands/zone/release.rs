@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
-use ic_client::{GlobalIds, LeaderRequirement, exit};
+use ic_client::{GlobalExternalIds, LeaderRequirement, exit};
 use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ic_view::view::View;
@@ -68,17 +68,18 @@ async fn release(
         preview.confirm(!flags.yes)?;
     }
     // A connection from before the question may have missed an inactivity probe.
-    let ids = GlobalIds::read(query.servers.of(DATABASE), DATABASE, query.limit).await;
+    let ids = GlobalExternalIds::read(query.servers.of(DATABASE), DATABASE, query.limit).await;
     let mut ids = ids.context("nothing was changed")?;
-    let removal = |_: &GlobalIds| Ok([(empty_mark::KEY.to_owned(), None)].into());
+    let removal = |_: &GlobalExternalIds| Ok([(empty_mark::KEY.to_owned(), None)].into());
     ids.change("ovn-ic-db zone release", removal).await?;
     record(&query.servers, "released the zones of an earlier database").await;
     Ok(true)
 }
 
-/// Reads a copy, because `GlobalIds::read` sends an operation that a read-only remote rejects, and a dry run must work there.
+/// Reads a copy, because `GlobalExternalIds::read` sends an operation that a read-only remote rejects, and a dry run
+/// must work there.
 async fn is_marked(query: &ViewQuery) -> anyhow::Result<bool> {
     let server = query.connect(DATABASE, LeaderRequirement::Leader).await?;
-    let ids = GlobalIds::read_copy(&server.remote, DATABASE, query.limit).await?;
+    let ids = GlobalExternalIds::read_copy(&server.remote, DATABASE, query.limit).await?;
     Ok(ids.contains_key(empty_mark::KEY))
 }

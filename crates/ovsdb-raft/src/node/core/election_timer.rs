@@ -51,8 +51,8 @@ pub(in crate::node) struct ElectionTimer {
 }
 
 impl ElectionTimer {
-    /// Starts an election timer. Here and below, `chance` is a random number from 0 to 1.
-    pub(in crate::node) fn new(timer: Duration, now: Instant, chance: f64) -> ElectionTimer {
+    /// Starts an election timer. Here and below, `jitter` is a random number from 0 to 1.
+    pub(in crate::node) fn new(timer: Duration, now: Instant, jitter: f64) -> ElectionTimer {
         ElectionTimer {
             timer,
             observed: None,
@@ -60,7 +60,7 @@ impl ElectionTimer {
             leader_gone: true,
             last_quorum: None,
             delayed: false,
-            deadline: now + timer + jitter(timer, chance),
+            deadline: now + timer + random_delay(timer, jitter),
             last_vote: None,
             failed_elections: 0,
         }
@@ -84,18 +84,18 @@ impl ElectionTimer {
     }
 
     /// Postpones the election because a message from the leader has arrived.
-    pub(in crate::node) fn heard(&mut self, now: Instant, chance: f64) {
+    pub(in crate::node) fn heard(&mut self, now: Instant, jitter: f64) {
         self.last_heard = now;
         self.leader_gone = false;
         self.quorum_confirmed(now);
-        self.deadline = now + self.leader_timer() + jitter(self.timer, chance) + self.delay();
+        self.deadline = now + self.leader_timer() + random_delay(self.timer, jitter) + self.delay();
     }
 
     /// Postpones the election because a large message from the leader has made progress. Progress shows that the sender
     /// is running, but not that it is still the leader, so it is ignored once the leader is gone.
-    pub(in crate::node) fn progressed(&mut self, at: Instant, chance: f64) {
+    pub(in crate::node) fn progressed(&mut self, at: Instant, jitter: f64) {
         if !self.leader_gone && at > self.last_heard {
-            self.heard(at, chance);
+            self.heard(at, jitter);
         }
     }
 
@@ -107,7 +107,7 @@ impl ElectionTimer {
 
     /// Postpones the election because of an append request from the leader. `heartbeat` is whether the request is only
     /// a heartbeat, or `None` if the leader is not an `ovsdb-server`.
-    pub(in crate::node) fn appended(&mut self, now: Instant, heartbeat: Option<bool>, chance: f64) {
+    pub(in crate::node) fn appended(&mut self, now: Instant, heartbeat: Option<bool>, jitter: f64) {
         match heartbeat {
             None => self.observed = None,
             Some(is_heartbeat) => {
@@ -115,14 +115,14 @@ impl ElectionTimer {
                 observed.received(now, is_heartbeat);
             }
         }
-        self.heard(now, chance);
+        self.heard(now, jitter);
     }
 
     /// Sets whether the member waits for one extra election timer before each election. For tests.
-    pub(in crate::node) fn set_delayed(&mut self, delayed: bool, now: Instant, chance: f64) {
+    pub(in crate::node) fn set_delayed(&mut self, delayed: bool, now: Instant, jitter: f64) {
         self.delayed = delayed;
         if delayed {
-            self.deadline = now + self.timer + jitter(self.timer, chance) + self.delay();
+            self.deadline = now + self.timer + random_delay(self.timer, jitter) + self.delay();
         }
     }
 
@@ -137,10 +137,10 @@ impl ElectionTimer {
 
     /// Brings the election forward because the leader's process has exited. `rank` is the number of remaining members
     /// that campaign before this one. Does nothing if there is no leader.
-    pub(in crate::node) fn leader_disconnected(&mut self, now: Instant, rank: u32, chance: f64) {
+    pub(in crate::node) fn leader_disconnected(&mut self, now: Instant, rank: u32, jitter: f64) {
         if !self.leader_gone {
             self.leader_gone = true;
-            let wait = RANK_DELAY * rank + (RANK_DELAY / 2).mul_f64(chance) + self.delay();
+            let wait = RANK_DELAY * rank + (RANK_DELAY / 2).mul_f64(jitter) + self.delay();
             self.deadline = self.deadline.min(now + wait);
         }
     }
@@ -151,8 +151,8 @@ impl ElectionTimer {
     }
 
     /// Schedules a retry, in case the pre-vote that starts now fails.
-    pub(in crate::node) fn campaign_started(&mut self, now: Instant, chance: f64) {
-        let wait = retry_wait(self.timer.min(MAX_PRE_VOTE_TIMER), chance);
+    pub(in crate::node) fn campaign_started(&mut self, now: Instant, jitter: f64) {
+        let wait = retry_wait(self.timer.min(MAX_PRE_VOTE_TIMER), jitter);
         self.deadline = now + wait.max(RANK_DELAY * 2);
     }
 
@@ -178,7 +178,7 @@ impl ElectionTimer {
     /// A new election would invalidate the votes that are still being synced. The other members' disks are probably as
     /// slow as this one. In case they are slower, the wait doubles with each failed election, up to the time that the
     /// slowest tolerated disk needs.
-    pub(in crate::node) fn voted(&mut self, vote: VoteSave, chance: f64) {
+    pub(in crate::node) fn voted(&mut self, vote: VoteSave, jitter: f64) {
         let has_ended = self.last_quorum.is_some_and(|at| at >= vote.ended);
         if self.last_vote.replace(vote) == Some(vote) || has_ended {
             return;
@@ -186,14 +186,14 @@ impl ElectionTimer {
         let backoff = (self.timer / 8).saturating_mul(1 << self.failed_elections.min(16));
         let syncs = backoff.max(vote.duration * SYNCS_PER_VOTE);
         let syncs = syncs.min(MAX_SLOW_SYNC * SYNCS_PER_VOTE);
-        let wait = retry_wait(self.timer, chance).max(syncs.mul_f64(1.0 + chance / 2.0));
+        let wait = retry_wait(self.timer, jitter).max(syncs.mul_f64(1.0 + jitter / 2.0));
         self.deadline = self.deadline.max(vote.ended + wait);
         self.failed_elections = self.failed_elections.saturating_add(1);
     }
 
     /// Postpones the election to give another server time to win its own.
-    pub(in crate::node) fn postpone(&mut self, now: Instant, chance: f64) {
-        let wait = self.timer / 2 + (self.timer / 2).mul_f64(chance);
+    pub(in crate::node) fn postpone(&mut self, now: Instant, jitter: f64) {
+        let wait = self.timer / 2 + (self.timer / 2).mul_f64(jitter);
         self.deadline = self.deadline.max(now + wait);
     }
 
@@ -264,12 +264,12 @@ pub(super) fn quorum_timeout(timer: Duration) -> Duration {
     timer + timer.min(ELECTION_TIME)
 }
 
-fn retry_wait(timer: Duration, chance: f64) -> Duration {
-    timer / 4 + (timer / 2).mul_f64(chance)
+fn retry_wait(timer: Duration, jitter: f64) -> Duration {
+    timer / 4 + (timer / 2).mul_f64(jitter)
 }
 
-fn jitter(timer: Duration, chance: f64) -> Duration {
-    MAX_JITTER.mul_f64(timer.as_secs_f64().min(1.0) * chance)
+fn random_delay(timer: Duration, jitter: f64) -> Duration {
+    MAX_JITTER.mul_f64(timer.as_secs_f64().min(1.0) * jitter)
 }
 
 #[cfg(test)]

@@ -66,16 +66,16 @@ impl MemberCore {
     }
 
     /// Decides what is due now. The deadline may have moved since the caller has read it.
-    pub fn on_deadline(&mut self, raft: &RaftState, now: Instant, chance: f64) -> TimerAction {
+    pub fn on_deadline(&mut self, raft: &RaftState, now: Instant, jitter: f64) -> TimerAction {
         if let Some(vote) = raft.last_vote {
-            self.timer.voted(vote, chance);
+            self.timer.voted(vote, jitter);
         }
         if now < self.deadline(raft.is_leader) {
             TimerAction::Wait
         } else if raft.is_leader {
             self.next_heartbeat = now + self.timer.timer() / HEARTBEATS_PER_TIMER;
             // If this server steps down, it must leave the next leader time to win its election.
-            self.timer.postpone(now, chance);
+            self.timer.postpone(now, jitter);
             TimerAction::SendHeartbeat
         } else if raft.is_saving_vote {
             self.timer.wait_for_disk(now);
@@ -84,13 +84,13 @@ impl MemberCore {
             self.timer.listen(now);
             TimerAction::Wait
         } else {
-            self.campaign(raft, now, chance)
+            self.campaign(raft, now, jitter)
         }
     }
 
     /// Starts an election, unless this server is not a member or has lost its log.
-    pub fn campaign(&mut self, raft: &RaftState, now: Instant, chance: f64) -> TimerAction {
-        self.timer.campaign_started(now, chance);
+    pub fn campaign(&mut self, raft: &RaftState, now: Instant, jitter: f64) -> TimerAction {
+        self.timer.campaign_started(now, jitter);
         if !raft.members.contains_key(&self.own_id) || self.has_lost_log {
             return TimerAction::Wait;
         }
@@ -115,10 +115,10 @@ impl MemberCore {
         raft: &RaftState,
         server: ServerId,
         now: Instant,
-        chance: f64,
+        jitter: f64,
     ) {
         if raft.leader == Some(server) {
-            self.timer.leader_disconnected(now, self.rank(raft), chance);
+            self.timer.leader_disconnected(now, self.rank(raft), jitter);
         }
     }
 

@@ -1,7 +1,7 @@
 //! A member's decision logic: a state machine without I/O, locks or a clock.
 //!
 //! Each method of [`MemberCore`] reports an event and returns what the caller has to do. The caller passes the state of
-//! openraft, the time, and a random number from 0 to 1 (`chance`). `testdata/core` shows the rules as scripts.
+//! openraft, the time, and a random number from 0 to 1 (`jitter`). `testdata/core` shows the rules as scripts.
 //!
 //! | Question | File |
 //! |---|---|
@@ -108,11 +108,11 @@ impl MemberCore {
         own_id: ServerId,
         election_timer: Duration,
         now: Instant,
-        chance: f64,
+        jitter: f64,
     ) -> MemberCore {
         MemberCore {
             own_id,
-            timer: ElectionTimer::new(election_timer, now, chance),
+            timer: ElectionTimer::new(election_timer, now, jitter),
             next_heartbeat: now,
             election: None,
             pre_vote_since: None,
@@ -182,7 +182,7 @@ impl MemberCore {
         raft: &RaftState,
         server: ServerId,
         progress: Progress,
-        chance: f64,
+        jitter: f64,
     ) {
         if let Some(at) = progress.by_peer() {
             self.last_seen.heard(server, at);
@@ -193,7 +193,7 @@ impl MemberCore {
         // Receipts from the leader do not count as heartbeats. Its heartbeats are not delayed by the messages that it
         // receives, and a leader whose file has failed keeps receiving and rejecting forwarded transactions forever.
         if let Some(at) = progress.received.filter(|_| raft.leader == Some(server)) {
-            self.timer.progressed(at, chance);
+            self.timer.progressed(at, jitter);
         }
     }
 

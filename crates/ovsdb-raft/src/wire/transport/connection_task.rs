@@ -179,7 +179,10 @@ impl ConnectionTask {
     /// Handles a message. `is_last` is whether nothing was received after it.
     async fn handle(&self, received: ReceivedMessage, is_last: bool) -> Result<(), CloseReason> {
         use ovsdb::jsonrpc::Message as Rpc;
-        let ReceivedMessage { document, held } = received;
+        let ReceivedMessage {
+            document,
+            reservation,
+        } = received;
         let text = document.text();
         let invalid =
             |error: String| CloseReason::Refused(PeerRejection::InvalidMessage(error).into());
@@ -195,7 +198,7 @@ impl ConnectionTask {
                     invalid(format!("{}: {error}", method.escape_debug()))
                 })?;
                 let Some(client) = hand_over::client_in(&message) else {
-                    return self.accept(message, held).await;
+                    return self.accept(message, reservation).await;
                 };
                 let is_alone = is_last && !self.identified.load(Ordering::Relaxed);
                 let voucher =
@@ -226,7 +229,11 @@ impl ConnectionTask {
     }
 
     /// Checks the sender of a message and delivers the message.
-    async fn accept(&self, message: Message, held: MessageMemory) -> Result<(), CloseReason> {
+    async fn accept(
+        &self,
+        message: Message,
+        reservation: MessageMemory,
+    ) -> Result<(), CloseReason> {
         // Check again, because the admission rules may have changed since the connection was opened.
         if matches!(message.body, Body::AddServerRequest(_))
             && !self.shared.admits(self.peer.as_ref(), false)
@@ -267,7 +274,7 @@ impl ConnectionTask {
         let event = ConnectionEvent::Received {
             link: self.id,
             message,
-            held,
+            reservation,
         };
         if self.shared.send_event(event).await {
             Ok(())

@@ -31,7 +31,7 @@ pub enum ConnectionEvent {
         link: ConnectionId,
         message: Message,
         /// The message's share of the memory budget. Keep it for as long as the message.
-        held: MessageMemory,
+        reservation: MessageMemory,
     },
     /// A connection was closed, and the messages that were queued or in flight on it are lost. When the peer's process
     /// ends, this event arrives immediately for all its connections.

@@ -29,7 +29,7 @@ pub(super) struct ReadLimits<'a> {
 
 pub(super) struct ReceivedMessage {
     pub(super) document: Document<Bytes>,
-    pub(super) held: MessageMemory,
+    pub(super) reservation: MessageMemory,
 }
 
 impl MessageReader {
@@ -66,18 +66,21 @@ impl MessageReader {
         if end.is_none() {
             return Ok(None);
         }
-        let mut held = MessageMemory::default();
-        let reservation = self.reservation.take();
+        let mut reservation = MessageMemory::default();
+        let partial = self.reservation.take();
         if length >= Framer::MIN_ZERO_COPY_BYTES {
-            let mut reservation = reservation.unwrap_or_else(|| limits.budget.reservation());
+            let mut complete = partial.unwrap_or_else(|| limits.budget.reservation());
             // The index is freed soon, but the parsed message takes about as much memory.
-            if !reservation.resize(memory) {
+            if !complete.resize(memory) {
                 return Err(over_limit());
             }
-            held = MessageMemory::new(reservation);
+            reservation = MessageMemory::new(complete);
         }
         let document = self.framer.take().map_err(invalid)?;
-        Ok(document.map(|document| ReceivedMessage { document, held }))
+        Ok(document.map(|document| ReceivedMessage {
+            document,
+            reservation,
+        }))
     }
 
     /// Changes the reservation for the incomplete message to `bytes_needed`. Returns false if that exceeds the budget.

@@ -118,8 +118,8 @@ struct State {
     /// The `pssl:` remotes of all ports.
     tls_remotes: Vec<MatchingRemote>,
     contexts: BTreeMap<ClientEndpoint, Arc<RemoteContext>>,
-    /// Whether sessions are held because the rows that decide their admission are not known yet.
-    is_held: bool,
+    /// Whether sessions are paused because the rows that decide their admission are not known yet.
+    is_paused: bool,
     /// `None` unless the port follows the rows.
     by_rows: Option<(RowAdmission, Arc<Admission>)>,
     /// Why the keys named in the rows could not be loaded. `None` if they were loaded, or if the rows name none.
@@ -177,7 +177,7 @@ impl ServedPort {
                 .iter()
                 .any(|own| *own == ip || own.is_unspecified() && covers(*own, ip));
         let state = self.state.lock();
-        let may_have_tls = self.tls || state.by_rows.is_some() || state.is_held;
+        let may_have_tls = self.tls || state.by_rows.is_some() || state.is_paused;
         match address.port() == self.port && here {
             false => Claim::Other,
             true if tls && !may_have_tls => Claim::NeedsTls,
@@ -189,11 +189,11 @@ impl ServedPort {
         self.port
     }
 
-    /// Holds the port's sessions, or releases them. While they are held and the service has data, no request is
+    /// Pauses or resumes the port's sessions. While they are paused and the service has data, no request is
     /// handled.
-    pub fn set_held(&self, is_held: bool, service: &Service) {
+    pub fn set_paused(&self, is_paused: bool, service: &Service) {
         let mut state = self.state.lock();
-        state.is_held = is_held;
+        state.is_paused = is_paused;
         self.update_sessions(&state, service);
     }
 
@@ -265,10 +265,10 @@ impl ServedPort {
             let has_other_options = *before != options;
             // The options come first, so that a released session does not use the old ones.
             context.set_options(options);
-            let has_other_hold = context.set_held(state.is_held || !is_admitted);
+            let has_pause_changed = context.set_paused(state.is_paused || !is_admitted);
             if must_end {
                 service.disconnect(context);
-            } else if has_other_options || has_other_hold {
+            } else if has_other_options || has_pause_changed {
                 service.options_changed(context);
             }
         }
@@ -318,7 +318,7 @@ impl RemoteLookup for ServedPort {
             let name = format!("{method}:{}", self.port);
             let context = RemoteContext::new(&name, self.options(&state, endpoint));
             // The rules may have changed since the connection was accepted.
-            context.set_held(state.is_held || !state.admits(endpoint));
+            context.set_paused(state.is_paused || !state.admits(endpoint));
             state.contexts.insert(endpoint, Arc::clone(&context));
             context
         });

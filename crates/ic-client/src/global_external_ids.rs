@@ -16,7 +16,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const UNCHANGED: &str = "nothing was changed";
 
 /// The column as it was last read, and the connection that it was read on.
-pub struct GlobalIds {
+pub struct GlobalExternalIds {
     pub server: ServerConnection,
     remotes: Vec<Address>,
     database: IcDatabase,
@@ -25,7 +25,7 @@ pub struct GlobalIds {
     seen: Option<ExternalIds>,
 }
 
-impl GlobalIds {
+impl GlobalExternalIds {
     /// Maximum number of writes that a command attempts.
     pub const MAX_ATTEMPTS: u32 = 30;
 
@@ -33,7 +33,7 @@ impl GlobalIds {
     pub async fn read(remotes: &[Address], database: IcDatabase, limit: Duration) -> Result<Self> {
         let name = database.database();
         let server = ServerConnection::find(remotes, name, LeaderRequirement::Leader, limit);
-        let mut ids = GlobalIds {
+        let mut ids = GlobalExternalIds {
             server: server.await?,
             remotes: remotes.to_vec(),
             database,
@@ -74,7 +74,7 @@ impl GlobalIds {
     pub async fn change(
         &mut self,
         command: &str,
-        decide: impl Fn(&GlobalIds) -> Result<IdChanges>,
+        decide: impl Fn(&GlobalExternalIds) -> Result<IdChanges>,
     ) -> Result<IdChanges> {
         for _ in 0..Self::MAX_ATTEMPTS {
             let changes = decide(self)?;
@@ -112,7 +112,7 @@ impl GlobalIds {
             }
             Ok(TransactionOutcome::Rejected(why)) => bail!("{UNCHANGED}: {remote}: {why}"),
             Err(CallError::Io(_) | CallError::Closed) => {
-                let again = GlobalIds::read(&self.remotes, self.database, self.limit).await;
+                let again = GlobalExternalIds::read(&self.remotes, self.database, self.limit).await;
                 *self = again.context(unknown)?;
                 // Without changes, the column cannot show whether `extra` was applied.
                 Ok(!changes.is_empty() && changes.iter().all(|(k, v)| self.get(k) == v.as_ref()))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use ic_files::empty_mark;
-use ic_observer::hold::{MAX_HELD_HOSTS, UnfilledDatabase};
+use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS};
 use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
 use ic_view::view::Timestamp;
@@ -18,7 +18,7 @@ pub(super) const MAX_TRANSACTIONS: usize = 2_048;
 
 /// The state for one mark.
 #[derive(Default)]
-pub(super) struct Unfilled {
+pub(super) struct HoldState {
     /// The database's own history is not enough: it holds at most 100 commits, and is reset by a conversion, by a
     /// member's snapshot, and when a single node becomes a cluster.
     pub(super) known: KnownTransactions,
@@ -33,11 +33,11 @@ pub(super) fn short_id(id: Uuid) -> u64 {
     id.as_u64_pair().1
 }
 
-impl Unfilled {
-    pub(super) fn new(known: KnownTransactions) -> Unfilled {
-        Unfilled {
+impl HoldState {
+    pub(super) fn new(known: KnownTransactions) -> HoldState {
+        HoldState {
             known,
-            ..Unfilled::default()
+            ..HoldState::default()
         }
     }
 
@@ -87,12 +87,12 @@ impl Unfilled {
     }
 
     /// Returns what the observer needs to know.
-    pub(super) fn report(&mut self, now: Timestamp, version: &Version) -> UnfilledDatabase {
+    pub(super) fn report(&mut self, now: Timestamp, version: &Version) -> HoldReport {
         // Release hosts that were held only because this member lagged and did not know their transaction yet.
         let is_own = |id| self.known.ids.contains(&id);
         (self.held).retain(|_, it| !it.transaction.is_some_and(is_own) && !it.is_expired(now));
         self.follow_switches(now, version);
-        UnfilledDatabase {
+        HoldReport {
             held: self.held.values().cloned().collect(),
             last_addition: self.last_addition,
         }
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn only_switches_of_clients_count_as_additions() {
-        let (mut unfilled, mut version) = (Unfilled::default(), empty());
+        let (mut state, mut version) = (HoldState::default(), empty());
         let [blue, red] = [1, 2].map(Uuid::from_u128);
         for (now, uuid, row, expected) in [
             (1, generated_uuid("ts"), json!({"name": "ts"}), None),
@@ -155,7 +155,7 @@ mod tests {
             let record = Document::parse(record.to_string()).expect("JSON");
             let replayed = replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4);
             version = replayed.expect("a record").0;
-            assert_eq!(unfilled.report(now, &version).last_addition, expected);
+            assert_eq!(state.report(now, &version).last_addition, expected);
         }
     }
 
@@ -165,24 +165,24 @@ mod tests {
             mark: mark.to_owned(),
             ids: ids.to_vec(),
         };
-        let mut unfilled = Unfilled::new(known("a", &[3, 4]));
-        unfilled.learn_from(&known("b", &[9]));
-        unfilled.learn_from(&known("a", &[1, 2, 3]));
-        assert_eq!(unfilled.known.ids, [1, 2, 3, 4]);
-        unfilled.learn_from(&known("a", &Vec::from_iter(10..10_000)));
-        assert_eq!(unfilled.known.ids.len(), MAX_TRANSACTIONS);
-        assert!(unfilled.has_had(1) && unfilled.has_had(9_999));
+        let mut state = HoldState::new(known("a", &[3, 4]));
+        state.learn_from(&known("b", &[9]));
+        state.learn_from(&known("a", &[1, 2, 3]));
+        assert_eq!(state.known.ids, [1, 2, 3, 4]);
+        state.learn_from(&known("a", &Vec::from_iter(10..10_000)));
+        assert_eq!(state.known.ids.len(), MAX_TRANSACTIONS);
+        assert!(state.has_had(1) && state.has_had(9_999));
     }
 
     #[test]
     fn host_is_no_longer_held_when_its_transaction_arrives() {
-        let (mut unfilled, id) = (Unfilled::default(), Uuid::from_u128(7));
-        unfilled.hold(HeldHost {
+        let (mut state, id) = (HoldState::default(), Uuid::from_u128(7));
+        state.hold(HeldHost {
             transaction: Some(short_id(id)),
             ..HeldHost::default()
         });
-        assert_eq!(unfilled.report(1, &empty()).held.len(), 1);
-        unfilled.learn(&History::default(), id);
-        assert_eq!(unfilled.report(2, &empty()).held, []);
+        assert_eq!(state.report(1, &empty()).held.len(), 1);
+        state.learn(&History::default(), id);
+        assert_eq!(state.report(2, &empty()).held, []);
     }
 }

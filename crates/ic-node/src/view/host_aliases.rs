@@ -7,11 +7,11 @@ use ovsdb_net::names;
 
 /// The known hosts. The first spelling of a node is the one that is shown.
 #[derive(Debug, Default)]
-pub struct Spellings(pub Vec<Host>);
+pub struct HostAliases(pub Vec<Host>);
 
-impl Spellings {
+impl HostAliases {
     /// Returns the canonical spelling of a host.
-    pub fn of(&self, text: &str) -> String {
+    pub fn canonical(&self, text: &str) -> String {
         let first = |host: Host| self.0.iter().find(|it| names::is_same_host(it, &host));
         let first = Host::parse(text).and_then(first);
         first.map_or_else(|| text.to_owned(), Host::to_string)
@@ -34,7 +34,7 @@ impl Spellings {
             .iter_mut()
             .filter_map(|it| it.waiting.as_mut());
         for host in waits.flat_map(|wait| &mut wait.unreachable) {
-            *host = self.of(host);
+            *host = self.canonical(host);
         }
         let clusters = report
             .databases
@@ -45,7 +45,7 @@ impl Spellings {
             members.chain(&mut raft.leader)
         });
         for host in members.chain(&mut report.nodes) {
-            *host = self.of(host);
+            *host = self.canonical(host);
         }
     }
 }

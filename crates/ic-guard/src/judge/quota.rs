@@ -172,7 +172,7 @@ impl ZoneRoutes {
 
     /// Applies the quota to a transaction that replaces the routes `removed` with `added`. Returns whether each added
     /// route is published, followed by the waiting routes that are published now. The time is proportional to these.
-    pub(super) fn place(
+    pub(super) fn apply_quota(
         &self,
         rules: &Rules,
         zone: &str,
