@@ -12,7 +12,7 @@ export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
 .PHONY: run demo build release image dist clean help check test doctests soak soak-round lint advisories packages current-ovn base-images test-runner \
-	simulate catalogue days endurance upgrade-test package-test kubernetes-test arm64-test from-nothing-test \
+	simulate catalogue chaos days endurance upgrade-test package-test kubernetes-test arm64-test from-nothing-test \
 	fuzz bench faults world instructions
 
 ## Build and run
@@ -96,15 +96,15 @@ SOAK_SEED ?= $(TARGET)/soak-seed
 # Runs all of tests/soak and an hour of steady load, and then rounds with new seeds.
 soak: kubernetes-test upgrade-test package-test arm64-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
 	$(SETUP)/install-packages.sh docker-registry
-	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|catalogue|days)::/))
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|catalogue|chaos)::/))
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
-	$(MAKE) days
-	$(MAKE) days DAYS_OVN=26.03 DAYS_SETUPS=10
+	$(MAKE) chaos
+	$(MAKE) chaos DAYS_OVN=26.03 DAYS_SETUPS=10
 	MAKE="$(MAKE)" tests/soak/rounds.sh $(SOAK_SECONDS) $(SOAK_SEED)
 
 # From the seed FROM on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults in a cluster
-# with writers and monitors, a large snapshot, pairs of the catalogue, and ten days in operation.
+# with writers and monitors, a large snapshot, pairs of the catalogue, and ten runs of the chaos test.
 soak-round: packages test-runner release
 	$(WITH_RELEASE_BUILD) DIFFERENTIAL_SEED=$(FROM) DIFFERENTIAL_SCHEMAS=100 DIFFERENTIAL_STEPS=60000 \
 		$(call system_tests,ovn::differential::) --no-capture
@@ -113,7 +113,7 @@ soak-round: packages test-runner release
 		$(call system_tests,\w+::cluster::random_faults::) --no-capture
 	$(WITH_RELEASE_BUILD) CLUSTER_SNAPSHOT_MB=400 $(call system_tests,\w+::cluster::snapshot::) --no-capture
 	CATALOGUE_ONLY=pairs CATALOGUE_SEED=$(FROM) $(MAKE) catalogue
-	$(MAKE) days DAYS_SEED=$(FROM) DAYS_SETUPS=10
+	$(MAKE) chaos DAYS_SEED=$(FROM) DAYS_SETUPS=10
 
 # Naming the examples gives the documentation the features of clippy's line, so that no dependency is compiled twice.
 lint: $(MACHETE) $(DENY) ## format, unused dependencies, licences, clippy and rustdoc
@@ -158,8 +158,10 @@ endif
 catalogue: packages current-ovn test-runner release ## mistakes and unusual set-ups with real packets, against doctor and trace
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::catalogue::) --no-capture
 
-days: packages current-ovn test-runner release ## random set-ups, faults and tasks under real zones (DAYS_SEED, DAYS_SETUPS, DAYS_STEPS, DAYS_OVN, DAYS_JOBS)
-	$(WITH_RELEASE_BUILD) $(call system_tests,soak::days::) --no-capture
+chaos: packages current-ovn test-runner release ## random set-ups, faults and tasks under real zones (DAYS_SEED, DAYS_SETUPS, DAYS_STEPS, DAYS_OVN, DAYS_JOBS)
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::chaos::) --no-capture
+
+days: chaos
 
 ENDURANCE_SECONDS ?= 3600
 
@@ -199,10 +201,10 @@ package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) 
 		archive=$$($(EARLIER_SOURCE)/packaging/make-archive.sh $(EARLIER_OVN_IC_DB) "$(abspath $(EARLIER_SOURCE))") && \
 		EARLIER_PACKAGE="$$package" EARLIER_ARCHIVE="$$archive" $(call system_tests,soak::(package|archive)::)
 
-# A part of the names of the stories to run.
+# A part of the names of the scenarios to run.
 STORIES ?=
 
-# Each story starts a control plane of its own.
+# Each scenario starts a control plane of its own.
 kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Helm chart on a real control plane, whose programs are in PATH; as root (STORIES)
 	$(WITH_EARLIER) EARLIER_CHART="$(abspath $(EARLIER_SOURCE))/packaging/chart" \
 		$(call system_tests,soak::kubernetes::) --test-threads 1 $(STORIES)
@@ -235,7 +237,7 @@ BENCH_FLAGS ?=
 
 bench: packages release ## throughput, latency and memory, compared with ovsdb-server (REFERENCE, BENCH_FLAGS)
 	$(CARGO) run --release -p ovn-ic-db-bench -- --reference $(REFERENCE) $(BENCH_FLAGS)
-	$(CARGO) run --release -p ovn-ic-db-bench --bin look-figures
+	$(CARGO) run --release -p ovn-ic-db-bench --bin status-bench
 	$(CARGO) bench -p ic-observer --bench thousand_zones
 
 FAULT_ROUNDS ?= 10

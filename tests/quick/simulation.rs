@@ -1,4 +1,4 @@
-//! Plays a fixed set of stories, and the stories that exposed earlier bugs.
+//! Plays a fixed set of scenarios, and the scenarios that exposed earlier bugs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,14 +7,15 @@ use std::path::Path;
 use ovsdb_simulation::legacy::PreVotes;
 use ovsdb_simulation::mixtures::{MIXTURES, Mixture};
 use ovsdb_simulation::run::play;
+use ovsdb_simulation::scenario::{Action, LastingPartition, Scenario, Step};
 use ovsdb_simulation::seeds::{describe, play_seeds};
-use ovsdb_simulation::story::{Action, LastingPartition, Step, Story};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
 
 /// Number of seeds for most mixtures. `make simulate` plays others.
 const SEEDS: u64 = 30;
-/// The duration of the stories, in milliseconds. Later steps are removed, unless fewer than [`MIN_STEPS`] would remain.
+/// The duration of the scenarios, in milliseconds. Later steps are removed, unless fewer than [`MIN_STEPS`] would
+/// remain.
 const LENGTH: u64 = 6_000;
 const MIN_STEPS: usize = 60;
 
@@ -117,8 +118,8 @@ fn second_cluster_gives_way_or_waits_for_an_administrator() {
         "recovered clusters",
         "removed nodes that stay out",
         "old copies that are put back",
-        "stories that end as one cluster",
-        "stories that end as one cluster after cluster/join-other",
+        "scenarios that end as one cluster",
+        "scenarios that end as one cluster after cluster/join-other",
     ] {
         assert!(tally.contains_key(event), "no {event}: {tally:?}");
     }
@@ -168,16 +169,16 @@ fn check_election_with(pre_votes: PreVotes, before: &[Step], seeds: Range<u64>) 
         down: 25_000,
     };
     let after = [step(1_000, crash), step(15_000, Action::Read { member: 1 })];
-    let story_of = |seed| Story {
+    let scenario_of = |seed| Scenario {
         members: 2,
         legacy: vec![pre_votes],
         election_timer: 1000,
-        // No disk is slow, but a story with these times is checked for its progress.
+        // No disk is slow, but a scenario with these times is checked for its progress.
         slow_syncs: vec![0],
         steps: [before, &after].concat(),
-        ..Mixture::find("floods").unwrap().story(seed)
+        ..Mixture::find("floods").unwrap().scenario(seed)
     };
-    check_stories(story_of, seeds);
+    check_scenarios(scenario_of, seeds);
 }
 
 /// The member loses all its links, and later only that to the leader.
@@ -197,13 +198,13 @@ fn returning_member_does_not_depose_an_ovsdb_server() {
         cut_off_from(&[0]),
     ];
     let steps = actions.map(|action| Step { at: 2_000, action });
-    let story_of = |seed| Story {
+    let scenario_of = |seed| Scenario {
         members: 1,
         legacy: vec![PreVotes::Correct; 2],
         steps: steps.to_vec(),
-        ..Mixture::find("floods").unwrap().story(seed)
+        ..Mixture::find("floods").unwrap().scenario(seed)
     };
-    let tally = check_stories(story_of, 0..3);
+    let tally = check_scenarios(scenario_of, 0..3);
     assert_eq!(tally["partitions in which the leader has a quorum"], 6);
 }
 
@@ -219,29 +220,29 @@ fn cluster_with_slow_disks_keeps_its_leader_and_commits() {
     assert!(tally.contains_key(event), "no {event}: {tally:?}");
 }
 
-fn story(mixture: &Mixture, seed: u64) -> Story {
-    let mut story = mixture.story(seed);
-    let early = story.steps.partition_point(|step| step.at < LENGTH);
-    story.steps.truncate(early.max(MIN_STEPS));
-    story
+fn scenario(mixture: &Mixture, seed: u64) -> Scenario {
+    let mut scenario = mixture.scenario(seed);
+    let early = scenario.steps.partition_point(|step| step.at < LENGTH);
+    scenario.steps.truncate(early.max(MIN_STEPS));
+    scenario
 }
 
 fn check_seeds(name: &str) {
     check_range(name, 0..SEEDS);
 }
 
-/// Returns the tally of the stories.
+/// Returns the tally of the scenarios.
 fn check_range(name: &str, seeds: Range<u64>) -> BTreeMap<String, u64> {
     let mixture = Mixture::find(name).unwrap();
-    check_stories(|seed| story(mixture, seed), seeds)
+    check_scenarios(|seed| scenario(mixture, seed), seeds)
 }
 
-fn check_stories(
-    story_of: impl Fn(u64) -> Story + Sync,
+fn check_scenarios(
+    scenario_of: impl Fn(u64) -> Scenario + Sync,
     seeds: Range<u64>,
 ) -> BTreeMap<String, u64> {
     let program = Path::new(PROGRAM);
-    let results = play_seeds(program, story_of, seeds, 1, 1).unwrap();
+    let results = play_seeds(program, scenario_of, seeds, 1, 1).unwrap();
     if let Some(failure) = results.failures.first() {
         panic!("{}", describe(program, failure));
     }
@@ -251,9 +252,9 @@ fn check_stories(
 #[test]
 fn same_seed_has_same_trace() {
     for mixture in MIXTURES {
-        let story = story(mixture, 1);
+        let scenario = scenario(mixture, 1);
         let hashes: Vec<u64> = (0..2)
-            .map(|_| play(Path::new(PROGRAM), &story, false).unwrap().hash)
+            .map(|_| play(Path::new(PROGRAM), &scenario, false).unwrap().hash)
             .collect();
         assert!(
             hashes.iter().all(|hash| *hash == hashes[0]),
@@ -263,14 +264,15 @@ fn same_seed_has_same_trace() {
     }
 }
 
-/// Each file is named after the fault that its story caused.
+/// Each file is named after the fault that its scenario caused.
 #[test]
 fn former_faults_do_not_recur() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("stories");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     for file in std::fs::read_dir(directory).unwrap() {
         let path = file.unwrap().path();
-        let story: Story = serde_json::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
-        let outcome = play(Path::new(PROGRAM), &story, false).unwrap();
+        let scenario: Scenario =
+            serde_json::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
+        let outcome = play(Path::new(PROGRAM), &scenario, false).unwrap();
         let (faults, trace) = (&outcome.faults, &outcome.trace);
         assert!(faults.is_empty(), "{}: {faults:?}\n{trace}", path.display());
     }

@@ -30,7 +30,7 @@ reboot() {
         sed -n 's/^ExecStart=//p' /etc/systemd/system/ovn-ic-db-container.service | sh -e
 }
 
-podman_story() {
+podman_scenario() {
     trap 'podman rm --all --force --time=1' EXIT
     export PODMAN_IGNORE_CGROUPSV1_WARNING=1 SYSTEMD_OFFLINE=1
     mkdir -p /etc/containers /run/systemd/system
@@ -64,7 +64,7 @@ is_between_restarts() {
     says '^\([6-9]\|[1-9][0-9]\) restarting' docker inspect --format '{{.RestartCount}} {{.State.Status}}' ovn-ic-db
 }
 
-docker_story() {
+docker_scenario() {
     start_docker
     make_image
 
@@ -87,4 +87,4 @@ docker_story() {
     says 'tls/key is lost at a reboot' ovn-ic-db config check
 }
 
-"${engine}_story"
+"${engine}_scenario"

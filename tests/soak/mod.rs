@@ -3,7 +3,7 @@
 mod archive;
 mod before_guard;
 mod catalogue;
-mod days;
+mod chaos;
 mod differential;
 mod engines;
 mod kubernetes;

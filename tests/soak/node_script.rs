@@ -4,9 +4,9 @@ use anyhow::{Context, Result, ensure};
 use test_harness::container::debian_host::DebianHost;
 use test_harness::manual::Old;
 
+use crate::docker::mistakes::{NodeHost, SET_FATAL_VALUE};
 use crate::docker::operations::prepared_hosts;
 use crate::docker::package::{check_served, create_switch};
-use crate::docker::slips::{NodeHost, SET_FATAL_VALUE};
 
 const ALL_FAULTS: &[&str] = &["KILL", "HUP", "fail"];
 const NO_LEFTOVER: &str = "exits 1 'No such' docker container inspect ovn-ic-db-previous";

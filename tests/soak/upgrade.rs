@@ -5,8 +5,8 @@ use serde_json::json;
 use test_harness::cluster::{Kind, Options};
 use test_harness::node::Node;
 
+use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
-use crate::docker::slips::NodeHost;
 use crate::ovn::cluster::hand_over::moves::only_an_answered_ovn_ic_at_a_follower_moves;
 use crate::ovn::cluster::takeover::migrate_both_ways;
 use crate::ovn::cluster::world::zones_stay_current_in_an_upgrade_from;

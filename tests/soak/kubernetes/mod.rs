@@ -5,6 +5,6 @@ mod kubelet;
 mod manual;
 mod neighbours;
 mod release;
-mod stories;
+mod scenarios;
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/chart");

@@ -18,7 +18,7 @@ pub struct Release {
     pub plane: ControlPlane,
 }
 
-/// Ends the kubelet's thread, also if the story panics.
+/// Ends the kubelet's thread, also if the scenario panics.
 struct StopOnDrop<'a>(&'a Kubelet);
 
 impl Drop for StopOnDrop<'_> {
@@ -27,8 +27,8 @@ impl Drop for StopOnDrop<'_> {
     }
 }
 
-/// Runs a story in a new Kubernetes cluster with this number of masters.
-pub fn with_masters(hosts: usize, story: impl FnOnce(&Release) -> Result<()>) -> Result<()> {
+/// Runs a scenario in a new Kubernetes cluster with this number of masters.
+pub fn with_masters(hosts: usize, scenario: impl FnOnce(&Release) -> Result<()>) -> Result<()> {
     let release = Release {
         kubelet: Kubelet::default(),
         plane: ControlPlane::start(hosts)?,
@@ -36,7 +36,7 @@ pub fn with_masters(hosts: usize, story: impl FnOnce(&Release) -> Result<()>) ->
     std::thread::scope(|scope| {
         scope.spawn(|| release.kubelet.run(&release.plane));
         let _stop = StopOnDrop(&release.kubelet);
-        story(&release).with_context(|| {
+        scenario(&release).with_context(|| {
             let pods = release.plane.run(&["kubectl", "get", "pods", "-o", "wide"]);
             pods.unwrap_or_default() + &release.plane.logs("ovn-ic-server")
         })

@@ -1,6 +1,6 @@
 //! Tests that also need Docker.
 
 pub mod container;
+pub mod mistakes;
 pub mod operations;
 pub mod package;
-pub mod slips;

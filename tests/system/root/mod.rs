@@ -1,7 +1,7 @@
 //! Tests that also need root: real packets, network devices, and other users.
 
+pub mod chaos;
 mod cluster;
-pub mod days;
 pub mod ovn_ctl;
 pub mod packets;
 pub mod program;

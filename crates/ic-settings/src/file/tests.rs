@@ -38,7 +38,7 @@ fn each_way_to_save_a_value_reads_the_same() {
 }
 
 #[test]
-fn slips_are_named_with_their_line_and_without_their_value() {
+fn mistakes_are_named_with_their_line_and_without_their_value() {
     for (line, reason) in [
         ("TS_NUM:secret", "write TS_NUM=VALUE"),
         ("plaintext secret", "write OVN_IC_DB_PLAINTEXT=VALUE"),

@@ -37,8 +37,8 @@ use ovsdb_daemon::program;
 use crate::command_line::{Command, CommandLine};
 use crate::screen_output;
 
-/// Applies the file that `OVN_IC_DB_CONFIG` names, so that commands in a container know its nodes and keys. A slip in the
-/// file must not fail the probes of a server that runs.
+/// Applies the file that `OVN_IC_DB_CONFIG` names, so that commands in a container know its nodes and keys. A mistake
+/// in the file must not fail the probes of a server that runs.
 fn use_settings_file() {
     let (flags, variables) = (RunFlags::default(), Environment::of_process());
     match Config::named(&flags, &variables) {

@@ -32,7 +32,7 @@ fn check_predicts_the_next_start_while_a_server_runs() -> Result<()> {
 
     let taken = TcpListener::bind("127.0.0.1:0")?;
     let taken = format!("OVN_IC_DB_HTTP={}", taken.local_addr()?);
-    let slips = [
+    let mistakes = [
         ("TS_NUM=3", 0, "TS_NUM: 2 -> 3"),
         ("PLAINTEXT=refuse", 0, "is named OVN_IC_DB_PLAINTEXT"),
         ("TS_NUM=three", 2, "line 4: TS_NUM=three"),
@@ -40,13 +40,13 @@ fn check_predicts_the_next_start_while_a_server_runs() -> Result<()> {
         ("ENABLE_SSL=true\nOVN_IC_DB_PRIVATE_KEY=lost", 1, "lost"),
         (&taken, 1, "in use"),
     ];
-    for (line, status, words) in slips {
+    for (line, status, words) in mistakes {
         fs::write(node.path("my settings"), format!("{text}{line}"))?;
         cli.wait(CHECK, status, words)?;
         cli.expect("health", 0, "healthy")?;
     }
     node.stop()?;
-    for (line, status, words) in slips.into_iter().filter(|it| it.1 != 0) {
+    for (line, status, words) in mistakes.into_iter().filter(|it| it.1 != 0) {
         fs::write(node.path("my settings"), format!("{text}{line}"))?;
         let (found, said) = node.run_to_end()?;
         ensure!(found == status && said.contains(words), "{line}: {said}");

@@ -1,4 +1,4 @@
-//! Runs the actions of a story on the cluster.
+//! Runs the actions of a scenario on the cluster.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use crate::clients::TransactionKind;
 use crate::cluster::Cluster;
 use crate::member::Member;
+use crate::scenario::Action;
 use crate::sessions::{SessionClient, Tool, ToolOptions};
-use crate::story::Action;
 use crate::system;
 
-/// Maximum number of servers in a story. When reached, [`Action::Join`] has no effect.
+/// Maximum number of servers in a scenario. When reached, [`Action::Join`] has no effect.
 const MAX_MEMBERS: usize = 7;
 
 impl Cluster {
@@ -275,7 +275,7 @@ impl Cluster {
     /// Removes a member at the request of `by`, which can be the same member. Does nothing if the other members would
     /// have no quorum: only an administrator can recover such a cluster.
     fn remove(&mut self, member: usize, by: usize) {
-        // A story that starts with one member may have no second one yet.
+        // A scenario that starts with one member may have no second one yet.
         let server = self.members.get(member).and_then(Member::server);
         let Some(server) = server.filter(|server| self.can_remove(*server)) else {
             return self.trace.note("skipped");

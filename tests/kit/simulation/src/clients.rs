@@ -65,14 +65,14 @@ pub struct ClientRecords {
     pub sessions: BTreeMap<u64, Vec<i64>>,
 }
 
-/// All clients of a story. Clones share their state.
+/// All clients of a scenario. Clones share their state.
 #[derive(Clone)]
 pub struct Clients {
     /// The results that the clients received.
     pub known: Arc<Mutex<ClientRecords>>,
     /// Checks that acknowledged transactions are durable.
     pub promises: Arc<Promises>,
-    /// The trace of the story.
+    /// The trace of the scenario.
     pub trace: Trace,
 }
 

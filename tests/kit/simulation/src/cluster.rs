@@ -1,4 +1,4 @@
-//! Plays a story with a simulated cluster.
+//! Plays a scenario with a simulated cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use crate::guarded::GuardedZones;
 use crate::legacy::LegacyMember;
 use crate::member::Member;
 use crate::network::SimulatedNetwork;
+use crate::scenario::{Action, Scenario};
 use crate::sessions::{Conversions, Locks, SessionClient};
-use crate::story::{Action, Story};
 use crate::trace::Trace;
 
 /// Time between two calls of [`Cluster::maintain`].
@@ -42,7 +42,7 @@ const ACCOUNTS_ROW: i64 = 900_000_000;
 /// The usual maximum delay of messages and disk writes before and after the steps, in microseconds.
 const LOW_DELAY: u64 = 1_000;
 
-/// The cluster of a story.
+/// The cluster of a scenario.
 pub struct Cluster {
     pub(crate) trace: Trace,
     pub(crate) promises: Arc<Promises>,
@@ -50,7 +50,7 @@ pub struct Cluster {
     pub(crate) members: Vec<Member>,
     /// Members that run `ovsdb-server`. Their numbers follow those of the first other members.
     pub(crate) legacy: Vec<LegacyMember>,
-    /// Clients with sessions, by their numbers in stories.
+    /// Clients with sessions, by their numbers in scenarios.
     pub(crate) session_clients: BTreeMap<usize, Arc<SessionClient>>,
     /// The tasks of tools and pipelines.
     pub(crate) writers: Vec<JoinHandle<()>>,
@@ -80,22 +80,22 @@ pub struct Cluster {
     pub(crate) connected: Vec<Uuid>,
 }
 
-/// Plays a story, ends all faults, and checks that the cluster recovers.
-pub async fn play(story: &Story, trace: Trace) {
-    let mut cluster = Cluster::new(story, trace);
-    match story.bootstrap {
-        Some(leader_ip) => cluster.bootstrap(story, leader_ip),
-        None => cluster.create(story).await,
+/// Plays a scenario, ends all faults, and checks that the cluster recovers.
+pub async fn play(scenario: &Scenario, trace: Trace) {
+    let mut cluster = Cluster::new(scenario, trace);
+    match scenario.bootstrap {
+        Some(leader_ip) => cluster.bootstrap(scenario, leader_ip),
+        None => cluster.create(scenario).await,
     }
-    if !story.slow_syncs.is_empty() {
-        cluster.wait_for_members(story).await;
+    if !scenario.slow_syncs.is_empty() {
+        cluster.wait_for_members(scenario).await;
         cluster.steadiness = Steadiness::Disturbed(Instant::now());
-        cluster.progress = Progress::of(story);
+        cluster.progress = Progress::of(scenario);
     }
     if !cluster.trace.has_fault() {
-        cluster.run_steps(story).await;
+        cluster.run_steps(scenario).await;
     }
-    let timeout = RECOVERY_TIMEOUT + transfer_time(story);
+    let timeout = RECOVERY_TIMEOUT + transfer_time(scenario);
     if !cluster.trace.has_fault() {
         cluster.end_faults().await;
         cluster.check_rest(timeout).await;
@@ -105,10 +105,10 @@ pub async fn play(story: &Story, trace: Trace) {
     }
 }
 
-/// Returns the time that the large transactions of a story may need on its links. One after the other, they may go to
-/// a leader that fails, to the next one, to a follower, and to a server that can only be added after that.
-fn transfer_time(story: &Story) -> Duration {
-    let sizes = story.steps.iter().map(|step| match step.action {
+/// Returns the time that the large transactions of a scenario may need on its links. One after the other, they may go
+/// to a leader that fails, to the next one, to a follower, and to a server that can only be added after that.
+fn transfer_time(scenario: &Scenario) -> Duration {
+    let sizes = scenario.steps.iter().map(|step| match step.action {
         Action::Write {
             work: TransactionKind::Large(bytes),
             ..
@@ -116,13 +116,17 @@ fn transfer_time(story: &Story) -> Duration {
         _ => 0,
     });
     let bytes: u64 = sizes.sum();
-    Duration::from_secs(story.bandwidth.map_or(0, |bandwidth| 4 * bytes / bandwidth))
+    Duration::from_secs(
+        scenario
+            .bandwidth
+            .map_or(0, |bandwidth| 4 * bytes / bandwidth),
+    )
 }
 
 impl Cluster {
-    fn new(story: &Story, trace: Trace) -> Cluster {
-        let (seed, has_guard) = (story.seed, story.has_guard());
-        let election_timer = Duration::from_millis(story.election_timer);
+    fn new(scenario: &Scenario, trace: Trace) -> Cluster {
+        let (seed, has_guard) = (scenario.seed, scenario.has_guard());
+        let election_timer = Duration::from_millis(scenario.election_timer);
         let promises = Arc::new(Promises::new(trace.clone(), election_timer));
         let clients = Clients {
             known: Arc::default(),
@@ -152,16 +156,16 @@ impl Cluster {
             next_check: Instant::now(),
             faulty_disks: Vec::new(),
             steadiness: Steadiness::Unchecked,
-            slow_syncs: story.slow_syncs.clone(),
+            slow_syncs: scenario.slow_syncs.clone(),
             progress: None,
             connected: Vec::new(),
         }
     }
 
     /// Creates the cluster, and waits until all servers are members.
-    async fn create(&mut self, story: &Story) {
+    async fn create(&mut self, scenario: &Scenario) {
         let cluster_id = Uuid::new_v4();
-        for number in 0..story.members {
+        for number in 0..scenario.members {
             self.add();
             let member = &self.members[number];
             if number == 0 {
@@ -170,32 +174,32 @@ impl Cluster {
                     cluster_id,
                     Uuid::new_v4(),
                     address,
-                    story.election_timer,
+                    scenario.election_timer,
                     self.has_guard,
                 ));
             }
         }
-        let remotes: Vec<String> = (0..story.members).map(address).collect();
+        let remotes: Vec<String> = (0..scenario.members).map(address).collect();
         for member in &self.members[1..] {
             let others = remotes.iter().filter(|other| **other != member.address);
             member.create_joining(others.cloned().collect());
         }
-        for (index, pre_votes) in story.legacy.iter().enumerate() {
-            let (number, remotes) = (story.members + index, remotes.clone());
+        for (index, pre_votes) in scenario.legacy.iter().enumerate() {
+            let (number, remotes) = (scenario.members + index, remotes.clone());
             let member = LegacyMember::new(self.seed, number, cluster_id, *pre_votes, remotes);
             self.promises.watch_legacy(number, member.raft().clone());
             self.legacy.push(member);
         }
-        if story.slow_syncs.is_empty() {
-            self.wait_for_members(story).await;
+        if scenario.slow_syncs.is_empty() {
+            self.wait_for_members(scenario).await;
         }
-        self.set_delays(story);
+        self.set_delays(scenario);
     }
 
     /// Waits until all initial servers are members, and the accounts exist.
-    async fn wait_for_members(&mut self, story: &Story) {
-        let all = story.members + story.legacy.len();
-        let sync = story.slow_syncs.iter().max().copied().unwrap_or(0);
+    async fn wait_for_members(&mut self, scenario: &Scenario) {
+        let all = scenario.members + scenario.legacy.len();
+        let sync = scenario.slow_syncs.iter().max().copied().unwrap_or(0);
         let syncs = Duration::from_millis(sync * SYNCS_PER_JOIN * all as u64);
         let deadline = Instant::now() + JOIN_TIMEOUT + syncs;
         while !self.has_accounts || self.settled() != Some(all) {
@@ -210,31 +214,31 @@ impl Cluster {
     }
 
     /// Starts nodes with empty disks, which decide which one creates the cluster.
-    fn bootstrap(&mut self, story: &Story, leader_ip: LeaderIp) {
-        for number in 0..story.members {
+    fn bootstrap(&mut self, scenario: &Scenario, leader_ip: LeaderIp) {
+        for number in 0..scenario.members {
             self.add();
             let delay = draws(self.seed, &[number as u64, 1]).below(MAX_START_DELAY);
             let member = &mut self.members[number];
             member.start = Some(Instant::now() + Duration::from_millis(delay));
             member.node = Some(NodeSettings {
                 number,
-                nodes: story.members,
+                nodes: scenario.members,
                 leader_ip,
-                election_timer: story.election_timer,
+                election_timer: scenario.election_timer,
             });
         }
-        self.set_delays(story);
+        self.set_delays(scenario);
     }
 
-    fn set_delays(&mut self, story: &Story) {
-        self.network.set_bandwidth(story.bandwidth);
-        if story.bandwidth.is_some() {
+    fn set_delays(&mut self, scenario: &Scenario) {
+        self.network.set_bandwidth(scenario.bandwidth);
+        if scenario.bandwidth.is_some() {
             self.promises.forbid_repeats();
             self.steadiness = Steadiness::Disturbed(Instant::now());
         }
-        self.network.set_max_delay(story.network);
+        self.network.set_max_delay(scenario.network);
         for member in &self.members {
-            member.disk_delay.set_max_delay(story.disk);
+            member.disk_delay.set_max_delay(scenario.disk);
         }
     }
 
@@ -273,9 +277,9 @@ impl Cluster {
         &self.members[self.members.len() - 1]
     }
 
-    async fn run_steps(&mut self, story: &Story) {
+    async fn run_steps(&mut self, scenario: &Scenario) {
         let mut begun = Instant::now();
-        for step in &story.steps {
+        for step in &scenario.steps {
             let at = begun + Duration::from_millis(step.at);
             self.maintain_until(at).await;
             if self.trace.has_fault() {
@@ -376,7 +380,7 @@ impl Cluster {
         }
     }
 
-    /// Checks in the middle of a story that the cluster recovers. A later fault could repair what an earlier one has
+    /// Checks in the middle of a scenario that the cluster recovers. A later fault could repair what an earlier one has
     /// left stuck, by an election or a new connection.
     pub(crate) async fn rest(&mut self) {
         self.wait_for_end_of_faults().await;

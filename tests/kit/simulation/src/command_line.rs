@@ -22,13 +22,13 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Play the story from standard input (JSON), and print its outcome as JSON.
+    /// Play the scenario from standard input (JSON), and print its outcome as JSON.
     Play {
         /// Print the whole trace, not only its last lines.
         #[arg(long)]
         whole_trace: bool,
     },
-    /// Play the stories of many seeds, and shorten the first one that fails.
+    /// Play the scenarios of many seeds, and shorten the first one that fails.
     Seeds {
         /// Number of seeds for each mixture.
         #[arg(long, default_value_t = 300)]
@@ -43,11 +43,11 @@ enum Command {
         #[arg(long)]
         tally: bool,
     },
-    /// Play the story of one seed, and write its trace to a file.
+    /// Play the scenario of one seed, and write its trace to a file.
     Seed {
         /// The seed.
         seed: u64,
-        /// Mixture that generates the story.
+        /// Mixture that generates the scenario.
         #[arg(long)]
         mixture: String,
         /// File for the trace.
@@ -68,7 +68,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Returns whether no story has a fault.
+/// Returns whether no scenario has a fault.
 fn run(command: Command) -> anyhow::Result<bool> {
     match command {
         Command::Play { whole_trace } => play_input(whole_trace),
@@ -89,12 +89,12 @@ fn run(command: Command) -> anyhow::Result<bool> {
             mixture,
             trace,
         } => {
-            let story = find(&mixture)?.story(seed);
-            let outcome = play(&std::env::current_exe()?, &story, true)?;
+            let scenario = find(&mixture)?.scenario(seed);
+            let outcome = play(&std::env::current_exe()?, &scenario, true)?;
             std::fs::write(&trace, &outcome.trace)?;
             let (faults, trace) = (outcome.faults.join("\n"), trace.display());
             let mut stdout = std::io::stdout();
-            writeln!(stdout, "{story}\nhash {:016x}", outcome.hash)?;
+            writeln!(stdout, "{scenario}\nhash {:016x}", outcome.hash)?;
             writeln!(stdout, "Trace: {trace}\n{faults}")?;
             Ok(outcome.faults.is_empty())
         }
@@ -119,8 +119,14 @@ fn play_many(
     let mut stdout = std::io::stdout();
     let mut all_succeeded = true;
     for mixture in mixtures {
-        let story_of = |seed| mixture.story(seed);
-        let results = play_seeds(&program, story_of, seeds.clone(), processes, max_failures)?;
+        let scenario_of = |seed| mixture.scenario(seed);
+        let results = play_seeds(
+            &program,
+            scenario_of,
+            seeds.clone(),
+            processes,
+            max_failures,
+        )?;
         let failures = results.failures;
         all_succeeded &= failures.is_empty();
         if tally {
@@ -149,7 +155,7 @@ fn play_many(
     Ok(all_succeeded)
 }
 
-/// Plays a story for [`play`], which started this process.
+/// Plays a scenario for [`play`], which started this process.
 fn play_input(whole_trace: bool) -> anyhow::Result<bool> {
     if std::env::var_os("RUST_LOG").is_some() {
         let subscriber = tracing_subscriber::fmt().with_writer(std::io::stderr);

@@ -6,7 +6,7 @@ use ovsdb_file::testing::Random;
 
 /// Returns a generator for one purpose, such as the delay of a connection's tenth message.
 ///
-/// So a step that is removed from a story does not change the numbers of the other steps.
+/// So a step that is removed from a scenario does not change the numbers of the other steps.
 pub fn draws(seed: u64, purpose: &[u64]) -> Random {
     let mixed = purpose.iter().fold(seed, |seed, part| {
         let part = part.wrapping_mul(0xd6e8_feb8_6659_fd93);

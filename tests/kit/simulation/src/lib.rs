@@ -1,8 +1,8 @@
 //! Simulates whole clusters in one thread, with simulated time, networks and disks.
 //!
-//! A [`Story`](story::Story) lists the steps that happen to a cluster. A [`Mixture`](mixtures::Mixture) generates it
-//! from a seed. The members run the real code, from the file to the database that clients write to. Each run of a story
-//! has the same trace. `docs/dev/simulation.md` describes the use.
+//! A [`Scenario`](scenario::Scenario) lists the steps that happen to a cluster. A [`Mixture`](mixtures::Mixture)
+//! generates it from a seed. The members run the real code, from the file to the database that clients write to. Each
+//! run of a scenario has the same trace. `docs/dev/simulation.md` describes the use.
 
 mod actions;
 mod bootstrap;
@@ -20,9 +20,9 @@ pub mod mixtures;
 mod network;
 mod nodes;
 pub mod run;
+pub mod scenario;
 pub mod seeds;
 mod sessions;
 pub mod shorten;
-pub mod story;
 mod system;
 mod trace;

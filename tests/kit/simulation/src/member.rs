@@ -34,7 +34,7 @@ const CRASH_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A member of the cluster.
 pub struct Member {
-    /// The member's number in stories.
+    /// The member's number in scenarios.
     pub number: usize,
     /// Its address in the cluster.
     pub address: String,

@@ -1,4 +1,5 @@
-//! Plays each story in a process of its own, because tokio's random numbers depend on what ran before in the process.
+//! Plays each scenario in a process of its own, because tokio's random numbers depend on what ran before in the
+//! process.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -10,32 +11,32 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Notify;
 
-use crate::story::Story;
+use crate::scenario::Scenario;
 use crate::trace::Trace;
 use crate::{cluster, nodes, system};
 
-/// The result of a story.
+/// The result of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// The violated promises, or an empty list if the story succeeded.
+    /// The violated promises, or an empty list if the scenario succeeded.
     pub faults: Vec<String>,
-    /// The hash of the whole trace, which is the same for each run of a story.
+    /// The hash of the whole trace, which is the same for each run of a scenario.
     pub hash: u64,
     /// The trace, or its last lines.
     pub trace: String,
-    /// How often the events happened that the story is meant to cause.
+    /// How often the events happened that the scenario is meant to cause.
     pub tally: BTreeMap<String, u64>,
 }
 
-/// Plays a story in this process. A process can play only one.
+/// Plays a scenario in this process. A process can play only one.
 ///
 /// # Panics
-/// If a check panics. The panic of a member's task is a fault of the story.
-pub fn play_here(story: Story, whole_trace: bool) -> Outcome {
-    // A thread that has drawn random numbers keeps its generator, so the story needs a new thread.
+/// If a check panics. The panic of a member's task is a fault of the scenario.
+pub fn play_here(scenario: Scenario, whole_trace: bool) -> Outcome {
+    // A thread that has drawn random numbers keeps its generator, so the scenario needs a new thread.
     let thread = std::thread::Builder::new().stack_size(16 << 20);
     let playing = thread.spawn(move || {
-        system::simulate(story.seed);
+        system::simulate(scenario.seed);
         let runtime = runtime().expect("a runtime");
         let result = runtime.block_on(async {
             let trace = Trace::begin(whole_trace);
@@ -45,14 +46,14 @@ pub fn play_here(story: Story, whole_trace: bool) -> Outcome {
                 print(panic);
                 panics.fault(panic.to_string());
             }));
-            if story.whole_nodes {
-                nodes::play(&story, trace.clone()).await
+            if scenario.whole_nodes {
+                nodes::play(&scenario, trace.clone()).await
             } else {
-                cluster::play(&story, trace.clone()).await
+                cluster::play(&scenario, trace.clone()).await
             }
             trace.finish()
         });
-        // The members' remaining tasks are not part of the story, so they are neither finished nor dropped.
+        // The members' remaining tasks are not part of the scenario, so they are neither finished nor dropped.
         std::mem::forget(runtime);
         Outcome {
             faults: result.faults,
@@ -85,10 +86,10 @@ fn runtime() -> std::io::Result<Runtime> {
     Ok(runtime)
 }
 
-/// Plays a story in a new process of the `simulate` program.
+/// Plays a scenario in a new process of the `simulate` program.
 pub fn play(
     program: &std::path::Path,
-    story: &Story,
+    scenario: &Scenario,
     whole_trace: bool,
 ) -> anyhow::Result<Outcome> {
     let mut command = Command::new(program);
@@ -104,7 +105,7 @@ pub fn play(
     };
     let mut child = pipes.stderr(stderr).spawn()?;
     let mut stdin = child.stdin.take().context("no pipe")?;
-    stdin.write_all(&serde_json::to_vec(story)?)?;
+    stdin.write_all(&serde_json::to_vec(scenario)?)?;
     drop(stdin);
     let output = child.wait_with_output()?;
     let errors = String::from_utf8_lossy(&output.stderr);

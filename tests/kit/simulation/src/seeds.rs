@@ -1,4 +1,4 @@
-//! Plays many stories in parallel, each in a process of its own.
+//! Plays many scenarios in parallel, each in a process of its own.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,40 +8,40 @@ use anyhow::Context;
 use parking_lot::Mutex;
 
 use crate::run::{Outcome, play};
+use crate::scenario::Scenario;
 use crate::shorten::{kind, shorten};
-use crate::story::Story;
 
-/// Maximum number of attempts to shorten a story. They take some tens of seconds.
+/// Maximum number of attempts to shorten a scenario. They take some tens of seconds.
 const MAX_SHORTEN_ATTEMPTS: usize = 300;
 
-/// A story that failed.
+/// A scenario that failed.
 #[derive(Debug)]
 pub struct Failure {
     /// Its seed.
     pub seed: u64,
-    /// The story.
-    pub story: Story,
+    /// The scenario.
+    pub scenario: Scenario,
     /// Its result.
     pub outcome: Outcome,
 }
 
-/// The results of many stories.
+/// The results of many scenarios.
 #[derive(Debug)]
 pub struct SeedResults {
-    /// The stories that failed, ordered by seed.
+    /// The scenarios that failed, ordered by seed.
     pub failures: Vec<Failure>,
     /// The sum of their [`Outcome::tally`].
     pub tally: BTreeMap<String, u64>,
 }
 
-/// Plays the stories that `story_of` generates from these seeds, in several processes at once. Stops early after
+/// Plays the scenarios that `scenario_of` generates from these seeds, in several processes at once. Stops early after
 /// `max_failures` failures.
 ///
 /// # Errors
 /// If a process cannot be started, or ends without an outcome.
 pub fn play_seeds(
     program: &Path,
-    story_of: impl Fn(u64) -> Story + Sync,
+    scenario_of: impl Fn(u64) -> Scenario + Sync,
     seeds: std::ops::Range<u64>,
     processes: usize,
     max_failures: usize,
@@ -55,8 +55,8 @@ pub fn play_seeds(
             if seed >= seeds.end || failures.lock().len() >= max_failures {
                 return Ok(());
             }
-            let story = story_of(seed);
-            let outcome = play(program, &story, false);
+            let scenario = scenario_of(seed);
+            let outcome = play(program, &scenario, false);
             let outcome = outcome.with_context(|| format!("seed {seed}"))?;
             for (event, count) in &outcome.tally {
                 *tally.lock().entry(event.clone()).or_default() += count;
@@ -64,7 +64,7 @@ pub fn play_seeds(
             if !outcome.faults.is_empty() {
                 failures.lock().push(Failure {
                     seed,
-                    story,
+                    scenario,
                     outcome,
                 });
             }
@@ -87,27 +87,29 @@ pub fn play_seeds(
     })
 }
 
-/// Returns a failing story without the steps that the fault does not need.
-fn shortest(program: &Path, failure: &Failure) -> Story {
-    let Failure { story, outcome, .. } = failure;
+/// Returns a failing scenario without the steps that the fault does not need.
+fn shortest(program: &Path, failure: &Failure) -> Scenario {
+    let Failure {
+        scenario, outcome, ..
+    } = failure;
     let Some(fault) = outcome.faults.first() else {
-        return story.clone();
+        return scenario.clone();
     };
     let wanted = kind(fault);
-    shorten(story, MAX_SHORTEN_ATTEMPTS, |candidate| {
+    shorten(scenario, MAX_SHORTEN_ATTEMPTS, |candidate| {
         let outcome = play(program, candidate, false);
         outcome.is_ok_and(|outcome| outcome.faults.iter().any(|fault| kind(fault) == wanted))
     })
 }
 
-/// Returns a readable description of a failure: its faults, and the shortest story that has the same fault.
+/// Returns a readable description of a failure: its faults, and the shortest scenario that has the same fault.
 pub fn describe(program: &Path, failure: &Failure) -> String {
     let short = shortest(program, failure);
     let end = play(program, &short, false).map_or_else(|error| error.to_string(), |o| o.trace);
     let data = serde_json::to_string(&short).unwrap_or_default();
     format!(
         "seed {}: {}\n\n{short}\nLast lines of its trace:\n{end}\n\
-         To keep it as a test, save this in tests/quick/stories:\n{data}\n",
+         To keep it as a test, save this in tests/quick/scenarios:\n{data}\n",
         failure.seed,
         failure.outcome.faults.join("; "),
     )

@@ -1,8 +1,8 @@
-//! Shortens a failing story as long as it still fails in the same way.
+//! Shortens a failing scenario as long as it still fails in the same way.
 
-use crate::story::Story;
+use crate::scenario::Scenario;
 
-/// Maximum delay of messages and writes, in microseconds, that a story gets if it still fails with it.
+/// Maximum delay of messages and writes, in microseconds, that a scenario gets if it still fails with it.
 const LOW_DELAY: u64 = 1_000;
 
 /// Returns the part of a fault's text that is the same for all faults of its kind: the words without digits.
@@ -13,10 +13,14 @@ pub fn kind(fault: &str) -> String {
 }
 
 /// Removes as many steps as possible, and then long delays, in at most `attempts` attempts.
-pub fn shorten(story: &Story, attempts: usize, mut fails: impl FnMut(&Story) -> bool) -> Story {
+pub fn shorten(
+    scenario: &Scenario,
+    attempts: usize,
+    mut fails: impl FnMut(&Scenario) -> bool,
+) -> Scenario {
     let mut attempts = attempts;
-    let mut best = story.clone();
-    let mut try_out = |candidate: Story, best: &mut Story| {
+    let mut best = scenario.clone();
+    let mut try_out = |candidate: Scenario, best: &mut Scenario| {
         let may_try = attempts > 0 && candidate != *best;
         attempts = attempts.saturating_sub(1);
         if may_try && fails(&candidate) {
@@ -51,11 +55,11 @@ mod tests {
     use crate::mixtures::MIXTURES;
 
     #[test]
-    fn shortened_story_has_only_needed_steps() {
-        let story = MIXTURES[0].story(7);
-        let needed = [story.steps[17].clone(), story.steps[400].clone()];
-        let fails = |candidate: &Story| needed.iter().all(|step| candidate.steps.contains(step));
-        let short = shorten(&story, 1000, fails);
+    fn shortened_scenario_has_only_needed_steps() {
+        let scenario = MIXTURES[0].scenario(7);
+        let needed = [scenario.steps[17].clone(), scenario.steps[400].clone()];
+        let fails = |candidate: &Scenario| needed.iter().all(|step| candidate.steps.contains(step));
+        let short = shorten(&scenario, 1000, fails);
         assert_eq!(short.steps, needed);
         assert_eq!((short.network, short.disk), (LOW_DELAY, LOW_DELAY));
     }

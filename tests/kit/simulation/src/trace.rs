@@ -1,4 +1,4 @@
-//! The events of a story in their order, with the simulated time.
+//! The events of a scenario in their order, with the simulated time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 /// Number of lines that a shortened trace keeps.
 const MAX_LINES: usize = 40;
 
-/// The trace of a story. Clones share its lines.
+/// The trace of a scenario. Clones share its lines.
 #[derive(Clone, Debug)]
 pub struct Trace {
     state: Arc<Mutex<State>>,
@@ -32,7 +32,7 @@ struct State {
 pub struct TraceResult {
     /// All lines, or the last ones.
     pub text: String,
-    /// The hash of all lines, which is the same for each run of a story.
+    /// The hash of all lines, which is the same for each run of a scenario.
     pub hash: u64,
     /// Violated promises, in the order of their discovery.
     pub faults: Vec<String>,
@@ -76,7 +76,7 @@ impl Trace {
         self.state.lock().faults.push(text);
     }
 
-    /// Counts an event. Stories without faults prove little unless such events happen in them.
+    /// Counts an event. Scenarios without faults prove little unless such events happen in them.
     pub fn count(&self, event: &str) {
         *self.state.lock().tally.entry(event.to_owned()).or_default() += 1;
     }

@@ -8,8 +8,8 @@ use test_harness::manual::Site;
 use test_harness::wait::{eventually, wait_for};
 use test_harness::world::interconnect::Side;
 
+use crate::docker::mistakes::{self, NodeHost};
 use crate::docker::operations::prepared_hosts;
-use crate::docker::slips::{self, NodeHost};
 
 /// Runs a line on A, which must have this exit status and print this text.
 fn expect(site: &Site, line: &str, status: i32, text: &str) -> Result<()> {
@@ -102,7 +102,7 @@ fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
         runs_with OVN_IC_DB_PROBE_INTERVAL 7
         exits 1 'no image' ovn-ic-db-node start no-such:image",
     )?;
-    slips::cost_nothing(&site)?;
+    mistakes::cost_nothing(&site)?;
     let description = site.container('A').inspect("json .")?;
     for part in ["NET_RAW", r#""Hard":5000"#, "MINE=kept", r#""max-size""#] {
         ensure!(description.contains(part), "{part}: {description}");

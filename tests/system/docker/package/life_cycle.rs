@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use test_harness::container::debian_host::DebianHost;
 
+use crate::docker::mistakes;
 use crate::docker::package::{TIMER, check_served, create_switch};
-use crate::docker::slips;
 
 fn life_of_the_package(host: &DebianHost) -> Result<()> {
     let output = host.apt("install /mnt/0.0.1.deb")?;
@@ -94,7 +94,7 @@ fn steps_of_the_manual(host: &DebianHost) -> Result<()> {
     host.apt("install /mnt/0.0.2.deb")?;
     host.run("ovn-ic-db-node start | grep '^healthy'")?;
     create_switch(host)?;
-    slips::cost_nothing(host)?;
+    mistakes::cost_nothing(host)?;
     host.run("ovn-ic-db-node unset OVN_IC_DB_HTTP")?;
     host.run("ovn-ic-db-node set TS_NUM=1 && ovn-ic-db-node start /mnt/0.0.1.deb")?;
     host.run("dpkg-query --show ovn-ic-db-server | grep 0.0.1")?;
@@ -109,7 +109,7 @@ fn steps_of_the_manual(host: &DebianHost) -> Result<()> {
     host.run("ovn-ic-db-node set-aside && cp /var/backups/ovn-ic-db/manual/*.db /etc/ovn")?;
     host.run("ovn-ic-db-node set NODE_IPS=127.0.0.1,127.0.0.2,127.0.0.3 && ovn-ic-db-node start")?;
     check_served(host)?;
-    slips::quorum_is_protected(host)
+    mistakes::quorum_is_protected(host)
 }
 
 #[test]

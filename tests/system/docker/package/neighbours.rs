@@ -136,7 +136,7 @@ fn add_drop_in(host: &DebianHost, name: &str, setting: &str) -> Result<()> {
     Ok(())
 }
 
-/// One host has all stories, as an installation takes longer than they do.
+/// One host has all scenarios, as an installation takes longer than they do.
 pub fn shared_machine(host: &DebianHost) -> Result<()> {
     host.apt("install /mnt/0.0.1.deb ovn-central")?;
     add_drop_in(host, "quick", "RestartSec=500ms")?;

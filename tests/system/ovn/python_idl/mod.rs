@@ -93,7 +93,7 @@ fn compare(python: Python, name: &str, words: &[&str], lines: usize) -> Result<(
 #[test]
 fn idl_works_as_with_ovsdb_server() -> Result<()> {
     for python in Python::BOTH {
-        compare(python, "story.py", &[], 30)?;
+        compare(python, "scenario.py", &[], 30)?;
     }
     Ok(())
 }
@@ -115,8 +115,8 @@ fn idl_works_over_tls() -> Result<()> {
         let source = Source::SchemaText(SCHEMA.to_owned());
         let server = Server::start(Program::OvnIcDb, &source, &options)?;
         let remote = format!("ssl:127.0.0.1:{port}");
-        let found = run_program_with(&server, &remote, python, "story.py", &[], &keys)?;
-        let expected = run_program(python, "story.py", &[], Program::OvsdbServer)?;
+        let found = run_program_with(&server, &remote, python, "scenario.py", &[], &keys)?;
+        let expected = run_program(python, "scenario.py", &[], Program::OvsdbServer)?;
         ensure!(expected == found, "{python:?}: {expected}\n---\n{found}");
     }
     Ok(())

@@ -3,4 +3,4 @@
 
 mod limited;
 mod methods;
-mod stories;
+mod scenarios;

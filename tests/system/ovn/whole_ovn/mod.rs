@@ -2,7 +2,7 @@
 //! and OpenFlow flows, and the state of the chassis is reported back, also after crashes. The results must be the same
 //! on Debian's `ovsdb-server` and on ovn-ic-db as a standalone server, as clusters, and with a relay.
 
-mod story;
+mod scenario;
 
 use anyhow::{Result, ensure};
 use test_harness::programs::Program;
@@ -10,7 +10,7 @@ use test_harness::world::home::clusters::Clusters;
 use test_harness::world::home::relayed::Relayed;
 use test_harness::world::home::standalone::SingleServer;
 
-use story::{Snapshots, run_scenario};
+use scenario::{Snapshots, run_scenario};
 
 /// One test covers all deployments, because each is compared with the same run on `ovsdb-server`.
 #[test]

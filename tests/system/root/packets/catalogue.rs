@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use test_harness::packets::{Options, Ovn, World, in_parallel};
 
 use crate::root::packets::entry::{Class, Entry, Manager, Script, catalogue};
-use crate::root::packets::production::Story;
+use crate::root::packets::production::Scenario;
 use crate::root::packets::{evidence, judge};
 
 /// One entry or a pair, and its world.
@@ -45,7 +45,7 @@ impl<'a> Round<'a> {
         if let [entry] = self.entries[..]
             && entry.class == Class::Production
         {
-            Story::of(entry)?.play(&self.options)?;
+            Scenario::of(entry)?.play(&self.options)?;
             return Ok(Vec::new());
         }
         let script = Script::of(&self.entries, self.manager)?;

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, bail, ensure};
 use test_harness::packets::Ovn;
 
-use crate::root::packets::production::Story;
+use crate::root::packets::production::Scenario;
 
 const FILES: [(Class, &str); 5] = [
     (Class::Mistake, include_str!("catalogue/kube-ovn.txt")),
@@ -243,7 +243,7 @@ impl Step {
 fn each_entry_expects_what_its_class_means() -> Result<()> {
     for entry in catalogue()? {
         if entry.class == Class::Production {
-            Story::of(&entry)?;
+            Scenario::of(&entry)?;
             continue;
         }
         let script = Script::of(&[&entry], entry.managers[0])?;

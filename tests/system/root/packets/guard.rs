@@ -163,28 +163,28 @@ pub fn play(ovn: Ovn, nodes: u8, kills_leader: bool) -> Result<()> {
             world.start_pings("pod1", "10.17.0.2")?,
             world.start_pings("pod3", "10.16.0.2")?,
         ];
-        let mut story = |name: &str, story: &dyn Fn(&World) -> Result<()>| {
-            let played = story(world);
+        let mut scenario = |name: &str, scenario: &dyn Fn(&World) -> Result<()>| {
+            let played = scenario(world);
             let checked =
                 played.and_then(|()| pings.iter_mut().try_for_each(|it| it.check_none_lost()));
             checked.with_context(|| name.to_owned())
         };
-        story("suggested rules", &enforce_suggested_rules)?;
-        story("copied name", &copied_name)?;
-        story("copied subnet", &copied_subnet)?;
-        story("leaked routes", &leaked_routes)?;
+        scenario("suggested rules", &enforce_suggested_rules)?;
+        scenario("copied name", &copied_name)?;
+        scenario("copied subnet", &copied_subnet)?;
+        scenario("leaked routes", &leaked_routes)?;
         if kills_leader {
-            story("killed leader", &kill_leader)?;
-            story("leak after the election", &|world| {
+            scenario("killed leader", &kill_leader)?;
+            scenario("leak after the election", &|world| {
                 let routes = routes_of_az1(world, 207)?;
                 ensure!(routes.matches("169.254.100.3").count() == 100, "{routes}");
                 Ok(())
             })?;
         }
-        story("clean-up", &clean_up_of_another_zone)?;
-        story("ts-del", &deleted_switch)?;
+        scenario("clean-up", &clean_up_of_another_zone)?;
+        scenario("ts-del", &deleted_switch)?;
         for node in (1..=nodes).map(|number| format!("db{number}")) {
-            story(&node, &|world| commands_work_on_member(world, &node))?;
+            scenario(&node, &|world| commands_work_on_member(world, &node))?;
         }
 
         // The same clean-up is a zone's right for its own rows.

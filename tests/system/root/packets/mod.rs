@@ -10,7 +10,7 @@ pub mod hosts;
 mod judge;
 mod manual;
 mod production;
+mod scenarios;
 mod sessions;
-mod stories;
 pub mod traffic;
 pub mod zones;

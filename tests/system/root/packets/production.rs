@@ -65,19 +65,22 @@ impl Action {
 }
 
 /// The actions of an entry, each with its first line.
-pub struct Story(Vec<(&'static str, Action)>);
+pub struct Scenario(Vec<(&'static str, Action)>);
 
-impl Story {
+impl Scenario {
     pub fn of(entry: &Entry) -> Result<Self> {
-        let mut story = Self(Vec::new());
+        let mut scenario = Self(Vec::new());
         for line in &entry.lines {
-            story
+            scenario
                 .add(line)
                 .with_context(|| format!("{}: {line}", entry.name))?;
         }
-        let has_tcp = story.0.iter().any(|it| matches!(it.1, Action::Tcp { .. }));
+        let has_tcp = scenario
+            .0
+            .iter()
+            .any(|it| matches!(it.1, Action::Tcp { .. }));
         ensure!(has_tcp, "{} is not judged by TCP", entry.name);
-        Ok(story)
+        Ok(scenario)
     }
 
     fn add(&mut self, line: &'static str) -> Result<()> {

@@ -32,7 +32,7 @@ pub fn show(mut config: Config, container: Option<&Container>) -> Result<()> {
     if let Some(image) = config.file.note(IMAGE) {
         program::print(&format!("# {IMAGE}={image}\n"));
     }
-    warn_of_slips(&config);
+    warn_of_mistakes(&config);
     Ok(())
 }
 
@@ -69,7 +69,7 @@ pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> 
         }
         Ok(())
     })?;
-    warn_of_slips(&read(path)?);
+    warn_of_mistakes(&read(path)?);
     Ok(())
 }
 
@@ -86,7 +86,7 @@ pub fn unset(path: &Path, container: Option<&Container>, names: &[&str]) -> Resu
         names.iter().for_each(|name| file.unset(name));
         Ok(())
     })?;
-    warn_of_slips(&read(path)?);
+    warn_of_mistakes(&read(path)?);
     Ok(())
 }
 
@@ -145,7 +145,7 @@ fn check_alone(name: &str, value: &str) -> Result<(), SettingError> {
     }
 }
 
-fn warn_of_slips(config: &Config) {
+fn warn_of_mistakes(config: &Config) {
     let values = config.file.values();
     let checked = config
         .check_syntax()

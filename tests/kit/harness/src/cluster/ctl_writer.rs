@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use super::check::NAME_PREFIX;
-use super::diary::Diary;
 use super::history::{Action, Contents, Outcome, Rows};
+use super::recorder::Recorder;
 use crate::programs::require;
 
 /// Writes to the northbound database with Debian's `ovn-ic-nbctl`.
@@ -33,16 +33,16 @@ impl CtlWriter {
     ///
     /// # Errors
     /// If the program cannot be started.
-    pub fn write(self, diary: &Diary) -> Result<()> {
+    pub fn write(self, recorder: &Recorder) -> Result<()> {
         let mut line = self.at.clone();
         line.push(require("ovn-ic-nbctl", "ovn-ic")?.into());
         let program = require(&line.remove(0).to_string_lossy(), "util-linux")?;
         line.push(format!("--db={}", self.remotes).into());
         let (mut number, mut failures) = (0, 0);
-        while diary.is_open() {
+        while recorder.is_open() {
             number += 1;
             let name = format!("{NAME_PREFIX}{}-{number}", self.name);
-            let sent = diary.now();
+            let sent = recorder.now();
             let output = Command::new(&program)
                 .args(&line)
                 .arg(format!("--timeout={}", TIMEOUTS[failures]))
@@ -58,7 +58,7 @@ impl CtlWriter {
                 let said = String::from_utf8_lossy(&output.stderr);
                 Outcome::Unknown(format!("{}: {said}", output.status))
             };
-            diary.note(&self.name, Action::Insert(name), sent, outcome);
+            recorder.note(&self.name, Action::Insert(name), sent, outcome);
             std::thread::sleep(self.rest);
         }
         Ok(())

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use super::check::{self, Violation};
-use super::diary::Diary;
 use super::history::Rows;
+use super::recorder::Recorder;
 use super::rows::Tables;
 use super::session::Search;
 use crate::client::{Client, Received};
@@ -59,13 +59,13 @@ impl Watcher {
     }
 
     /// Watches while `go_on` returns true. Records an impossible update as a violation.
-    pub fn watch(&self, mut search: Search, diary: &Diary, go_on: impl Fn() -> bool) {
+    pub fn watch(&self, mut search: Search, recorder: &Recorder, go_on: impl Fn() -> bool) {
         while go_on() {
             if let Ok(client) = search.connect()
                 && let Err(error) = self.session(client, search.side().database(), &go_on)
                 && error.is::<ImpossibleUpdate>()
             {
-                diary.complain(Violation::Wrong(format!("{}: {error:#}", self.name)));
+                recorder.complain(Violation::Wrong(format!("{}: {error:#}", self.name)));
             }
             std::thread::sleep(Duration::from_millis(50));
         }

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use super::check::{self, Violation};
 use super::contents::{converged, lines};
 use super::ctl_writer::{self, CtlWriter};
-use super::diary::Diary;
 use super::history::{Contents, Operation, Outcome, Rows, longest_gap};
+use super::recorder::Recorder;
 use super::session::{Aim, Search};
 use super::status::error_in;
 use super::watcher::Watcher;
@@ -30,7 +30,7 @@ const STARVATION_TIME: Duration = Duration::from_secs(3);
 /// Running clients. [`Workload::finish`] checks their history.
 #[derive(Debug)]
 pub struct Workload {
-    diary: Arc<Diary>,
+    recorder: Arc<Recorder>,
     /// Name and member of each writer. The member is `None` for `ovn-ic-nbctl`.
     clients: Vec<(String, Option<Aim>)>,
     writers: Vec<JoinHandle<Result<()>>>,
@@ -88,7 +88,7 @@ impl Workload {
     /// # Errors
     /// If the counters cannot be created.
     pub fn start(cluster: &Cluster, plan: &Plan) -> Result<Self> {
-        let diary = Arc::new(Diary::default());
+        let recorder = Arc::new(Recorder::default());
         let search = |side, aim| Search::new(cluster.sockets(side), side, aim, plan.patience);
         let mut writers = Vec::new();
         let mut counters = vec![writer::make_counter(SHARED, 0)];
@@ -108,9 +108,9 @@ impl Workload {
         let mut clients = Vec::new();
         for (writer, aim) in writers.into_iter().zip(&plan.writers) {
             clients.push((writer.name.clone(), Some(*aim)));
-            let diary = Arc::clone(&diary);
+            let recorder = Arc::clone(&recorder);
             threads.push(std::thread::spawn(move || {
-                writer.write(&diary);
+                writer.write(&recorder);
                 Ok(())
             }));
         }
@@ -122,11 +122,11 @@ impl Workload {
                 rest: plan.ctl_rest,
             };
             clients.push((writer.name.clone(), None));
-            let diary = Arc::clone(&diary);
-            threads.push(std::thread::spawn(move || writer.write(&diary)));
+            let recorder = Arc::clone(&recorder);
+            threads.push(std::thread::spawn(move || writer.write(&recorder)));
         }
         let mut workload = Self {
-            diary,
+            recorder,
             clients,
             writers: threads,
             accepts_repetitions: (0..cluster.size())
@@ -145,10 +145,10 @@ impl Workload {
     fn watch(&mut self, side: Side, aim: Aim, search: Search) {
         let watcher = Arc::new(Watcher::new(format!("watcher of {side:?} at {aim:?}")));
         let thread = {
-            let (watcher, diary) = (Arc::clone(&watcher), Arc::clone(&self.diary));
+            let (watcher, recorder) = (Arc::clone(&watcher), Arc::clone(&self.recorder));
             let watching = Arc::clone(&self.watching);
             std::thread::spawn(move || {
-                watcher.watch(search, &diary, || watching.load(Ordering::Relaxed));
+                watcher.watch(search, &recorder, || watching.load(Ordering::Relaxed));
             })
         };
         self.watchers.push(RunningWatcher {
@@ -162,7 +162,7 @@ impl Workload {
     /// Returns the time since the start, on the clock of the history.
     #[must_use]
     pub fn now(&self) -> Duration {
-        self.diary.now()
+        self.recorder.now()
     }
 
     /// Waits until `count` more operations are acknowledged.
@@ -170,11 +170,11 @@ impl Workload {
     /// # Errors
     /// If that takes too long.
     pub fn wait_for_progress(&self, count: u64) -> Result<()> {
-        let done = self.diary.done();
+        let done = self.recorder.done();
         // Each operation has its own deadline, as slow progress is not a failure.
         (done..done + count).try_for_each(|seen| {
             wait_for("another acknowledged operation", || {
-                Ok((self.diary.done() > seen).then_some(()))
+                Ok((self.recorder.done() > seen).then_some(()))
             })
         })
     }
@@ -186,7 +186,7 @@ impl Workload {
     /// If that takes too long.
     pub fn wait_for_done(&self, since: Duration, fits: impl Fn(&str) -> bool) -> Result<Duration> {
         wait_for("an acknowledged operation", || {
-            let operations = self.diary.operations();
+            let operations = self.recorder.operations();
             let right = operations
                 .iter()
                 .find(|operation| {
@@ -215,10 +215,10 @@ impl Workload {
             // With `ovsdb-server`, a follower's write fails if any other write reaches the leader first. On a slow
             // machine that happens every time, unless the other writers pause.
             let priority = (name.clone(), self.now() + STARVATION_TIME);
-            self.diary
+            self.recorder
                 .set_priority(has_ovsdb_server.then_some(priority));
             let done = self.wait_for_done(now, |client| client == name);
-            self.diary.set_priority(None);
+            self.recorder.set_priority(None);
             done.with_context(|| format!("writer {name} at {aim:?}"))?;
         }
         Ok(())
@@ -229,7 +229,7 @@ impl Workload {
     /// # Errors
     /// If a writer has lost its connection, or an outcome is unknown for another reason.
     pub fn check_uninterrupted(&self) -> Result<()> {
-        let mut lost = self.diary.operations();
+        let mut lost = self.recorder.operations();
         lost.retain(|it| it.client.starts_with("raw") && matches!(it.outcome, Outcome::Unknown(_)));
         ensure!(lost.is_empty(), "transactions without a result: {lost:?}");
         Ok(())
@@ -249,7 +249,7 @@ impl Workload {
     /// Returns the longest time without an acknowledgement between two times, for the clients that `fits`.
     #[must_use]
     pub fn gap(&self, from: Duration, to: Duration, fits: impl Fn(&str) -> bool) -> Duration {
-        let operations = self.diary.operations();
+        let operations = self.recorder.operations();
         let chosen = operations
             .iter()
             .filter(|operation| fits(&operation.client));
@@ -261,12 +261,12 @@ impl Workload {
     /// # Errors
     /// If the rows stay different, or the checker finds errors.
     pub fn finish(mut self, cluster: &Cluster) -> Result<Report> {
-        self.diary.close();
+        self.recorder.close();
         for writer in self.writers.drain(..) {
             writer.join().map_err(|_| anyhow!("a writer panicked"))??;
         }
-        let operations = self.diary.operations();
-        let mut found = self.diary.complaints();
+        let operations = self.recorder.operations();
+        let mut found = self.recorder.complaints();
         for side in Side::BOTH {
             found.extend(self.check_database(cluster, side, &operations)?);
         }
@@ -335,7 +335,7 @@ impl Workload {
 
 impl Drop for Workload {
     fn drop(&mut self) {
-        self.diary.close();
+        self.recorder.close();
         self.watching.store(false, Ordering::Relaxed);
     }
 }

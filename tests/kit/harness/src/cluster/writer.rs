@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use super::check::{NAME_PREFIX, Violation};
-use super::diary::Diary;
 use super::history::{Action, Contents, Outcome, Rows};
+use super::recorder::Recorder;
 use super::session::Search;
 use super::status::error_in;
 use crate::client::Client;
@@ -80,21 +80,21 @@ fn counter(row: &serde_json::Map<String, Value>) -> Option<(String, i64, i64)> {
 
 impl Writer {
     /// Writes until the history is closed, and reconnects after every error.
-    pub fn write(mut self, diary: &Diary) {
+    pub fn write(mut self, recorder: &Recorder) {
         let mut number = 0;
-        while diary.is_open() {
+        while recorder.is_open() {
             if let Ok(mut client) = self.search.connect() {
                 // The history already has the outcome of the last transaction.
-                let _ = self.session(&mut client, &mut number, diary);
+                let _ = self.session(&mut client, &mut number, recorder);
             }
             // Even a writer without a pause waits a little before it reconnects.
             std::thread::sleep(self.rest.max(Duration::from_millis(5)));
         }
     }
 
-    fn session(&self, client: &mut Client, number: &mut u64, diary: &Diary) -> Result<()> {
-        while diary.is_open() {
-            if diary.must_pause(&self.name) {
+    fn session(&self, client: &mut Client, number: &mut u64, recorder: &Recorder) -> Result<()> {
+        while recorder.is_open() {
+            if recorder.must_pause(&self.name) {
                 std::thread::sleep(Duration::from_millis(50));
                 continue;
             }
@@ -104,17 +104,17 @@ impl Writer {
                 5 => self.step(client)?,
                 _ => self.insert(*number),
             };
-            let sent = diary.now();
+            let sent = recorder.now();
             let reply = client.transact(self.search.side().database(), &operations);
             let broken = reply.is_err();
             let outcome = outcome_of(reply);
             let done = outcome == Outcome::Done;
-            diary.note(&self.name, action.clone(), sent, outcome);
+            recorder.note(&self.name, action.clone(), sent, outcome);
             if broken {
                 break;
             }
             if done && number.is_multiple_of(16) {
-                self.read_own(client, &action, diary)?;
+                self.read_own(client, &action, recorder)?;
             }
             std::thread::sleep(self.rest);
         }
@@ -153,7 +153,7 @@ impl Writer {
     }
 
     /// Checks that an acknowledged row is visible on the same connection.
-    fn read_own(&self, client: &mut Client, action: &Action, diary: &Diary) -> Result<()> {
+    fn read_own(&self, client: &mut Client, action: &Action, recorder: &Recorder) -> Result<()> {
         let Action::Insert(name) = action else {
             return Ok(());
         };
@@ -162,7 +162,7 @@ impl Writer {
         let rows = results[0]["rows"].as_array().context("rows")?;
         if rows.len() != 1 {
             let text = format!("{} does not find its own row {name}: {rows:?}", self.name);
-            diary.complain(Violation::Wrong(text));
+            recorder.complain(Violation::Wrong(text));
         }
         Ok(())
     }

@@ -12,8 +12,8 @@ use super::node::Place;
 use crate::client::Client;
 use crate::cluster::check;
 use crate::cluster::ctl_writer::{self, CtlWriter};
-use crate::cluster::diary::Diary;
 use crate::cluster::history::{Contents, Operation, Outcome, Rows};
+use crate::cluster::recorder::Recorder;
 use crate::cluster::rows::Tables;
 use crate::cluster::session::{Aim, Search};
 use crate::cluster::writer::{self, Writer};
@@ -36,7 +36,7 @@ type Digest = fn(&Rows) -> Contents;
 /// Two writers: `ovn-ic-nbctl` with all addresses, and a raw client of the southbound database.
 #[derive(Debug)]
 pub struct Writers {
-    diary: Arc<Diary>,
+    recorder: Arc<Recorder>,
     threads: Vec<JoinHandle<Result<()>>>,
 }
 
@@ -65,7 +65,7 @@ impl Writers {
             ensure!(are_new || results[0]["error"] == "timed out", "{results:?}");
             Ok(())
         })?;
-        let diary = Arc::new(Diary::default());
+        let recorder = Arc::new(Recorder::default());
         let raw = Writer {
             name: "raw".to_owned(),
             search: search(),
@@ -79,7 +79,7 @@ impl Writers {
             remotes: remotes.to_owned(),
             rest: CTL_PAUSE,
         };
-        let (first, second) = (Arc::clone(&diary), Arc::clone(&diary));
+        let (first, second) = (Arc::clone(&recorder), Arc::clone(&recorder));
         let threads = vec![
             std::thread::spawn(move || {
                 raw.write(&first);
@@ -87,7 +87,7 @@ impl Writers {
             }),
             std::thread::spawn(move || ctl.write(&second)),
         ];
-        Ok(Writers { diary, threads })
+        Ok(Writers { recorder, threads })
     }
 
     /// Waits until both writers have a new acknowledged operation.
@@ -95,10 +95,10 @@ impl Writers {
     /// # Errors
     /// If that takes too long.
     pub fn wait_until_all_write(&self) -> Result<()> {
-        let now = self.diary.now();
+        let now = self.recorder.now();
         for name in ["raw", "ctl"] {
             wait_for(&format!("{name}'s next write"), || {
-                let operations = self.diary.operations();
+                let operations = self.recorder.operations();
                 let done = operations.iter().any(|operation| {
                     operation.client == name && operation.is_done() && operation.sent >= now
                 });
@@ -114,12 +114,12 @@ impl Writers {
     /// # Errors
     /// If the check finds errors. The error lists all of them.
     pub fn finish(mut self, places: &[Place]) -> Result<usize> {
-        self.diary.close();
+        self.recorder.close();
         for thread in self.threads.drain(..) {
             thread.join().map_err(|_| anyhow!("a writer panicked"))??;
         }
-        let operations = self.diary.operations();
-        let mut found = self.diary.complaints();
+        let operations = self.recorder.operations();
+        let mut found = self.recorder.complaints();
         let checks: [(Side, &str, Digest); 2] = [
             (Side::Northbound, "ctl", ctl_writer::contents),
             (Side::Southbound, "raw", writer::contents),
@@ -146,7 +146,7 @@ impl Writers {
 
 impl Drop for Writers {
     fn drop(&mut self) {
-        self.diary.close();
+        self.recorder.close();
     }
 }
 

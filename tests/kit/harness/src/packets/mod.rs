@@ -282,12 +282,12 @@ impl World {
         })
     }
 
-    /// Calls `story`, and adds the last warnings of all daemons to its error, since the logs go with the world.
+    /// Calls `scenario`, and adds the last warnings of all daemons to its error, since the logs go with the world.
     ///
     /// # Errors
-    /// If `story` fails.
-    pub fn with_logs<T>(&self, story: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
-        story(self).map_err(|error| anyhow!("{error:#}\n\n{}", self.warnings()))
+    /// If `scenario` fails.
+    pub fn with_logs<T>(&self, scenario: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
+        scenario(self).map_err(|error| anyhow!("{error:#}\n\n{}", self.warnings()))
     }
 
     fn warnings(&self) -> String {

@@ -75,7 +75,7 @@ pub fn run(interconnect: &mut dyn Interconnect, faults: &mut [Fault<'_>]) -> Res
     checks::commands::initial(interconnect, &mut report)?;
     with_zones(interconnect, |world| {
         checks::registration::run(world, &mut report)?;
-        checks::glance::run(world, &mut report)?;
+        checks::status::run(world, &mut report)?;
         checks::routes::run(world, &mut report)?;
         checks::commands::run(world, &mut report)?;
         checks::faults::run(world, &mut report, faults)?;

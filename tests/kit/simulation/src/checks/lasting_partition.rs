@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::clients::TransactionKind;
 use crate::cluster::Cluster;
 use crate::member::Member;
-use crate::story::LastingPartition;
+use crate::scenario::LastingPartition;
 
 /// Time without a write that is permitted beyond two election timers: one until the leader has lost its quorum, and one
 /// until it steps down.

@@ -1,4 +1,4 @@
-//! The checks of a story: each vote and acknowledgment is checked when a member sends it, and the data is checked at
+//! The checks of a scenario: each vote and acknowledgment is checked when a member sends it, and the data is checked at
 //! the end.
 
 mod end;

@@ -10,7 +10,7 @@ use crate::checks::steady_leader::Steadiness;
 use crate::clients::TransactionKind;
 use crate::cluster::Cluster;
 use crate::member::Member;
-use crate::story::Story;
+use crate::scenario::Scenario;
 
 /// The row of the first write that measures the progress.
 const FIRST_PROBE_ROW: i64 = 800_000_000;
@@ -24,7 +24,7 @@ const TERMS_PER_FAULT: Term = 4;
 /// A client that writes at each member in turn, and what the cluster owes it.
 #[derive(Debug)]
 pub struct Progress {
-    /// The longest sync of the story.
+    /// The longest sync of the scenario.
     sync: Duration,
     election_timer: Duration,
     /// The row of the last write, which may still be pending.
@@ -37,11 +37,11 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Returns the check for a story, or `None` if the story has no slow disks.
-    pub fn of(story: &Story) -> Option<Progress> {
+    /// Returns the check for a scenario, or `None` if the scenario has no slow disks.
+    pub fn of(scenario: &Scenario) -> Option<Progress> {
         Some(Progress {
-            sync: Duration::from_millis(*story.slow_syncs.iter().max()?),
-            election_timer: Duration::from_millis(story.election_timer),
+            sync: Duration::from_millis(*scenario.slow_syncs.iter().max()?),
+            election_timer: Duration::from_millis(scenario.election_timer),
             row: FIRST_PROBE_ROW,
             since: Instant::now(),
             may_elect: true,

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::member::Member;
-use crate::story::Action;
+use crate::scenario::Action;
 
 /// Time after the end of a fault in which it may still cause an election.
 const AFTERMATH: Duration = Duration::from_secs(3);
@@ -16,7 +16,7 @@ const AFTERMATH: Duration = Duration::from_secs(3);
 /// Whether the leader has to stay.
 #[derive(Debug, Clone, Copy)]
 pub enum Steadiness {
-    /// The story may have elections at any time.
+    /// The scenario may have elections at any time.
     Unchecked,
     /// A fault may cause elections, at least until this time.
     Disturbed(Instant),
@@ -41,7 +41,7 @@ impl Cluster {
                 let status = self.members[member].status();
                 status.is_some_and(|status| status.role != Role::Leader)
             }
-            // The pauses of a slow story are far shorter than the election timer.
+            // The pauses of a slow scenario are far shorter than the election timer.
             Action::Stall { .. } => self.progress.is_some(),
             _ => false,
         };

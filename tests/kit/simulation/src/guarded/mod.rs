@@ -1,4 +1,4 @@
-//! Stories with the guard: an operator changes the rules, and zones write and monitor routes through any member.
+//! Scenarios with the guard: an operator changes the rules, and zones write and monitor routes through any member.
 //!
 //! Zone N is `azN`, and connects from 10.9.0.N. The rules always include that address, so the guard never has a reason
 //! to close a session.
@@ -118,7 +118,7 @@ pub fn first_version() -> Version {
     applied.expect("valid rows").0
 }
 
-/// The clients of a story with the guard.
+/// The clients of a scenario with the guard.
 #[derive(Default)]
 pub struct GuardedZones {
     watchers: BTreeMap<u8, Watcher>,

@@ -35,7 +35,7 @@ const JOIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A member that runs `ovsdb-server`.
 pub struct LegacyMember {
-    /// The member's number in stories.
+    /// The member's number in scenarios.
     pub number: usize,
     /// When the next process is to be started, or `None` if no start is planned.
     pub start: Option<Instant>,

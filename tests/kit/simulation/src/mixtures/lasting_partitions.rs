@@ -2,7 +2,7 @@
 
 use ovsdb_file::testing::Random;
 
-use crate::story::LastingPartition;
+use crate::scenario::LastingPartition;
 
 /// Selects a majority, mostly without the leader. Each link outside it works, fails in one direction, or fails in both.
 pub(super) fn draw(random: &mut Random, members: usize) -> LastingPartition {

@@ -3,7 +3,7 @@
 use ovsdb_file::testing::Random;
 
 use super::plots::{FORMED, Plot};
-use crate::story::{Action, Story};
+use crate::scenario::{Action, Scenario};
 
 /// Number of mishaps of each node of the minority.
 const ROUNDS: u64 = 3;
@@ -12,9 +12,9 @@ const ROUND: u64 = 28_000;
 /// Time that a node is down while its file or its membership changes, in milliseconds.
 const DOWN: u64 = 8_000;
 
-/// Adds the mishaps of a minority to a story with an odd number of nodes.
-pub(super) fn add_mishaps(story: &mut Story, random: &mut Random) {
-    let mut plot = Plot { story, random };
+/// Adds the mishaps of a minority to a scenario with an odd number of nodes.
+pub(super) fn add_mishaps(scenario: &mut Scenario, random: &mut Random) {
+    let mut plot = Plot { scenario, random };
     let (minority, side) = plot.sides();
     let by = side[0];
     plot.add(FORMED, Action::MustServe { side });
@@ -29,7 +29,7 @@ pub(super) fn add_mishaps(story: &mut Story, random: &mut Random) {
         plot.restore_settings(end, member);
         plot.add(end, Action::Wipe { member });
     }
-    story.steps.sort_by_key(|step| step.at);
+    scenario.steps.sort_by_key(|step| step.at);
 }
 
 impl Plot<'_> {
@@ -62,8 +62,8 @@ impl Plot<'_> {
     fn restore_settings(&mut self, at: u64, member: usize) {
         let action = Action::Configure {
             member,
-            nodes: (0..self.story.members).collect(),
-            leader: self.story.bootstrap.and_then(|it| it.of(member)),
+            nodes: (0..self.scenario.members).collect(),
+            leader: self.scenario.bootstrap.and_then(|it| it.of(member)),
         };
         self.add(at, action);
     }

@@ -14,10 +14,10 @@ use crate::clients::TransactionKind;
 use crate::draws::draws;
 use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
+use crate::scenario::{Action, Scenario, Step};
 use crate::sessions::ToolOptions;
-use crate::story::{Action, Step, Story};
 
-/// Number of clients with monitors and locks in a story.
+/// Number of clients with monitors and locks in a scenario.
 const SESSION_CLIENTS: usize = 3;
 /// Maximum size of a large transaction, in bytes.
 const MAX_LARGE_BYTES: usize = 160_000;
@@ -28,7 +28,7 @@ const ROWS_PER_STEP: u64 = 1_000;
 /// Minimum number of transactions of a flood. They have to fill a leader's queue more than once.
 const MIN_FLOOD: u64 = 120;
 
-/// The ranges from which a seed selects a story.
+/// The ranges from which a seed selects a scenario.
 #[derive(Debug)]
 pub struct Mixture {
     /// The name for command lines.
@@ -54,9 +54,9 @@ pub struct Mixture {
     max_fault: u64,
     /// The kinds of actions, and their shares.
     kinds: &'static [(Kind, u64)],
-    /// Adds steps that depend on each other. A story with a plot is played with whole nodes.
-    plot: Option<fn(&mut Story, &mut Random)>,
-    /// Whether disks are slow and messages late for the whole story.
+    /// Adds steps that depend on each other. A scenario with a plot is played with whole nodes.
+    plot: Option<fn(&mut Scenario, &mut Random)>,
+    /// Whether disks are slow and messages late for the whole scenario.
     is_slow: bool,
 }
 
@@ -103,8 +103,8 @@ impl Mixture {
         MIXTURES.iter().find(|mixture| mixture.name == name)
     }
 
-    /// Generates the story of a seed.
-    pub fn story(&self, seed: u64) -> Story {
+    /// Generates the scenario of a seed.
+    pub fn scenario(&self, seed: u64) -> Scenario {
         let mut random = draws(seed, &[]);
         let mut one_of = |choices: &[u64]| choices[random.index(choices.len())];
         let (election_timer, network) = (one_of(self.election_timers), one_of(self.networks));
@@ -114,14 +114,14 @@ impl Mixture {
         let bootstrap = self.bootstrap[random.index(self.bootstrap.len())];
         let bandwidth = self.bandwidths[random.index(self.bandwidths.len())];
         let steps = (0..self.length / self.pause).map(|number| {
-            // Each step has its own random numbers, so that a shorter story has the same first steps.
+            // Each step has its own random numbers, so that a shorter scenario has the same first steps.
             let mut random = draws(seed, &[1, number]);
             Step {
                 at: number * self.pause + random.below(self.pause),
                 action: self.action(&mut random, number, members, legacy.len()),
             }
         });
-        let mut story = Story {
+        let mut scenario = Scenario {
             seed,
             members,
             legacy: legacy.to_vec(),
@@ -135,12 +135,12 @@ impl Mixture {
             steps: steps.collect(),
         };
         if let Some(plot) = self.plot {
-            plot(&mut story, &mut draws(seed, &[2]));
+            plot(&mut scenario, &mut draws(seed, &[2]));
         }
         if self.is_slow {
-            slowness::make_slow(&mut story, &mut draws(seed, &[3]));
+            slowness::make_slow(&mut scenario, &mut draws(seed, &[3]));
         }
-        story
+        scenario
     }
 
     fn action(&self, random: &mut Random, number: u64, members: usize, legacy: usize) -> Action {

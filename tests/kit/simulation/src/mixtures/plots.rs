@@ -1,26 +1,26 @@
-//! Scripted scenarios that create a second cluster. Random faults alone rarely produce one.
+//! Scripted sequences of steps that create a second cluster. Random faults alone rarely produce one.
 
 use ovsdb_file::testing::Random;
 
 use crate::clients::TransactionKind;
-use crate::story::{Action, Step, Story};
+use crate::scenario::{Action, Scenario, Step};
 
 /// When the first cluster has usually formed, in milliseconds.
 pub(super) const FORMED: u64 = 18_000;
 
-/// Adds the steps of one plot to a story.
-pub(super) fn add_second_cluster(story: &mut Story, random: &mut Random) {
-    let mut plot = Plot { story, random };
+/// Adds the steps of one plot to a scenario.
+pub(super) fn add_second_cluster(scenario: &mut Scenario, random: &mut Random) {
+    let mut plot = Plot { scenario, random };
     match plot.random.below(14) {
         0..3 => plot.reinstall_majority(),
         3..5 => plot.isolate_new_nodes(),
-        5..8 if plot.story.members == 3 => plot.replace_node(),
+        5..8 if plot.scenario.members == 3 => plot.replace_node(),
         8..10 => plot.recover_minority(),
-        10..12 if plot.story.members >= 3 => plot.put_back_first_file(),
+        10..12 if plot.scenario.members >= 3 => plot.put_back_first_file(),
         _ => plot.start_apart(),
     }
     if plot.random.coin() {
-        for member in 0..plot.story.members {
+        for member in 0..plot.scenario.members {
             let (power, after) = (plot.random.coin(), plot.random.below(10));
             plot.add(
                 0,
@@ -32,11 +32,11 @@ pub(super) fn add_second_cluster(story: &mut Story, random: &mut Random) {
             );
         }
     }
-    story.steps.sort_by_key(|step| step.at);
+    scenario.steps.sort_by_key(|step| step.at);
 }
 
 pub(super) struct Plot<'a> {
-    pub(super) story: &'a mut Story,
+    pub(super) scenario: &'a mut Scenario,
     pub(super) random: &'a mut Random,
 }
 
@@ -80,7 +80,7 @@ impl Plot<'_> {
 
     /// Node 3 replaces node 2, which may return with its old variables. `NODE_IPS` differs between the nodes meanwhile.
     fn replace_node(&mut self) {
-        self.story.members = 4;
+        self.scenario.members = 4;
         let configure = |member, nodes: [usize; 3]| Action::Configure {
             member,
             nodes: nodes.to_vec(),
@@ -113,9 +113,9 @@ impl Plot<'_> {
     /// One node recovers the cluster while the others are down. They return with their old files.
     fn recover_minority(&mut self) {
         // The loss of the recovered node's disk would leave no cluster that may serve.
-        (self.story.steps).retain(|step| !matches!(step.action, Action::Wipe { .. }));
-        let survivor: usize = self.random.index(self.story.members);
-        for member in (0..self.story.members).filter(|member| *member != survivor) {
+        (self.scenario.steps).retain(|step| !matches!(step.action, Action::Wipe { .. }));
+        let survivor: usize = self.random.index(self.scenario.members);
+        for member in (0..self.scenario.members).filter(|member| *member != survivor) {
             let down: u64 = 2_000 + self.random.below(30_000);
             self.add(FORMED, Action::Restart { member, down });
         }
@@ -126,8 +126,8 @@ impl Plot<'_> {
     /// The first node starts alone, and later returns with its file from that time.
     fn put_back_first_file(&mut self) {
         // A node that reaches no leader cannot know that its file is old.
-        (self.story.steps).retain(|step| matches!(step.action, Action::Write { .. }));
-        for member in 1..self.story.members {
+        (self.scenario.steps).retain(|step| matches!(step.action, Action::Write { .. }));
+        for member in 1..self.scenario.members {
             self.add(
                 0,
                 Action::Restart {
@@ -136,7 +136,7 @@ impl Plot<'_> {
                 },
             );
         }
-        let side = (1..self.story.members).collect();
+        let side = (1..self.scenario.members).collect();
         self.add(2 * FORMED, Action::MustServe { side });
         let (member, down) = (0, 5_000 + self.random.below(5_000));
         self.add(2 * FORMED, Action::Restart { member, down });
@@ -145,7 +145,7 @@ impl Plot<'_> {
 
     /// Divides the nodes. The first side has at least one node, and at most half of them.
     pub(super) fn sides(&mut self) -> (Vec<usize>, Vec<usize>) {
-        let count = self.story.members;
+        let count = self.scenario.members;
         let first = self.random.index(count);
         let mut side: Vec<usize> = (0..count).map(|node| (first + node) % count).collect();
         let others = side.split_off(1 + self.random.index(count / 2));
@@ -157,14 +157,14 @@ impl Plot<'_> {
         for member in side {
             let action = Action::Configure {
                 member: *member,
-                nodes: (0..self.story.members).collect(),
+                nodes: (0..self.scenario.members).collect(),
                 leader: Some(side[0]),
             };
             self.add(at, action);
         }
     }
 
-    /// Gives one story in three a row that may arrive just before or after the node decides to give way.
+    /// Gives one scenario in three a row that may arrive just before or after the node decides to give way.
     fn maybe_write(&mut self, from: u64, time: u64, member: usize) {
         if self.random.below(3) == 0 {
             let action = Action::Write {
@@ -179,6 +179,6 @@ impl Plot<'_> {
     }
 
     pub(super) fn add(&mut self, at: u64, action: Action) {
-        self.story.steps.push(Step { at, action });
+        self.scenario.steps.push(Step { at, action });
     }
 }

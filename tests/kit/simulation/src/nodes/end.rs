@@ -38,10 +38,10 @@ impl Nodes {
         match self.wait_for_rest(false).await? {
             End::Majority { cluster, waiting } => {
                 if waiting.is_empty() {
-                    self.trace.count("stories that end as one cluster");
+                    self.trace.count("scenarios that end as one cluster");
                 } else {
                     self.trace
-                        .count("stories that end as one cluster after cluster/join-other");
+                        .count("scenarios that end as one cluster after cluster/join-other");
                     let (end, waiting) = (self.wait_for_rest(true).await?, Vec::new());
                     if end != (End::Majority { cluster, waiting }) {
                         return Err(format!("not one cluster after the decision: {end:?}"));
@@ -49,8 +49,8 @@ impl Nodes {
                 }
                 self.check_service(cluster).await?;
             }
-            End::NoMajority => self.trace.count("stories that end without a majority"),
-            End::NoQuorum => self.trace.count("stories that end without a quorum"),
+            End::NoMajority => self.trace.count("scenarios that end without a majority"),
+            End::NoQuorum => self.trace.count("scenarios that end without a quorum"),
         }
         if self.nodes.iter().any(|node| self.is_rightly_out(node)) {
             self.trace.count("removed nodes that stay out");

@@ -1,4 +1,4 @@
-//! Plays a story with whole nodes, among which a second cluster can arise.
+//! Plays a scenario with whole nodes, among which a second cluster can arise.
 //!
 //! A node runs [`ic_node::member::ClusterMember`] for the northbound database, as `ovn-ic-db run` does. So it is the
 //! real code that creates or joins a cluster, detects a second one, and discards its own.
@@ -25,7 +25,7 @@ use self::process::Variables;
 use self::watched_disk::CrashAtBackup;
 use crate::draws::draws;
 use crate::network::{Observer, SimulatedNetwork};
-use crate::story::{Action, Story};
+use crate::scenario::{Action, Scenario};
 use crate::trace::Trace;
 
 /// The database with transit switches, which the node generates and which do not count as data.
@@ -45,11 +45,11 @@ struct Nodes {
     majority: Option<SteadyMajority>,
 }
 
-/// Plays a story, waits until its faults have ended, and checks how it ends.
-pub async fn play(story: &Story, trace: Trace) {
-    let mut nodes = Nodes::new(story, trace.clone());
+/// Plays a scenario, waits until its faults have ended, and checks how it ends.
+pub async fn play(scenario: &Scenario, trace: Trace) {
+    let mut nodes = Nodes::new(scenario, trace.clone());
     let begun = Instant::now();
-    for step in &story.steps {
+    for step in &scenario.steps {
         let at = begun + Duration::from_millis(step.at);
         nodes.maintain_until(at).await;
         if trace.has_fault() {
@@ -68,23 +68,25 @@ pub async fn play(story: &Story, trace: Trace) {
 }
 
 impl Nodes {
-    fn new(story: &Story, trace: Trace) -> Nodes {
-        let network = SimulatedNetwork::new(story.seed, Arc::new(trace.clone()));
-        network.set_max_delay(story.network);
+    fn new(scenario: &Scenario, trace: Trace) -> Nodes {
+        let network = SimulatedNetwork::new(scenario.seed, Arc::new(trace.clone()));
+        network.set_max_delay(scenario.network);
         let ledger = Arc::new(Ledger::new(trace.clone()));
         let node = |number: usize| {
             let variables = Variables {
-                nodes: (0..story.members).collect(),
-                leader: story.bootstrap.and_then(|leader_ip| leader_ip.of(number)),
-                election_timer: story.election_timer,
+                nodes: (0..scenario.members).collect(),
+                leader: scenario
+                    .bootstrap
+                    .and_then(|leader_ip| leader_ip.of(number)),
+                election_timer: scenario.election_timer,
             };
-            let mut node = Node::new(story, number, variables, ledger.clone(), trace.clone());
-            let delay = draws(story.seed, &[number as u64, 1]).below(MAX_START_DELAY);
+            let mut node = Node::new(scenario, number, variables, ledger.clone(), trace.clone());
+            let delay = draws(scenario.seed, &[number as u64, 1]).below(MAX_START_DELAY);
             node.start_after(Duration::from_millis(delay));
             node
         };
         Nodes {
-            nodes: (0..story.members).map(node).collect(),
+            nodes: (0..scenario.members).map(node).collect(),
             network,
             ledger,
             trace,

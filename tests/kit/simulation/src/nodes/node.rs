@@ -26,7 +26,7 @@ use crate::bootstrap::ip;
 use crate::draws::draws;
 use crate::logs::{DelayedLogScheduler, DiskDelay};
 use crate::network::{ProcessLifetime, SimulatedNetwork};
-use crate::story::Story;
+use crate::scenario::Scenario;
 use crate::trace::Trace;
 
 /// Time from a crash at a backup to the next start.
@@ -57,18 +57,18 @@ pub struct Node {
 impl Node {
     /// Creates a node with an empty disk, and plans no start.
     pub fn new(
-        story: &Story,
+        scenario: &Scenario,
         number: usize,
         variables: Variables,
         ledger: Arc<Ledger>,
         trace: Trace,
     ) -> Node {
-        let disk_delay = DiskDelay::new(story.disk);
+        let disk_delay = DiskDelay::new(scenario.disk);
         Node {
             number,
-            seed: story.seed,
+            seed: scenario.seed,
             variables,
-            disk: empty_disk(story.seed, number, 0, &disk_delay),
+            disk: empty_disk(scenario.seed, number, 0, &disk_delay),
             disk_delay,
             lost_disks: 0,
             crash: Arc::default(),

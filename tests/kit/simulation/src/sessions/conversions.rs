@@ -29,7 +29,7 @@ struct Conversion {
     is_pending: bool,
 }
 
-/// All conversions of a story.
+/// All conversions of a scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Conversions {
     all: Arc<Mutex<Vec<Conversion>>>,

@@ -3,9 +3,9 @@
 pub mod commands;
 pub mod departure;
 pub mod faults;
-pub mod glance;
 pub mod registration;
 pub mod reset;
 pub mod routes;
+pub mod status;
 pub mod tunnel_keys;
 pub mod upgrade;

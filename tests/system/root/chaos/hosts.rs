@@ -1,4 +1,4 @@
-//! The hosts of a day: their private network, their names, their keys, and the virtual address.
+//! The hosts of a run: their private network, their names, their keys, and the virtual address.
 
 use std::ffi::OsString;
 use std::fs;

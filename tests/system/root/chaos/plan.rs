@@ -1,4 +1,4 @@
-//! Generates the plan of a day from a seed. The plan does not depend on the time or on any process.
+//! Generates the plan of a run from a seed. The plan does not depend on the time or on any process.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The set-up that a day begins with.
+//! The set-up that a run begins with.
 
 use std::time::Duration;
 

@@ -4,14 +4,14 @@ use anyhow::{Result, ensure};
 use test_harness::packets::{Options, Ovn, World, in_parallel};
 use test_harness::wait::eventually;
 
-fn play(ovn: Ovn, nodes: u8, stories: &[fn(&World) -> Result<()>]) -> Result<()> {
+fn play(ovn: Ovn, nodes: u8, scenarios: &[fn(&World) -> Result<()>]) -> Result<()> {
     let options = Options {
         ovn,
         nodes,
         ..Options::default()
     };
     let world = World::start(&options)?;
-    world.with_logs(|world| stories.iter().try_for_each(|story| story(world)))
+    world.with_logs(|world| scenarios.iter().try_for_each(|scenario| scenario(world)))
 }
 
 fn packets_are_tunnelled(world: &World) -> Result<()> {

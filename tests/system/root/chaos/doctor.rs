@@ -7,7 +7,7 @@ use test_harness::node::Node;
 use super::hosts::{STRANGER, TENANT, ZONES, address};
 use super::zones::FORBIDDEN;
 
-/// Returns whether a finding is about what the test does all day, and so is true even between the steps.
+/// Returns whether a finding is about what the test does throughout, and so is true even between the steps.
 fn is_background(finding: &Value) -> bool {
     let what = finding["what"].to_string();
     let names = |host| what.contains(&address(host).to_string());

@@ -98,8 +98,8 @@ impl Action {
         UndoneRecovery,
     ];
 
-    /// The slips of an operator during a recovery.
-    pub const SLIPS: [Self; 6] = [
+    /// The mistakes of an operator during a recovery.
+    pub const MISTAKES: [Self; 6] = [
         ReturnOldFiles,
         BlankHost,
         LateZone,
@@ -170,8 +170,8 @@ impl Action {
         match (self, second) {
             // An `ovn-ic` that restarts at an empty server loses its ports.
             (StartEmpty, _) | (_, StartEmpty) => false,
-            // These wait for the servers to notice the slip, which another step could prevent.
-            _ if Self::SLIPS.contains(&self) || Self::SLIPS.contains(&second) => false,
+            // These wait for the servers to notice the mistake, which another step could prevent.
+            _ if Self::MISTAKES.contains(&self) || Self::MISTAKES.contains(&second) => false,
             // The restore would undo the other step.
             (Restore, AddSwitch) | (AddSwitch, Restore) => false,
             // The end of the first step would end the second one too.

@@ -6,14 +6,14 @@ use test_harness::wait::eventually;
 use test_harness::world::Side;
 
 use super::action::Action::*;
-use super::day::Day;
 use super::hosts::{NODES, ZONES, address};
 use super::ledger::Expected;
 use super::plan::Step;
+use super::run::ChaosRun;
 use super::setup::Tls;
 
-pub const BACKUP: &str = "backup --overwrite \"$DAY/backup\"";
-const RESTORE: &str = "restore \"$DAY/backup\"";
+pub const BACKUP: &str = "backup --overwrite \"$CHAOS_DIR/backup\"";
+const RESTORE: &str = "restore \"$CHAOS_DIR/backup\"";
 
 /// Returns the packets that a step drops, as selectors of `ip rule`.
 pub fn dropped_packets(Step { action, target }: Step, is_clustered: bool) -> Vec<String> {
@@ -36,7 +36,7 @@ pub fn dropped_packets(Step { action, target }: Step, is_clustered: bool) -> Vec
     }
 }
 
-impl Day {
+impl ChaosRun {
     /// Begins a step. `owner` is its number in the round.
     pub fn begin(&mut self, owner: usize, step: Step) -> Result<()> {
         let packets = dropped_packets(step, self.nodes.setup.clustered);
@@ -235,7 +235,7 @@ impl Day {
 
     fn rebuild(&mut self) -> Result<()> {
         self.back_up_and_lose_all()?;
-        (self.nodes).try_run(0, &format!("{RESTORE} --to \"$DAY/0/db\""))?;
+        (self.nodes).try_run(0, &format!("{RESTORE} --to \"$CHAOS_DIR/0/db\""))?;
         self.launch(0)?;
         self.nodes.run(0, "health")
     }

@@ -7,15 +7,15 @@ use test_harness::process::{command, output_of};
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
-use super::day::Day;
 use super::doctor;
 use super::hosts::{ZONES, address, port};
+use super::run::ChaosRun;
 use super::setup::{Guard, Setup, Tls};
 
-fn check_at_leaders(day: &Day, zone: usize) -> Result<()> {
-    let mut list = command(&day.hosts.enter(zone), "ss");
+fn check_at_leaders(run: &ChaosRun, zone: usize) -> Result<()> {
+    let mut list = command(&run.hosts.enter(zone), "ss");
     let connections = output_of(list.args(["-Htn", "state", "established"]))?;
-    for node in &day.nodes.all {
+    for node in &run.nodes.all {
         for side in Side::BOTH {
             let remote = format!("{}:{}", address(node.number()), port(side));
             let is_leader = announced(&node.socket(side), side)?.leader;
@@ -39,14 +39,14 @@ fn zones_reach_the_leaders_under_tls_and_the_guard_and_lose_nothing() -> Result<
         ..Setup::default()
     };
     let directory = tempfile::tempdir()?;
-    let mut day = Day::start(setup, directory.path())?;
+    let mut run = ChaosRun::start(setup, directory.path())?;
     for zone in ZONES {
-        eventually(|| check_at_leaders(&day, zone))?;
+        eventually(|| check_at_leaders(&run, zone))?;
     }
-    day.zones.change()?;
-    eventually(|| day.zones.check_current(&[]))?;
-    day.zones.check_lasting()?;
-    day.zones.check_withheld()?;
-    eventually(|| day.nodes.working().try_for_each(doctor::check_silent))?;
-    day.outsiders.finish()
+    run.zones.change()?;
+    eventually(|| run.zones.check_current(&[]))?;
+    run.zones.check_lasting()?;
+    run.zones.check_withheld()?;
+    eventually(|| run.nodes.working().try_for_each(doctor::check_silent))?;
+    run.outsiders.finish()
 }

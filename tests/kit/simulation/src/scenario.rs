@@ -1,4 +1,4 @@
-//! A story: the steps that happen to a cluster, as data.
+//! A scenario: the steps that happen to a cluster, as data.
 
 use std::fmt;
 
@@ -10,9 +10,9 @@ use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
 use crate::sessions::ToolOptions;
 
-/// A cluster, and the steps that happen to it. The JSON form is the file format of `tests/quick/stories`.
+/// A cluster, and the steps that happen to it. The JSON form is the file format of `tests/quick/scenarios`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Story {
+pub struct Scenario {
     /// Decides everything that the steps do not: delays, ids, and the writes that survive a power cut.
     pub seed: u64,
     /// The number of initial members, without those of `legacy`.
@@ -30,21 +30,21 @@ pub struct Story {
     pub election_timer: u64,
     /// The usual maximum delay of a message, in microseconds.
     pub network: u64,
-    /// The bytes per second from each member to each other one, or `None` if there is no limit. A story with a limit
+    /// The bytes per second from each member to each other one, or `None` if there is no limit. A scenario with a limit
     /// also checks that no data is sent twice, and that there is no election without a cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<u64>,
     /// The usual maximum delay of a disk write, in microseconds.
     pub disk: u64,
     /// The time that each sync of a member takes from its first start on, in milliseconds. The list is repeated for
-    /// members that join later. A story with such times also checks the progress while they last.
+    /// members that join later. A scenario with such times also checks the progress while they last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slow_syncs: Vec<u64>,
     /// The steps, ordered by time.
     pub steps: Vec<Step>,
 }
 
-impl Story {
+impl Scenario {
     /// Returns whether the members have the guard, and the tables for it.
     pub fn has_guard(&self) -> bool {
         (self.steps.iter()).any(|step| matches!(step.action, Action::Guard { .. }))
@@ -335,9 +335,9 @@ impl fmt::Display for Action {
     }
 }
 
-impl fmt::Display for Story {
+impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Story {
+        let Scenario {
             members,
             legacy,
             bootstrap,

@@ -1,4 +1,4 @@
-//! The nodes of a day, and the commands that an operator runs on them.
+//! The nodes of a run, and the commands that an operator runs on them.
 
 use std::fs::File;
 use std::io::Write;
@@ -36,7 +36,7 @@ impl Nodes {
         let create = |number| {
             let node = Node::of_cluster(directory, number)?.within(&hosts.enter(number));
             node.intercept_syncs()?;
-            let node = node.set("DAY", &directory.to_string_lossy());
+            let node = node.set("CHAOS_DIR", &directory.to_string_lossy());
             Ok(match setup.tls {
                 Tls::Settings => with_tls(node, &hosts.keys).set("OVN_IC_DB_PLAINTEXT", "refuse"),
                 Tls::Off | Tls::Rows => node,
@@ -150,7 +150,7 @@ impl Nodes {
         Ok(writeln!(&self.journal, "{now} {}", text.trim_end())?)
     }
 
-    /// Runs `ovn-ic-db LINE` once. `$DAY` is the directory of the day.
+    /// Runs `ovn-ic-db LINE` once. `$CHAOS_DIR` is the directory of the run.
     pub fn try_run(&self, node: usize, line: &str) -> Result<()> {
         let (status, said) = self.all[node].container_cli().run(line)?;
         self.note(&format!("node {node}: {line}: status {status}: {said}"))?;

@@ -16,8 +16,8 @@ use test_harness::wait::DEADLINE;
 use test_harness::world::standalone::Standalone;
 use test_harness::world::{Interconnect, Side};
 
-/// The kinds of looks: commands, and paths of the HTTP address.
-pub const LOOKS: [&str; 7] = [
+/// The kinds of queries: commands, and paths of the HTTP address.
+pub const QUERIES: [&str; 7] = [
     "status",
     "/api/v1/interconnection",
     "/",
@@ -63,19 +63,19 @@ impl MeasuredServer {
         Ok(stream)
     }
 
-    /// Makes one of the [`LOOKS`].
-    pub fn look(&self, look: &str) -> Result<()> {
-        if look.starts_with('/') {
-            io::copy(&mut self.request(look)?, &mut io::sink())?;
+    /// Makes one of the [`QUERIES`].
+    pub fn query(&self, query: &str) -> Result<()> {
+        if query.starts_with('/') {
+            io::copy(&mut self.request(query)?, &mut io::sink())?;
             return Ok(());
         }
         let [northbound, southbound] = Side::BOTH.map(|side| self.server.remotes(side));
         let status = Command::new(executable(Program::OvnIcDb)?)
-            .args(look.split(' '))
+            .args(query.split(' '))
             .args(["--nb", &northbound, "--sb", &southbound])
             .stdout(Stdio::null())
             .status()?;
-        ensure!(status.success(), "{look}: {status}");
+        ensure!(status.success(), "{query}: {status}");
         Ok(())
     }
 

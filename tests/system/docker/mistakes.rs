@@ -49,7 +49,7 @@ impl NodeHost for DebianHost {
     }
 }
 
-/// Makes slips on a standalone server that runs. It has its data and `TS_NUM=2` afterwards.
+/// Makes mistakes on a standalone server that runs. It has its data and `TS_NUM=2` afterwards.
 pub fn cost_nothing(host: &impl NodeHost) -> Result<()> {
     host.script(
         r#"before=$(instance)

@@ -10,9 +10,9 @@ use test_harness::wait::eventually;
 use test_harness::world::Side;
 
 use super::action::Action;
-use super::day::Day;
 use super::hosts::{NODES, ZONES, address};
 use super::plan::Step;
+use super::run::ChaosRun;
 use super::steps::{BACKUP, dropped_packets};
 
 /// A transit switch that is newer than the backup, and the port that only one zone has on it.
@@ -22,7 +22,7 @@ const LATE_ZONE: usize = 2;
 /// Time that the nodes skip, in milliseconds. It is longer than any timer of the hold.
 const LONG_TIME: &str = "70000";
 
-impl Day {
+impl ChaosRun {
     /// Recovers the cluster on one node. The other two return with their files, and so with the old quorum.
     pub fn return_old_files(&mut self, survivor: usize) -> Result<()> {
         let others = [1, 2].map(|offset| (survivor + offset) % 3);

@@ -1,18 +1,18 @@
-//! Simulated days of operation: a seed selects a set-up, and then the faults and tasks that are applied to it while
-//! real zones are connected. `docs/dev/days.md` describes the steps and the checks.
+//! The chaos test: a seed selects a set-up, and then the faults and tasks that are applied to it while
+//! real zones are connected. `docs/dev/chaos.md` describes the steps and the checks.
 
 mod action;
-mod day;
 mod doctor;
 mod hosts;
 mod ledger;
+mod mistakes;
 mod moves;
 mod nodes;
 mod outsiders;
 mod plan;
+mod run;
 mod sabotage;
 mod setup;
-mod slips;
 mod steps;
 mod writers;
 mod zones;
@@ -24,12 +24,12 @@ use anyhow::{Context, Result};
 use expect_test::expect;
 
 pub use self::action::Action;
-use self::day::Day;
 pub use self::plan::Plan;
+use self::run::ChaosRun;
 
 /// Plays a plan. After a failure, the files and logs are kept, and the error has the seed and the steps so far.
 pub fn play(plan: &Plan) -> Result<()> {
-    let prefix = format!("day-{}-", plan.seed);
+    let prefix = format!("run-{}-", plan.seed);
     let directory = tempfile::Builder::new().prefix(&prefix).tempdir()?;
     let mut played = Plan {
         rounds: Vec::new(),
@@ -40,21 +40,21 @@ pub fn play(plan: &Plan) -> Result<()> {
 }
 
 fn play_in(directory: &Path, plan: &Plan, played: &mut Plan) -> Result<()> {
-    let mut day = Day::start(plan.setup, directory).context("during the set-up")?;
+    let mut run = ChaosRun::start(plan.setup, directory).context("during the set-up")?;
     for round in &plan.rounds {
         played.rounds.push(round.clone());
         let start = Instant::now();
-        day.play(round)?;
+        run.play(round)?;
         let seconds = start.elapsed().as_secs();
         println!("      seed {}, {seconds} s: {round}", plan.seed);
     }
-    day.outsiders.finish()
+    run.outsiders.finish()
 }
 
 #[test]
-fn short_day_passes_all_checks() -> Result<()> {
-    // A round with slow disks or a slip can take longer than this whole day.
-    let plan = Plan::draw_without(1313, 7, &[&Action::SLOW[..], &Action::SLIPS].concat());
+fn short_run_passes_all_checks() -> Result<()> {
+    // A round with slow disks or a mistake can take longer than this whole run.
+    let plan = Plan::draw_without(1313, 7, &[&Action::SLOW[..], &Action::MISTAKES].concat());
     // A new action changes what each seed draws. Choose a seed that covers as much then.
     expect![[r#"
         seed 1313, 7 steps: Setup { clustered: true, tls: Settings, guard: Certificates, host_names: true, virtual_address: true, timer: 1000, ovn: Newer }

@@ -1,6 +1,6 @@
 //! Measures what status requests cost the server of a large interconnection, and whether they slow down a writer.
 //!
-//! `cargo run --release -p ovn-ic-db-bench --bin look-figures -- [ZONES] [PAIRS]`
+//! `cargo run --release -p ovn-ic-db-bench --bin status-bench -- [ZONES] [PAIRS]`
 //!
 //! `OVN_IC_DB_BIN` selects the program. A pair consists of two measurements of the writer: one alone, and one while
 //! monitoring clients request the status.
@@ -14,15 +14,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-use server::{LOOKS, MeasuredServer};
+use server::{MeasuredServer, QUERIES};
 use zones::{ROUTES, ZoneClient};
 
 const USAGE: &str = "[ZONES: 2 to 8000] [PAIRS: at least 1]";
-/// Length of a turn. The lookers make each kind of look once in it, as the server renders once a second.
+/// Length of a turn. The monitoring clients make each kind of query once in it, as the server renders once a second.
 const TURN: Duration = Duration::from_secs(1);
-/// Number of event streams that are open in a turn with lookers.
+/// Number of event streams that are open in a turn with monitoring clients.
 const STREAMS: usize = 1000;
-/// Number of looks of each kind whose processor time is measured.
+/// Number of queries of each kind whose processor time is measured.
 const SAMPLES: usize = 7;
 
 fn main() -> Result<()> {
@@ -47,21 +47,21 @@ fn main() -> Result<()> {
         "{count} zones with {ROUTES} routes each: {}",
         server.verdict()?
     );
-    println!("memory before the looks: {}", server.memory()?);
+    println!("memory before the queries: {}", server.memory()?);
     print_costs(&server, &mut zones[0])?;
     print_pairs(&server, &mut zones[0], pairs)?;
-    println!("memory after the looks: {}", server.memory()?);
+    println!("memory after the queries: {}", server.memory()?);
     Ok(())
 }
 
-/// Prints the server's processor time for looks that find nothing in a cache, and for keeping the view.
+/// Prints the server's processor time for queries that find nothing in a cache, and for keeping the view.
 fn print_costs(server: &MeasuredServer, writer: &mut ZoneClient) -> Result<()> {
-    let mut costs = LOOKS.map(|_| Vec::new());
+    let mut costs = QUERIES.map(|_| Vec::new());
     let mut idle = Vec::new();
     for _ in 0..SAMPLES {
-        for (place, (look, costs)) in LOOKS.iter().zip(&mut costs).enumerate() {
+        for (place, (query, costs)) in QUERIES.iter().zip(&mut costs).enumerate() {
             // These share their JSON text until the next view: a command fetches the view to choose its server.
-            if place < 2 || !look.starts_with('/') {
+            if place < 2 || !query.starts_with('/') {
                 writer.change_route()?;
                 let pause = TURN.mul_f64(1.1);
                 idle.push(
@@ -71,36 +71,39 @@ fn print_costs(server: &MeasuredServer, writer: &mut ZoneClient) -> Result<()> {
                     })? / pause.as_secs_f64(),
                 );
             }
-            costs.push(server.cost(|| server.look(look))?);
+            costs.push(server.cost(|| server.query(query))?);
         }
     }
     println!("processor time of the server, median of {SAMPLES}:");
-    for (look, costs) in LOOKS.iter().zip(&mut costs) {
-        println!("{:8.2} ms  {look}", percentile(costs, 50));
+    for (query, costs) in QUERIES.iter().zip(&mut costs) {
+        println!("{:8.2} ms  {query}", percentile(costs, 50));
     }
     println!(
-        "{:8.2} ms  a second with a change and no look",
+        "{:8.2} ms  a second with a change and no query",
         percentile(&mut idle, 50)
     );
     Ok(())
 }
 
-/// Prints the rate and the latency of a writer with and without lookers.
+/// Prints the rate and the latency of a writer with and without monitoring clients.
 fn print_pairs(server: &MeasuredServer, writer: &mut ZoneClient, pairs: u16) -> Result<()> {
     let mut latencies = [Vec::new(), Vec::new()];
     let mut ratios = Vec::new();
     for pair in 0..pairs {
         let mut rates = [0.0; 2];
         // The order alternates, so that a drift favours neither side.
-        for has_lookers in [pair % 2 == 0, pair % 2 != 0] {
-            let times = turn(server, writer, has_lookers)?;
-            let side = usize::from(has_lookers);
+        for is_monitored in [pair % 2 == 0, pair % 2 != 0] {
+            let times = turn(server, writer, is_monitored)?;
+            let side = usize::from(is_monitored);
             rates[side] = rate(&times);
             latencies[side].extend(times);
         }
         ratios.push(rates[1] / rates[0]);
     }
-    for (name, times) in ["alone", "with lookers"].iter().zip(&mut latencies) {
+    for (name, times) in ["alone", "with monitoring clients"]
+        .iter()
+        .zip(&mut latencies)
+    {
         let [median, high, max] = [50, 99, 100].map(|percent| percentile(times, percent));
         let rate = rate(times);
         println!(
@@ -109,15 +112,15 @@ fn print_pairs(server: &MeasuredServer, writer: &mut ZoneClient, pairs: u16) -> 
     }
     let [low, median, high] = [25, 50, 75].map(|percent| percentile(&mut ratios, percent));
     println!(
-        "rate with lookers / alone, {pairs} pairs: {median:.3} (quartiles {low:.3}, {high:.3})"
+        "rate with monitoring clients / alone, {pairs} pairs: {median:.3} (quartiles {low:.3}, {high:.3})"
     );
     Ok(())
 }
 
 /// Writes for one turn. Returns the latencies in milliseconds.
-fn turn(server: &MeasuredServer, writer: &mut ZoneClient, has_lookers: bool) -> Result<Vec<f64>> {
-    let (streams, looks) = if has_lookers {
-        (STREAMS, &LOOKS[..])
+fn turn(server: &MeasuredServer, writer: &mut ZoneClient, is_monitored: bool) -> Result<Vec<f64>> {
+    let (streams, queries) = if is_monitored {
+        (STREAMS, &QUERIES[..])
     } else {
         (0, &[][..])
     };
@@ -127,10 +130,10 @@ fn turn(server: &MeasuredServer, writer: &mut ZoneClient, has_lookers: bool) -> 
     // The server closes the streams of the turn before.
     sleep(TURN / 10);
     scope(|scope| {
-        let lookers = scope.spawn(|| {
-            looks.iter().try_for_each(|look| {
+        let monitoring = scope.spawn(|| {
+            queries.iter().try_for_each(|query| {
                 sleep(TURN / 9);
-                server.look(look)
+                server.query(query)
             })
         });
         let end = Instant::now() + TURN;
@@ -140,9 +143,9 @@ fn turn(server: &MeasuredServer, writer: &mut ZoneClient, has_lookers: bool) -> 
             writer.change_route()?;
             times.push(start.elapsed().as_secs_f64() * 1000.0);
         }
-        lookers
+        monitoring
             .join()
-            .map_err(|_| anyhow!("a looker has failed"))??;
+            .map_err(|_| anyhow!("a monitoring client has failed"))??;
         Ok(times)
     })
 }

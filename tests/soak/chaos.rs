@@ -1,4 +1,4 @@
-//! Runs many simulated days of operation in parallel. `docs/dev/days.md` lists the variables.
+//! Runs the chaos test with many seeds in parallel. `docs/dev/chaos.md` lists the variables.
 
 use std::sync::Mutex;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use test_harness::packets::{Ovn, in_parallel};
 
 use super::catalogue::{number, setting};
-use crate::root::days::{Action, Plan, play};
+use crate::root::chaos::{Action, Plan, play};
 
 /// Returns the actions that a variable names.
 fn actions(variable: &str) -> Result<Vec<Action>> {
@@ -20,7 +20,7 @@ fn actions(variable: &str) -> Result<Vec<Action>> {
 }
 
 #[test]
-#[ignore = "takes long: make days"]
+#[ignore = "takes long: make chaos"]
 fn many_seeds() -> Result<()> {
     let (first, count) = (number("DAYS_SEED", 1)?, number("DAYS_SETUPS", 30)?);
     let steps = number("DAYS_STEPS", 34)?.try_into()?;

@@ -4,9 +4,9 @@ use anyhow::{Context, Result, ensure};
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
-use super::day::Day;
 use super::doctor;
 use super::outsiders::Attempt;
+use super::run::ChaosRun;
 use super::setup::{Guard, Setup, Tls};
 use super::writers::mutation;
 
@@ -21,8 +21,8 @@ fn fails(words: &str, mut check: impl FnMut() -> Result<()>) -> Result<()> {
     })
 }
 
-fn lose_and_repeat_writes(day: &mut Day) -> Result<()> {
-    let (side, node, writers) = (Side::Northbound, &day.nodes.all[0], &mut day.writers[0]);
+fn lose_and_repeat_writes(run: &mut ChaosRun) -> Result<()> {
+    let (side, node, writers) = (Side::Northbound, &run.nodes.all[0], &mut run.writers[0]);
     let mut client = node.client(side)?;
     let acknowledged = writers.write(node, &[])?;
     let given_up = writers.ledger.new_key();
@@ -31,53 +31,53 @@ fn lose_and_repeat_writes(day: &mut Day) -> Result<()> {
         side.database(),
         &[mutation(side, given_up, &[acknowledged])],
     )?;
-    fails("is lost", || writers.check(&day.nodes))?;
+    fails("is lost", || writers.check(&run.nodes))?;
     client.transact(side.database(), &[mutation(side, acknowledged, &[])])?;
-    fails("has returned", || writers.check(&day.nodes))
+    fails("has returned", || writers.check(&run.nodes))
 }
 
 /// Deletes a route and a port, which `ovn-ic` creates again at once.
-fn delete_lasting_rows(day: &mut Day) -> Result<()> {
+fn delete_lasting_rows(run: &mut ChaosRun) -> Result<()> {
     for (line, words) in [
         ("lr-route-del lr1 192.168.2.0/24", "az1: 192.168.2."),
         ("lsp-del ts-lr2", "az1: ts-lr2"),
     ] {
-        day.zones.all[0].nbctl.run(line)?;
-        day.wait_for_new_subnets()?;
-        fails(words, || day.zones.check_lasting())?;
+        run.zones.all[0].nbctl.run(line)?;
+        run.wait_for_new_subnets()?;
+        fails(words, || run.zones.check_lasting())?;
     }
     Ok(())
 }
 
-fn remove_protection(day: &mut Day) -> Result<()> {
-    day.outsiders.finish()?;
-    day.nodes.run(0, "guard off")?;
-    fails("forbidden route", || day.zones.check_withheld())?;
-    day.nodes.all[0].stop()?;
-    day.nodes.all[0].set_variable("OVN_IC_DB_PLAINTEXT", "allow");
-    day.nodes.launch(0)?;
+fn remove_protection(run: &mut ChaosRun) -> Result<()> {
+    run.outsiders.finish()?;
+    run.nodes.run(0, "guard off")?;
+    fails("forbidden route", || run.zones.check_withheld())?;
+    run.nodes.all[0].stop()?;
+    run.nodes.all[0].set_variable("OVN_IC_DB_PLAINTEXT", "allow");
+    run.nodes.launch(0)?;
     for attempt in [
         Attempt::PlainRead,
         Attempt::StrangerRead,
         Attempt::ForeignWrite,
     ] {
         fails("was not refused", || {
-            day.outsiders
-                .start(attempt, day.nodes.setup, &day.hosts, 0, Side::Southbound)?;
-            day.outsiders.finish()
+            run.outsiders
+                .start(attempt, run.nodes.setup, &run.hosts, 0, Side::Southbound)?;
+            run.outsiders.finish()
         })?;
     }
     Ok(())
 }
 
-fn stop_zone(day: &mut Day) -> Result<()> {
-    day.wait_for_new_subnets()?;
-    let node = &day.nodes.all[0];
+fn stop_zone(run: &mut ChaosRun) -> Result<()> {
+    run.wait_for_new_subnets()?;
+    let node = &run.nodes.all[0];
     fails("is silent", || doctor::check_alarmed(node))?;
-    day.zones.daemons[1] = None;
-    day.zones.change()?;
-    eventually(|| day.zones.check_current(&[1]))?;
-    fails("is not current", || day.zones.check_current(&[]))?;
+    run.zones.daemons[1] = None;
+    run.zones.change()?;
+    eventually(|| run.zones.check_current(&[1]))?;
+    fails("is not current", || run.zones.check_current(&[]))?;
     eventually(|| doctor::check_names_zone(node, 1))?;
     fails("is silent about az1", || doctor::check_names_zone(node, 0))?;
     fails("zone_gone", || doctor::check_silent(node))?;
@@ -92,11 +92,11 @@ fn each_check_notices_its_harm() -> Result<()> {
         guard: Guard::Addresses,
         ..Setup::default()
     };
-    let mut day = Day::start(setup, directory.path())?;
-    lose_and_repeat_writes(&mut day)?;
-    delete_lasting_rows(&mut day)?;
-    remove_protection(&mut day)?;
-    stop_zone(&mut day)?;
-    day.nodes.all[0].signal(rustix::process::Signal::KILL)?;
-    fails("ended", || day.nodes.check_alive())
+    let mut run = ChaosRun::start(setup, directory.path())?;
+    lose_and_repeat_writes(&mut run)?;
+    delete_lasting_rows(&mut run)?;
+    remove_protection(&mut run)?;
+    stop_zone(&mut run)?;
+    run.nodes.all[0].signal(rustix::process::Signal::KILL)?;
+    fails("ended", || run.nodes.check_alive())
 }

@@ -9,7 +9,7 @@ use super::history::{Action, Operation, Outcome};
 
 /// The common record of all clients.
 #[derive(Debug)]
-pub struct Diary {
+pub struct Recorder {
     begun: Instant,
     open: AtomicBool,
     operations: Mutex<Vec<Operation>>,
@@ -19,7 +19,7 @@ pub struct Diary {
     priority: Mutex<Option<(String, Duration)>>,
 }
 
-impl Default for Diary {
+impl Default for Recorder {
     fn default() -> Self {
         Self {
             begun: Instant::now(),
@@ -32,7 +32,7 @@ impl Default for Diary {
     }
 }
 
-impl Diary {
+impl Recorder {
     /// Returns the time since the start of the history.
     #[must_use]
     pub fn now(&self) -> Duration {

@@ -1,4 +1,4 @@
-//! Runs the rounds of a day, with the checks during and after each round.
+//! Plays the rounds of a run, with the checks during and after each round.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -24,8 +24,8 @@ const CLIENT_PATIENCE: Duration = Duration::from_secs(2);
 /// Interval at which the view is polled. It changes about once a second.
 const VIEW_INTERVAL: Duration = Duration::from_millis(700);
 
-/// Everything that runs during a day.
-pub struct Day {
+/// The servers, zones and clients of one run.
+pub struct ChaosRun {
     pub outsiders: Outsiders,
     /// The writers of the northbound and of the southbound database.
     pub writers: [Writers; 2],
@@ -39,10 +39,10 @@ pub struct Day {
     turn: usize,
 }
 
-impl Day {
+impl ChaosRun {
     pub fn start(setup: Setup, directory: &Path) -> Result<Self> {
         let hosts = Hosts::create(setup, directory)?;
-        let mut day = Self {
+        let mut run = Self {
             outsiders: Outsiders::default(),
             writers: Side::BOTH.map(Writers::new),
             nodes: Nodes::start(setup, &hosts, directory)?,
@@ -52,9 +52,9 @@ impl Day {
             impaired: Vec::new(),
             turn: 0,
         };
-        eventually(|| day.zones.record_lasting())?;
-        day.check_all_is_well()?;
-        Ok(day)
+        eventually(|| run.zones.record_lasting())?;
+        run.check_all_is_well()?;
+        Ok(run)
     }
 
     /// Returns `preferred` or the next node that no step has impaired. If there is none, returns the first node.
