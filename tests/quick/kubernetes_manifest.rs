@@ -227,7 +227,7 @@ fn memory_alert_fires_below_limit() -> Result<()> {
     let factors = threshold
         .split('*')
         .map(|factor| factor.trim().parse::<u64>());
-    let threshold: u64 = factors.product::<Result<u64, _>>()?;
+    let threshold = factors.product::<Result<u64, _>>()?;
     ensure!(threshold * 10 <= limit * 9, "{threshold} of {limit}");
     Ok(())
 }

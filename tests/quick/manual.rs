@@ -95,7 +95,7 @@ fn each_procedure_is_followed_by_a_test() -> Result<()> {
 
 #[test]
 fn readme_starts_the_server_as_the_tutorial_does() -> Result<()> {
-    let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+    let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let readme = words(&fs::read_to_string(root().join("README.md"))?);
     for step in steps("kube-ovn.md#start-the-server")? {
         ensure!(readme.contains(&words(&step.command)), "{}", step.command);

@@ -103,7 +103,9 @@ pub fn parse_network(text: &str) -> Result<IpNet, String> {
     let host = IpNet::from(address);
     let network = match length {
         None => host,
-        Some(length) => (length.parse().ok())
+        Some(length) => length
+            .parse()
+            .ok()
             .and_then(|length| IpNet::new(address, length).ok())
             .ok_or_else(|| {
                 wrong(format!(

@@ -55,12 +55,15 @@ impl ClusterChoice<'_> {
             Ok(cluster) => cluster,
             Err(reason) => return Decision::Wait(reason),
         };
-        (self.members).retain(|member| cluster.is_none() || member.cluster == cluster);
+        self.members
+            .retain(|member| cluster.is_none() || member.cluster == cluster);
         if self.was_removed && is_unwanted(&self.members) {
             return Decision::Wait(WaitReason::Removed(self.own.clone()));
         }
-        let (connected, disconnected): (Vec<KnownMember>, Vec<KnownMember>) =
-            (self.members.into_iter()).partition(|member| member.is_connected);
+        let (connected, disconnected): (Vec<KnownMember>, Vec<KnownMember>) = self
+            .members
+            .into_iter()
+            .partition(|member| member.is_connected);
         Decision::Join {
             cluster,
             has_leader: connected.iter().any(|member| member.has_leader),
@@ -90,10 +93,13 @@ impl ClusterChoice<'_> {
     /// one with data; else one that has a leader. Returns `None` if no member has shown its cluster's ID.
     fn choose(&self) -> Result<Option<ClusterId>, WaitReason> {
         let clusters: BTreeMap<ClusterId, Candidate> = self.candidates();
-        let with_majority: Option<ClusterId> = (clusters.iter())
+        let with_majority: Option<ClusterId> = clusters
+            .iter()
             .find(|(_, candidate)| are_majority(&candidate.connected, self.nodes))
             .map(|(cluster, _)| *cluster);
-        let of_leader: Option<ClusterId> = (self.members.iter())
+        let of_leader: Option<ClusterId> = self
+            .members
+            .iter()
             .find(|member| Some(&member.node) == self.leader)
             .and_then(|member| member.cluster);
         if let Some(cluster) = with_majority.or(of_leader) {
@@ -109,7 +115,9 @@ impl ClusterChoice<'_> {
                 clusters.keys().map(with_nodes).collect(),
             ));
         }
-        let best = (clusters.iter()).min_by_key(|(id, it)| (!it.has_data, !it.has_leader, **id));
+        let best = clusters
+            .iter()
+            .min_by_key(|(id, it)| (!it.has_data, !it.has_leader, **id));
         Ok(best.map(|(cluster, _)| *cluster))
     }
 
@@ -125,7 +133,9 @@ impl ClusterChoice<'_> {
                 candidate.has_leader |= member.has_leader;
                 candidate.connected.extend(member.connected.iter().cloned());
                 // An ovsdb-server does not report its connections.
-                (candidate.connected).extend(member.has_leader.then(|| member.node.clone()));
+                candidate
+                    .connected
+                    .extend(member.has_leader.then(|| member.node.clone()));
                 candidate.connected.remove(self.own);
             }
         }
@@ -137,8 +147,12 @@ impl ClusterChoice<'_> {
 ///
 /// Members without a leader only count if there are no others: they may have been removed too, and still list each other.
 fn is_unwanted(members: &[KnownMember]) -> bool {
-    let heard = || (members.iter()).filter(|it| it.is_connected || it.lists_own.is_some());
-    let has_leader: bool = heard().any(|member| member.has_leader);
+    let heard = || {
+        members
+            .iter()
+            .filter(|it| it.is_connected || it.lists_own.is_some())
+    };
+    let has_leader = heard().any(|member| member.has_leader);
     let mut deciding = heard().filter(|it| it.has_leader == has_leader).peekable();
     deciding.peek().is_some() && deciding.all(|member| member.lists_own == Some(false))
 }

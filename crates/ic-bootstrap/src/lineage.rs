@@ -24,7 +24,7 @@ pub fn successor(old: ClusterId, random: ClusterId) -> ClusterId {
 /// Returns whether `new` was made by recovering `old`, once or several times.
 pub fn replaces(new: ClusterId, old: ClusterId) -> bool {
     let family: &[u8] = &old.as_bytes()[FAMILY];
-    let distance: u16 = generation(new).wrapping_sub(generation(old));
+    let distance = generation(new).wrapping_sub(generation(old));
     // A random ID has its version there. IDs that somebody has numbered by hand are not related.
     family[0] != 0 && *family == new.as_bytes()[FAMILY] && (1..=MAX_GENERATIONS).contains(&distance)
 }

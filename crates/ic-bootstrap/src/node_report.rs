@@ -141,7 +141,7 @@ impl NodeReport {
                 announcement = announcement.with_fact("led", "no");
             }
             if !connected.is_empty() {
-                let nodes = Vec::from_iter(connected.iter().map(Host::to_string));
+                let nodes: Vec<_> = connected.iter().map(Host::to_string).collect();
                 announcement = announcement.with_fact(CONNECTED, &nodes.join(","));
             }
         }
@@ -294,7 +294,7 @@ fn listed_text(nodes: &BTreeSet<Host>) -> String {
         length += node.len() + 1;
         length <= MAX_LISTED_BYTES
     });
-    Vec::from_iter(fitting).join(",")
+    fitting.collect::<Vec<_>>().join(",")
 }
 
 impl PeerState {

@@ -70,7 +70,7 @@ impl Obstacles {
         }
         let with = |wanted| {
             let nodes = self.0.iter().filter(|(_, obstacle)| **obstacle == wanted);
-            let nodes = Vec::from_iter(nodes.map(|(node, _)| node.clone()));
+            let nodes: Vec<_> = nodes.map(|(node, _)| node.clone()).collect();
             (!nodes.is_empty()).then(|| NodeNames(&nodes).to_string())
         };
         let first = match (with(JoinObstacle::Closing), decision) {
@@ -89,7 +89,10 @@ impl Obstacles {
             with(JoinObstacle::Unresolved).map(|it| format!("cannot resolve {it}")),
             with(JoinObstacle::Tls).map(|it| format!("no TLS handshake with {it}")),
         ];
-        let parts = Vec::from_iter([first].into_iter().chain(others.into_iter().flatten()));
+        let parts: Vec<_> = [first]
+            .into_iter()
+            .chain(others.into_iter().flatten())
+            .collect();
         parts.join("; ")
     }
 }

@@ -223,7 +223,11 @@ impl Bootstrap {
                     has_leader: *has_leader,
                     connected: connected.clone(),
                     members: peer.report.as_ref()?.members.clone(),
-                    lists_own: (peer.report.as_ref()?.listed.as_ref())
+                    lists_own: peer
+                        .report
+                        .as_ref()?
+                        .listed
+                        .as_ref()
                         .map(|listed| listed.contains(&self.own)),
                 }),
                 _ => None,
@@ -322,7 +326,7 @@ impl Bootstrap {
             self.peers.get(&self.expected).and_then(Peer::reachability);
         // A node with data only takes the place of the one that the settings select. Without that one, its file may be a
         // leftover, and the others may have a cluster.
-        let lacks_expected: bool = self.claim() == Some(Claim::Data) && reachability.is_some();
+        let lacks_expected = self.claim() == Some(Claim::Data) && reachability.is_some();
         match &self.supported {
             Some(node) if *node != self.own => {
                 Decision::Wait(WaitReason::BootstrapNode(node.clone()))

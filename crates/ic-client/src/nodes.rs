@@ -64,7 +64,7 @@ impl ServerAddresses {
             && let Some(member) = self.local_member()
         {
             let addresses = member.servers.iter().map(|it| &it.address);
-            let members = Vec::from_iter(addresses.filter_map(|it| Host::of_address(it)));
+            let members: Vec<_> = addresses.filter_map(|it| Host::of_address(it)).collect();
             own.extend(Host::of_address(&member.address));
             let is_current = member.leader.is_some() && !members.is_empty();
             nodes.retain(|node| !is_current || members.contains(node));

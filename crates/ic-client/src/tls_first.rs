@@ -35,7 +35,9 @@ impl ServerAddresses {
         let has_variables =
             flags.host.is_some() && is_set("OVN_IC_DB_PRIVATE_KEY") && !is_set("ENABLE_SSL");
         let all = self.northbound.iter_mut().chain(&mut self.southbound);
-        let plain = Vec::from_iter(all.filter(|it| it.host().is_some() && !uses_tls(it)));
+        let plain: Vec<_> = all
+            .filter(|it| it.host().is_some() && !uses_tls(it))
+            .collect();
         if plain.is_empty() || !(has_flags || has_variables) {
             return Ok(self);
         }
@@ -47,7 +49,11 @@ impl ServerAddresses {
         }
         let probes = program::block_on(join_all(plain.into_iter().map(upgrade)));
         let probes = probes.map_err(|error| RemotesError::Keys(error.to_string()))?;
-        for host in BTreeSet::from_iter(probes.into_iter().filter_map(Result::err)) {
+        for host in probes
+            .into_iter()
+            .filter_map(Result::err)
+            .collect::<BTreeSet<_>>()
+        {
             let warning = format!("warning: {host} does not answer with TLS; trying without it");
             program::fail(&warning, ExitCode::SUCCESS);
         }

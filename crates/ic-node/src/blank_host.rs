@@ -114,14 +114,16 @@ impl LocalHost {
 /// Returns whether a database is standalone and has nothing of value. Southbound rows do not count, as even a zone that is
 /// held back writes them.
 fn is_blank(database: IcDatabase, server: &ObservedServer, switches: &DesiredSwitches) -> bool {
-    let name: &str = database.database();
+    let name = database.database();
     let is_new = |version: &Version| {
         empty_mark::value(version).is_some()
             && !empty_mark::is_of_backup(version)
             && cluster_data(version, switches) == ClusterData::GeneratedSwitches
     };
     server.members.get(name).is_none()
-        && (server.service.database(name))
+        && server
+            .service
+            .database(name)
             .is_some_and(|it| database == IcDatabase::Southbound || is_new(&it.committed().version))
 }
 
@@ -129,7 +131,7 @@ fn stand_back(database: IcDatabase, server: &ObservedServer, member: &str) {
     if server.expected_by.set(member.to_owned()).is_err() {
         return;
     }
-    let db: &str = database.short();
+    let db = database.short();
     tracing::error!(
         db,
         "serving no zones: this server is empty and standalone, but the cluster of {member} expects a member here; \

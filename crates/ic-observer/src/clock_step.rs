@@ -123,7 +123,10 @@ impl HasTimes for ClientReport {
     fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
         let rejections = self.rejections.iter_mut().map(|it| &mut it.rejection);
         let rejections = rejections.flat_map(|it| [&mut it.first, &mut it.last]);
-        let failures = (self.failures.iter_mut()).flat_map(|it| [&mut it.first, &mut it.last]);
+        let failures = self
+            .failures
+            .iter_mut()
+            .flat_map(|it| [&mut it.first, &mut it.last]);
         let changes = self.changes.iter_mut().map(|it| &mut it.time);
         rejections
             .chain(failures)

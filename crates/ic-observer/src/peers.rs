@@ -96,7 +96,10 @@ impl Peers {
             }
         }
         let changes = peer.clients.iter().flat_map(|clients| &clients.changes);
-        let new = Vec::from_iter(changes.filter(|it| it.number > peer.last_change).cloned());
+        let new: Vec<_> = changes
+            .filter(|it| it.number > peer.last_change)
+            .cloned()
+            .collect();
         peer.last_change = new.last().map_or(peer.last_change, |it| it.number);
         new
     }

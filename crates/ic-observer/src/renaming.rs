@@ -15,7 +15,7 @@ pub fn rename_commands(zone: &Zone, at: &str, new: Option<&str>) -> Vec<Command>
     // The ports are named after the zone, and a controller that starts with a new name leaves the old ones behind.
     let writers = zone.writers.iter().flat_map(|writer| &writer.ports);
     let ports = writers.chain(&zone.ports);
-    for switch in BTreeSet::from_iter(ports.map(|port| &port.switch)) {
+    for switch in ports.map(|port| &port.switch).collect::<BTreeSet<_>>() {
         let on_switch = shell_argument(&format!("{switch}-{name}"));
         let on_router = shell_argument(&format!("{name}-{switch}"));
         for words in [

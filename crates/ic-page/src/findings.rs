@@ -52,9 +52,9 @@ pub fn pending(view: &View) -> Markup {
 
 /// Returns how long a finding has lasted. Nothing if its sentence ends with a duration, such as `for 9 s`.
 fn duration(view: &View, finding: &Finding) -> Markup {
-    let what: String = finding.what.to_string();
+    let what = finding.what.to_string();
     let end: Vec<&str> = what.rsplit(' ').take(3).collect();
-    let has_duration: bool =
+    let has_duration =
         matches!(end[..], [_, number, "for"] if number.starts_with(|c: char| c.is_ascii_digit()));
     html! { @if !has_duration { (age(view, finding.since)) } }
 }

@@ -137,7 +137,10 @@ impl Survey {
                 networks.extend(network);
             }
             survey.compare_families(&zones, &networks);
-            let ports = (zones.iter().flat_map(|zone| zone.ports)).chain(&ports.requested);
+            let ports = zones
+                .iter()
+                .flat_map(|zone| zone.ports)
+                .chain(&ports.requested);
             let mismatches = tunnel_classes::compare(analysis, switch, ports);
             survey.mismatches.extend(mismatches);
             if is_open {

@@ -56,7 +56,7 @@ pub fn compare<'a>(
     ports: impl Iterator<Item = &'a Arc<TransitPort>>,
 ) -> Vec<TunnelMismatch> {
     let long_key = analysis.key_beyond_vxlan(switch);
-    let is_key_small: bool = long_key.is_none();
+    let is_key_small = long_key.is_none();
     let carries = |kind: &str| kind != VXLAN || is_key_small;
     let gateways = ports.filter_map(|port| analysis.topology.gateway(port).ok());
     let gateways: Vec<_> = gateways.collect();

@@ -158,7 +158,7 @@ impl Report {
 fn summary(results: &[Line], worst: Option<Verdict>) -> Text {
     let count = |least| {
         let lines = results.iter().filter(|it| it.result >= least);
-        BTreeSet::from_iter(lines.map(|it| &it.zone)).len()
+        lines.map(|it| &it.zone).collect::<BTreeSet<_>>().len()
     };
     let worst = worst.unwrap_or(Verdict::Elsewhere);
     let (number, zones) = (count(worst), counted(count(Verdict::Answers), "zone"));
@@ -166,7 +166,7 @@ fn summary(results: &[Line], worst: Option<Verdict>) -> Text {
     let answering = results
         .iter()
         .filter(|it| (Verdict::Answers..=Verdict::SmallMtu).contains(&it.result));
-    let answering = BTreeSet::from_iter(answering.map(|it| &it.zone));
+    let answering: BTreeSet<_> = answering.map(|it| &it.zone).collect();
     let is_partial = |it: &Line| it.result == worst && answering.contains(&it.zone);
     let extent = if results.iter().any(is_partial) {
         " on some switches"

@@ -160,7 +160,7 @@ impl Search {
         let high = lost.or((low < self.usual).then_some(self.usual));
         let high = high.map_or(self.ceiling, |it| it.min(self.ceiling));
         let step = (high - low).div_ceil(STEPS);
-        let mut sizes = Vec::from_iter((1..=STEPS).map(|it| (low + it * step).min(high)));
+        let mut sizes: Vec<_> = (1..=STEPS).map(|it| (low + it * step).min(high)).collect();
         sizes.dedup();
         // The next larger size is in each round, and twice in the last ones, so that chance cannot end the search.
         sizes.push(low + 1);

@@ -62,7 +62,7 @@ impl<'a> Judge<'a> {
                     target.switch.as_str(),
                 ))
             });
-        let answering = HashMap::from_iter(answering);
+        let answering: HashMap<_, _> = answering.collect();
         Judge {
             zone: &plan.gateway.zone,
             size,

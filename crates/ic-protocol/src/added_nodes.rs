@@ -50,7 +50,7 @@ impl AddedNodes {
 
     /// Lists the nodes that are none of `members`, by name or by address.
     pub fn other_than(&self, members: &[Host]) -> Vec<String> {
-        let known = Vec::from_iter(members.iter().flat_map(names::addresses));
+        let known: Vec<_> = members.iter().flat_map(names::addresses).collect();
         let others = self.0.iter().filter(|(host, addresses)| {
             !Host::parse(host).is_some_and(|host| members.contains(&host))
                 && !addresses.iter().any(|ip| known.contains(ip))

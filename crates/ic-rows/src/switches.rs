@@ -218,7 +218,7 @@ impl Switches {
     pub fn routers_without_datapath(&self) -> impl Iterator<Item = &str> + '_ {
         let routers = self.routers.iter();
         let missing = routers.filter(|(_, id)| self.datapaths_of(Some(*id)).next().is_none());
-        let unnamed: usize = self.datapaths_of(None).count();
+        let unnamed = self.datapaths_of(None).count();
         let is_certain = missing.clone().count() > unnamed;
         missing
             .filter(move |_| is_certain)

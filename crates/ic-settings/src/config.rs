@@ -165,7 +165,7 @@ impl Config {
         let directory = Directories::look_for_databases(named, variables);
         let mut missed = self.below(flags, variables);
         missed.retain(|name, value| variables.get(name).unwrap_or_default() != **value);
-        let names = Vec::from_iter(missed.into_keys()).join(", ");
+        let names = missed.into_keys().collect::<Vec<_>>().join(", ");
         let path = self.path.display();
         (!names.is_empty() && Ok(directory) == database_directory(&self.file.values()))
             .then(|| format!("{path} sets {names}, but is not read, as other settings are given; add --config {path}"))
@@ -199,12 +199,12 @@ impl Config {
 
     /// Fails with a message for each invalid line.
     pub fn check_syntax(&self) -> anyhow::Result<()> {
-        let errors = Vec::from_iter(
-            self.file
-                .errors()
-                .take(MAX_MESSAGES)
-                .map(|it| self.at_line(it)),
-        );
+        let errors: Vec<_> = self
+            .file
+            .errors()
+            .take(MAX_MESSAGES)
+            .map(|it| self.at_line(it))
+            .collect();
         ensure!(errors.is_empty(), "{}", errors.join("\n"));
         Ok(())
     }

@@ -319,7 +319,7 @@ fn http_names(sources: &Sources<'_>) -> Result<Vec<String>, SettingError> {
     let Some(given) = sources.variable("OVN_IC_DB_HTTP_NAMES")? else {
         return Ok(Vec::new());
     };
-    let names = Vec::from_iter(list_items(&given.value).map(str::to_owned));
+    let names: Vec<_> = list_items(&given.value).map(str::to_owned).collect();
     let is_name = |name: &String| {
         let mut letters = name.chars();
         letters.all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))

@@ -96,7 +96,7 @@ fn words(name: &str) -> Vec<&str> {
         "DIRECTORY" => Some("DIR"),
         word => Some(word),
     });
-    let mut words = Vec::from_iter(words);
+    let mut words: Vec<_> = words.collect();
     words.sort_unstable();
     words
 }
@@ -109,7 +109,9 @@ fn is_of_service(name: &str, value: &str) -> bool {
         || name.ends_with("_SERVICE_HOST")
         || name.contains("_SERVICE_PORT")
         || name.contains("_ENV_")
-        || (name.split_once("_PORT_")).is_some_and(|(_, part)| has_protocol(part))
+        || name
+            .split_once("_PORT_")
+            .is_some_and(|(_, part)| has_protocol(part))
 }
 
 #[cfg(test)]

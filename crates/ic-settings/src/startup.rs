@@ -68,7 +68,10 @@ impl Setting {
                 let value = environment.get(it.name);
                 Some((it.name, value.or(is_no_switch.then(OsString::new))?))
             };
-            let given = (variable.flag.and_then(of_flag)).or_else(|| same.find_map(of_variable));
+            let given = variable
+                .flag
+                .and_then(of_flag)
+                .or_else(|| same.find_map(of_variable));
             let (source, value) = given.unzip();
             settings.push(Setting {
                 name: variable.name.to_owned(),
@@ -84,7 +87,7 @@ impl StartupSettings {
     /// Logs the settings that are not defaults, and the warnings.
     pub fn log(&self) {
         let assignment = |it: &Setting| Some(format!("{}={}", it.source.as_ref()?, it.value));
-        let given = Vec::from_iter(self.settings.iter().filter_map(assignment));
+        let given: Vec<_> = self.settings.iter().filter_map(assignment).collect();
         if given.is_empty() {
             tracing::info!("{LOG_PREFIX}only defaults")
         } else {
@@ -113,7 +116,10 @@ mod tests {
             let flags = RunFlags::from_arg_matches(&matches).expect("flags");
             let mut all = Setting::all(&flags, &Environment::new(&raw));
             all.retain(|it| it.value != "of the variable");
-            let found = Vec::from_iter(all.iter().map(|it| (it.source.as_deref(), &*it.value)));
+            let found: Vec<_> = all
+                .iter()
+                .map(|it| (it.source.as_deref(), &*it.value))
+                .collect();
             assert_eq!(found, [(Some(flag), value)]);
         }
     }

@@ -68,7 +68,7 @@ pub(super) fn transit_switches(sources: &Sources<'_>) -> Result<DesiredSwitches,
 /// space between them.
 fn subnets(given: &Given) -> Result<String, SettingError> {
     let mut seen = [false; 2];
-    let parts = Vec::from_iter(crate::list_items(&given.value));
+    let parts: Vec<_> = crate::list_items(&given.value).collect();
     for part in &parts {
         let subnet = parse_subnet(part).map_err(|reason| given.reject(reason))?;
         let family = &mut seen[usize::from(subnet.addr().is_ipv6())];

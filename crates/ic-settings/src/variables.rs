@@ -163,7 +163,7 @@ pub(crate) fn help(flag: &str) -> String {
     let Some(variable) = VARIABLES.iter().find(|it| it.flag == Some(flag)) else {
         return String::new();
     };
-    let text: String = variable.description.trim_end_matches('.').replace('`', "");
+    let text = variable.description.trim_end_matches('.').replace('`', "");
     match variable.default {
         "unset" => text,
         default => format!("{text} [default: {default}]"),
@@ -204,11 +204,14 @@ mod tests {
     fn reference_lists_all_variables() {
         let header = ["Variable", "Flag", "Default", "Description"];
         let mut blocks: Vec<(&str, String)> = Vec::new();
-        for name in BTreeSet::from_iter(VARIABLES.iter().map(|it| it.table)) {
+        for name in VARIABLES.iter().map(|it| it.table).collect::<BTreeSet<_>>() {
             let rows = VARIABLES.iter().filter(|it| it.table == name).map(row);
             blocks.push((name, table(header, rows)));
         }
-        let names = Vec::from_iter(PROCESS_VARIABLES.iter().map(|name| format!("`{name}`")));
+        let names: Vec<_> = PROCESS_VARIABLES
+            .iter()
+            .map(|name| format!("`{name}`"))
+            .collect();
         blocks.push(("process", names.join(", ") + "\n"));
         check_page("settings.md", &blocks);
     }

@@ -64,7 +64,7 @@ pub fn write_tools_hint<'a>(out: &mut String, commands: impl IntoIterator<Item =
         .into_iter()
         .any(|it| it.at.is_empty() && needs_tool(it))
     {
-        let hint: &str = "Run OVN's tools on a node: in the full image (docker exec -it ovn-ic-db bash), \
+        let hint = "Run OVN's tools on a node: in the full image (docker exec -it ovn-ic-db bash), \
                           or after installing ovn-common.";
         write_paragraph(out, hint, DIM);
     }

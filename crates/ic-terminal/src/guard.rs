@@ -113,7 +113,10 @@ fn rules(guard: &GuardView) -> Table {
     }
     for (role, hosts) in [("operator", &guard.operators), ("reader", &guard.readers)] {
         let addresses = hosts.from.iter().map(Cell::new);
-        let certificates = (hosts.certificates.iter()).map(|it| Cell::new(certificate(it)));
+        let certificates = hosts
+            .certificates
+            .iter()
+            .map(|it| Cell::new(certificate(it)));
         for host in addresses.chain(certificates) {
             table.row(vec![Cell::styled(role, DIM), host]);
         }

@@ -54,8 +54,8 @@ pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> 
         end += &format!("{checks} of other zones on its backends {go} offline. ");
     }
     if !others.shared_ports.is_empty() {
-        let ports: String = counted(others.shared_ports.len(), "port");
-        let keep: &str = if done { "keep" } else { "would keep" };
+        let ports = counted(others.shared_ports.len(), "port");
+        let keep = if done { "keep" } else { "would keep" };
         end += &format!("The other zones {keep} {ports} that all zones share. ");
     }
     let short = name(&zone.name);
@@ -125,7 +125,7 @@ fn rows(zone: &Zone, others: &OtherRows) -> Vec<Vec<Cell>> {
     let gateways = zone.gateways.iter().map(gateway_text);
     let ports = zone.ports.iter();
     let ports = ports.filter(|port| !others.shared_ports.contains(&port.name));
-    let port_count: usize = ports.clone().count();
+    let port_count = ports.clone().count();
     let ports = ports.map(|port| {
         format!(
             "{} on {}",

@@ -24,12 +24,12 @@ const MAX_ACCEPTED: usize = 5;
 pub fn status(view: &View) -> String {
     let mut out = String::new();
     write_verdict(&mut out, view);
-    let findings = Vec::from_iter(view.findings.iter().take(MAX_FINDINGS));
+    let findings: Vec<_> = view.findings.iter().take(MAX_FINDINGS).collect();
     write_findings(&mut out, &findings, view.time, false);
     if let hidden @ 1.. = view.findings.len() - findings.len() {
         write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
     }
-    let pending = Vec::from_iter(view.pending.iter().take(MAX_PENDING));
+    let pending: Vec<_> = view.pending.iter().take(MAX_PENDING).collect();
     write_pending(&mut out, &pending, view.time, false);
     if let hidden @ 1.. = view.pending.len() - pending.len() {
         write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);

@@ -23,8 +23,11 @@ pub fn zone_show(view: &View, name: &str) -> String {
     let Some(zone) = view.zones.iter().find(|zone| zone.name == name) else {
         return paragraph(&format!("There is no zone {}.", crate::names::name(name)));
     };
-    let [findings, pending] = [&view.findings, &view.pending]
-        .map(|all| Vec::from_iter(all.iter().filter(|it| it.is_about(name))));
+    let [findings, pending] = [&view.findings, &view.pending].map(|all| {
+        all.iter()
+            .filter(|it| it.is_about(name))
+            .collect::<Vec<_>>()
+    });
     let mut out = String::new();
     write_paragraph(
         &mut out,
@@ -74,7 +77,7 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
             (Some(writer), Connection::Connected { .. }) if writer.connected => origin(writer),
             (Some(writer), _) => format!("last from {}", line(&writer.host)),
         };
-        let subnets = Vec::from_iter(zone.subnets.iter().map(|it| it.network.clone()));
+        let subnets: Vec<_> = zone.subnets.iter().map(|it| it.network.clone()).collect();
         let facts = facts(
             writer,
             &zone.gateways,

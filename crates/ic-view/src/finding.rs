@@ -201,9 +201,9 @@ pub fn insert_command(table: &str, name: &str) -> Command {
 }
 
 fn transact_command(operation: &Value) -> Command {
-    let transaction: String = shell_argument(&json!(["OVN_IC_Northbound", operation]).to_string());
-    let socket: &str = "unix:${OVN_RUNDIR:-/var/run/ovn}/ovn_ic_nb_db.sock";
-    let line: String = format!("ovsdb-client --no-leader-only transact {socket} {transaction}");
+    let transaction = shell_argument(&json!(["OVN_IC_Northbound", operation]).to_string());
+    let socket = "unix:${OVN_RUNDIR:-/var/run/ovn}/ovn_ic_nb_db.sock";
+    let line = format!("ovsdb-client --no-leader-only transact {socket} {transaction}");
     Command::new("", line)
 }
 

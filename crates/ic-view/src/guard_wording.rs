@@ -18,7 +18,10 @@ pub fn summary(guard: &GuardView) -> String {
         (hosts.len(), "host"),
     ];
     let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-    let held = match &Vec::from_iter(counts.map(|(count, noun)| counted(count, noun)))[..] {
+    let held = match &counts
+        .map(|(count, noun)| counted(count, noun))
+        .collect::<Vec<_>>()[..]
+    {
         [] => "nothing".to_owned(),
         parts => sentence_list(parts),
     };

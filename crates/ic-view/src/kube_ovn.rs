@@ -33,7 +33,7 @@ pub fn in_controller(at: &str, line: &str) -> Command {
 /// Returns the line that runs this program in an `ovn-central` pod. It is one command, because `kubectl` may choose
 /// another of these pods each time.
 pub fn run_in_central(arguments: &str) -> String {
-    let script: &str = r#"f=$(mktemp); trap "rm $f" 0; cat >$f; chmod +x $f; $f "$@""#;
+    let script = r#"f=$(mktemp); trap "rm $f" 0; cat >$f; chmod +x $f; $f "$@""#;
     format!(
         "{KUBECTL} exec -i deploy/ovn-central -c ovn-central -- sh -c '{script}' sh {arguments} <\"$(command -v ovn-ic-db)\""
     )

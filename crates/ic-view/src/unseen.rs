@@ -54,7 +54,7 @@ pub fn zone_check(command: &[&str]) -> Check {
 /// Returns the check that repeats a command next to a zone's databases, where the `ovn-trace` of its release is.
 pub fn local_zone_check(zone: &str, platform: Platform, command: &[&str]) -> Check {
     let words: Vec<String> = command.iter().map(shell_word).collect();
-    let arguments: String = format!(
+    let arguments = format!(
         "{} --host {} --zone-nb unix:/var/run/ovn/ovnnb_db.sock --zone-sb unix:/var/run/ovn/ovnsb_db.sock",
         words.join(" "),
         Check::SERVER

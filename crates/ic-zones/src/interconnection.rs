@@ -206,7 +206,7 @@ mod tests {
             ports: vec![port],
             ..ListedZone::default()
         });
-        let networks = Vec::from_iter(all.ports[0].networks.iter().map(IpNet::to_string));
+        let networks: Vec<_> = all.ports[0].networks.iter().map(IpNet::to_string).collect();
         assert_eq!(networks, ["169.254.100.1/24", "fd00::1/112", "10.0.0.1/32"]);
     }
 }

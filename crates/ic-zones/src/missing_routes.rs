@@ -19,7 +19,7 @@ impl Evidence {
             .filter(|(_, it, _)| std::ptr::eq(*it, router))
             .collect();
         // Zones that a transit router joins need no transit switch.
-        let needs_switch: bool = !own.is_empty() || !self.has_transit_router(zone);
+        let needs_switch = !own.is_empty() || !self.has_transit_router(zone);
         if needs_switch
             && let Some(cause) = [to.zone, &zone.name]
                 .into_iter()

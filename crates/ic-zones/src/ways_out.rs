@@ -81,7 +81,7 @@ pub fn by_dynamic_route(
     if !is_dynamic(router) && zone.routers.iter().any(is_dynamic) {
         return None;
     }
-    let is_unread: bool = !zone.southbound.is_read && is_dynamic(router);
+    let is_unread = !zone.southbound.is_read && is_dynamic(router);
     let mut longer = std::iter::successors(Some(target.trunc()), IpNet::supernet)
         .take_while(|it| best.is_none_or(|best| it.prefix_len() > best.prefix.prefix_len()));
     let prefix: IpNet =

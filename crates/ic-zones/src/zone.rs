@@ -288,7 +288,7 @@ fn switch_port(row: Json<'_>, switch: usize, acl_groups: usize) -> SwitchPort {
     let mac = |entry: &str| entry.split_whitespace().next().and_then(parse_mac);
     let entry = entries.find(|it| mac(it).is_some()).unwrap_or_default();
     let networks = entry.split_whitespace().skip(1).filter_map(parse_prefix);
-    let kind: String = string(row, "type");
+    let kind = string(row, "type");
     SwitchPort {
         // `ovn-ic` gives the copy of another zone's link to a switch the address `unknown`.
         is_routed: kind == "router"

@@ -56,7 +56,9 @@ fn command() -> ExitCode {
 /// control characters or secrets.
 fn report_usage_error(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
     let words = arguments.iter().skip(1);
-    let words = Vec::from_iter(words.map(|word| word.to_string_lossy().into_owned()));
+    let words: Vec<_> = words
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
     if let Some(message) = command_line::hints::message(error, &words) {
         return exit::invalid(message);
     }

@@ -53,10 +53,10 @@ fn finish(
     let rows = touched.into_iter().map(|((table, uuid), mut change)| {
         // Without this reference to it, the row is modified in place.
         if let (Some(old), Some(new_uuid)) = (&change.old, &mut new_uuid)
-            && (change
+            && change
                 .new
-                .take_if(|new| new.is_equal_in(&[ColumnId::VERSION], old)))
-            .is_some()
+                .take_if(|new| new.is_equal_in(&[ColumnId::VERSION], old))
+                .is_some()
         {
             change.new = version.table_mut(table).set_version(uuid, new_uuid());
         }

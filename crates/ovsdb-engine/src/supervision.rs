@@ -47,7 +47,8 @@ impl RowFilter {
     }
 
     pub(crate) fn shows(&self, table: TableId, row: &Row) -> bool {
-        (self.owner_of(table, row)).is_none_or(|it| self.owners.contains(it))
+        self.owner_of(table, row)
+            .is_none_or(|it| self.owners.contains(it))
     }
 }
 
@@ -64,12 +65,16 @@ pub struct Proposed<'a> {
 impl<'a> Proposed<'a> {
     /// Returns all changed rows. A modified row still has its old `_version`.
     pub fn changes(&self) -> impl Iterator<Item = (TableId, &'a RowChange)> + use<'a> {
-        (self.touched.iter()).map(|((table, _), change)| (*table, change))
+        self.touched
+            .iter()
+            .map(|((table, _), change)| (*table, change))
     }
 
     /// Returns the changed rows of one table.
     pub fn changes_in(&self, table: TableId) -> impl Iterator<Item = &'a RowChange> + use<'a> {
-        let rows = (self.touched).range((table, Uuid::nil())..=(table, Uuid::max()));
+        let rows = self
+            .touched
+            .range((table, Uuid::nil())..=(table, Uuid::max()));
         rows.map(|(_, change)| change)
     }
 }

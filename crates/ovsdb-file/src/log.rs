@@ -265,7 +265,10 @@ impl Log {
             base: self.stats.base.load(Ordering::Acquire),
             records: self.stats.records.load(Ordering::Acquire),
             compacting: self.compacting.load(Ordering::Acquire),
-            failed: (self.counters.obstacle(&self.path)).or_else(|| self.queue.failed()),
+            failed: self
+                .counters
+                .obstacle(&self.path)
+                .or_else(|| self.queue.failed()),
             displaced: self.counters.displacement(&self.path).map(Arc::new),
         }
     }

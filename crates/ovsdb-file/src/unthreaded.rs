@@ -27,7 +27,9 @@ pub(crate) fn start(
     let (pending, waits) = (wait.clone(), counters.waits.clone());
     let wake = scheduler.start(Box::new(UnthreadedLog { queue, wait }));
     Box::new(move || {
-        (pending.lock().unwrap_or_else(PoisonError::into_inner))
+        pending
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
             .get_or_insert_with(|| waits.begin());
         wake();
     })

@@ -55,7 +55,10 @@ fn refresh(name: &str, max_age: Duration) -> Option<watch::Receiver<Answer>> {
         entry.send_modify(|answer| answer.is_pending = true);
         let (name, sender) = (name.to_owned(), entry.clone());
         let thread = std::thread::Builder::new().name("resolver".to_owned());
-        if (thread.spawn(move || finish(&sender, look_up(&name)))).is_err() {
+        if thread
+            .spawn(move || finish(&sender, look_up(&name)))
+            .is_err()
+        {
             finish(entry, Vec::new());
         }
     }

@@ -92,7 +92,10 @@ pub struct AbandonmentCheck {
 impl AbandonmentCheck {
     pub(crate) fn is_abandoned(&self, now: Instant) -> bool {
         // Check for an interruption first, because the second check needs a system call.
-        let is_interrupted = (self.interruptions.lock()).has_any_since(self.sent_after, now);
+        let is_interrupted = self
+            .interruptions
+            .lock()
+            .has_any_since(self.sent_after, now);
         is_interrupted && self.mailbox.has_client_closed()
     }
 }

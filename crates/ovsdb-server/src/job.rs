@@ -106,8 +106,9 @@ impl Job {
             self.oversight.policy.as_deref(),
             self.oversight.sender.as_ref(),
         );
-        let filter =
-            (policy.zip(sender)).and_then(|(policy, it)| filter_for(policy, version, &it.peer));
+        let filter = policy
+            .zip(sender)
+            .and_then(|(policy, it)| filter_for(policy, version, &it.peer));
         let review = policy.map(|policy| move |it: Proposed<'_>| policy.review(it, sender));
         let supervision = Supervision {
             filter: filter.as_ref(),

@@ -306,7 +306,10 @@ impl JobCallbacks for MailboxCallbacks {
 
     fn is_over(&self, now: Instant) -> bool {
         self.mailbox.has_unknown_outcome.load(Ordering::Acquire)
-            || (self.abandonment.as_ref()).is_some_and(|it| it.is_abandoned(now))
+            || self
+                .abandonment
+                .as_ref()
+                .is_some_and(|it| it.is_abandoned(now))
     }
 
     fn is_gone(&self) -> bool {

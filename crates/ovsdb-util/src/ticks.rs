@@ -20,7 +20,7 @@ pub fn align() {
 
 /// Returns the last point of the grid that is not after `time`.
 fn round_down(time: Instant, origin: Instant) -> Instant {
-    let excess: u128 = (time - origin).as_nanos() % STEP.as_nanos();
+    let excess = (time - origin).as_nanos() % STEP.as_nanos();
     time - Duration::from_nanos_u128(excess)
 }
 

@@ -62,7 +62,11 @@ fn three_nodes(hosts: [&DebianHost; 3]) -> Result<()> {
     }
     let remotes = |side| {
         let port = if side == Side::Northbound { 6645 } else { 6646 };
-        Vec::from_iter(addresses.iter().map(|it| format!("tcp:{it}:{port}"))).join(",")
+        addresses
+            .iter()
+            .map(|it| format!("tcp:{it}:{port}"))
+            .collect::<Vec<_>>()
+            .join(",")
     };
     let mut zones = Vec::new();
     for number in [1, 2] {

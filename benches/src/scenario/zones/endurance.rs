@@ -48,7 +48,11 @@ pub fn run(programs: &Programs, dir: &Path, sizes: &[usize], time: Duration) -> 
         let threads = clusters
             .into_iter()
             .map(|it| scope.spawn(move || load(it, time)));
-        Vec::from_iter(Vec::from_iter(threads).into_iter().map(join))
+        threads
+            .collect::<Vec<_>>()
+            .into_iter()
+            .map(join)
+            .collect::<Vec<_>>()
     });
     println!(
         "{}\nLowest and highest value in each third of {time:?}; sizes in KiB",
@@ -235,7 +239,7 @@ mod tests {
         let passes = |value: fn(u64) -> u64| {
             levels_off(
                 &Resource::Memory,
-                thirds(&Vec::from_iter((0..120).map(value))),
+                thirds(&(0..120).map(value).collect::<Vec<_>>()),
             )
         };
         assert!(passes(|at| at % 30 * 500));

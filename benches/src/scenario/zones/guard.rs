@@ -88,6 +88,8 @@ impl Twin {
     /// Returns how often the twin was refused.
     pub fn stop(self) -> Result<usize> {
         self.stream.shutdown(Shutdown::Write)?;
-        (self.thread.join()).map_err(|_| anyhow!("the twin has panicked"))?
+        self.thread
+            .join()
+            .map_err(|_| anyhow!("the twin has panicked"))?
     }
 }

@@ -59,7 +59,9 @@ async fn query(remote: Address, database: &'static str, limit: Duration) -> Serv
     if let ReplyContent::Report(report) = &content {
         // The summary finds the members among the queried servers by their addresses.
         let servers = report.member.iter().flat_map(|member| &member.servers);
-        let hosts = Vec::from_iter(servers.filter_map(|it| Host::of_address(&it.address)));
+        let hosts: Vec<_> = servers
+            .filter_map(|it| Host::of_address(&it.address))
+            .collect();
         names::resolve_all(hosts.iter().collect(), limit).await;
     }
     ServerReply {

@@ -91,12 +91,11 @@ impl fmt::Display for NoReply {
                 .any(|sign| it.why.contains(sign));
             has_sign && matches!(it.server, Address::Network { .. })
         };
-        let closed = Vec::from_iter(
-            failures
-                .iter()
-                .filter(|it| is_closed(it))
-                .map(|it| &it.server),
-        );
+        let closed: Vec<_> = failures
+            .iter()
+            .filter(|it| is_closed(it))
+            .map(|it| &it.server)
+            .collect();
         out.write_str(".")?;
         if failures.iter().any(is_stopped_here) {
             write!(out, " {START_HINT}")?;

@@ -194,7 +194,10 @@ impl ViewQuery {
         // The good view of the others must not hide from an operator that this machine's server was removed, or
         // cannot join.
         let is_outside_here = |(_, server, view): &(usize, Address, View)| {
-            let waits = (view.findings.iter()).any(|it| it.kind == FindingKind::MemberJoining);
+            let waits = view
+                .findings
+                .iter()
+                .any(|it| it.kind == FindingKind::MemberJoining);
             matches!(server, Address::Unix(_)) && (view.is_removed() || waits)
         };
         if views.iter().any(is_outside_here) {

@@ -23,8 +23,8 @@ pub fn comment(source: &str) -> String {
 pub fn is_unserved(fs: &dyn FileSystem, path: &Path) -> Result<bool, LogError> {
     let mut reader: Reader = Reader::open(fs, path, Some(Magic::Json))?;
     let _schema: Option<Record> = reader.next_record()?;
-    let end: String = format!(r#"{SIGN}","_date":"#);
-    let has_sign: bool = reader.next_record()?.is_some_and(|rows| {
+    let end = format!(r#"{SIGN}","_date":"#);
+    let has_sign = reader.next_record()?.is_some_and(|rows| {
         rows.json.starts_with(RECORD_START)
             && memchr::memmem::find(&rows.json, end.as_bytes()).is_some()
     });
@@ -59,7 +59,11 @@ mod tests {
             assert_eq!(is_unserved(&Disk, &path)?, expected, "{comment}");
         }
         let text = std::fs::read_to_string(&path)?;
-        let last_record = Vec::from_iter(text.split_inclusive('\n').skip(2)).concat();
+        let last_record = text
+            .split_inclusive('\n')
+            .skip(2)
+            .collect::<Vec<_>>()
+            .concat();
         std::fs::write(&path, text + &last_record)?;
         assert!(!is_unserved(&Disk, &path)?);
         Ok(())

@@ -37,8 +37,8 @@ pub(super) fn check(proposed: Proposed<'_>, zones: &BTreeSet<String>) -> Result<
         if let Some(column) = missing_column(name, cells(new))
             && old.is_none_or(|old| missing_column(name, cells(old)).is_none())
         {
-            let what: String = format!("store a row without {column} in {name}");
-            let remedy: &str = "set that column, or the ovn-ic of other zones would crash";
+            let what = format!("store a row without {column} in {name}");
+            let remedy = "set that column, or the ovn-ic of other zones would crash";
             return Err(Violation::of_value(what, name, remedy));
         }
         if let Some(old) = old
@@ -58,7 +58,7 @@ pub(super) fn check(proposed: Proposed<'_>, zones: &BTreeSet<String>) -> Result<
 /// Returns a column that is empty and optional in the schema, but that `ovn-ic` reads without a null check. The
 /// `ovn-ic` that creates such a row always sets the column.
 fn missing_column(table: &str, row: Cells<'_>) -> Option<&'static str> {
-    let column: &str = match table {
+    let column = match table {
         "Service_Monitor" => "protocol",
         "Datapath_Binding" if row.text("type") == "transit-router" => "nb_ic_uuid",
         _ => return None,

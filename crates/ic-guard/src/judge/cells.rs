@@ -29,7 +29,9 @@ impl<'a> Cells<'a> {
     }
 
     pub(super) fn value(self, column: &str) -> &'a Datum {
-        (self.schema.find(column)).map_or(&Datum::Empty, |column| self.row.get(column))
+        self.schema
+            .find(column)
+            .map_or(&Datum::Empty, |column| self.row.get(column))
     }
 
     /// Returns the first string in a column, or an empty one.
@@ -69,7 +71,9 @@ impl<'a> Cells<'a> {
 
     /// Returns the row in `availability_zone`, or the nil UUID.
     pub(super) fn zone(self) -> Uuid {
-        (self.references("availability_zone").next()).unwrap_or_default()
+        self.references("availability_zone")
+            .next()
+            .unwrap_or_default()
     }
 
     /// Returns whether another version of the row differs only in these columns.

@@ -45,7 +45,11 @@ impl Ledger {
         kept.take_if(|ledger| {
             !ledger.fits(version.schema(), rules)
                 || ledger.port_rows.changes_to(port_rows).iter().any(has_mark)
-                || (ledger.zone_rows.changes_to(zone_rows).iter()).any(|it| tables.is_rename(it))
+                || ledger
+                    .zone_rows
+                    .changes_to(zone_rows)
+                    .iter()
+                    .any(|it| tables.is_rename(it))
         });
         let ledger = kept.get_or_insert_with(|| Ledger {
             schema: Arc::clone(version.schema()),

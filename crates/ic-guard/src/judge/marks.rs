@@ -173,7 +173,8 @@ impl RouteTables {
     }
 
     pub(super) fn changes_ports(self, proposed: Proposed<'_>) -> bool {
-        (proposed.changes_in(self.ports))
+        proposed
+            .changes_in(self.ports)
             .any(|it| ports::is_relevant(proposed.before, self.ports, it))
     }
 

@@ -161,7 +161,10 @@ impl Judge {
             return 0;
         };
         let is_changed = |table| proposed.changes_in(table).next().is_some();
-        let has_ledger = (self.ledger.as_ref()).is_some_and(|ledger| ledger.fits(schema, rules));
+        let has_ledger = self
+            .ledger
+            .as_ref()
+            .is_some_and(|ledger| ledger.fits(schema, rules));
         let is_all = is_check_of_marks(proposed)
             || global_table(schema).is_some_and(is_changed)
             || rules.mode() != Mode::Off

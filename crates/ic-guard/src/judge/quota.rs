@@ -99,10 +99,10 @@ impl RouteSlots<'_> {
     /// Claims a slot for one more route. Returns whether one was free.
     fn try_claim(&mut self, prefix: IpNet, scope: u64) -> bool {
         let key: (IpNet, u64) = (prefix, scope);
-        let published: usize = count_of(&self.routes.published_in_scope, &key);
-        let removed: usize = count_of(&self.removals.published_in_scope, &key);
-        let remaining: usize = published.saturating_sub(removed);
-        let claims: &mut usize = self.claims.entry(key).or_insert(remaining);
+        let published = count_of(&self.routes.published_in_scope, &key);
+        let removed = count_of(&self.removals.published_in_scope, &key);
+        let remaining = published.saturating_sub(removed);
+        let claims = self.claims.entry(key).or_insert(remaining);
         *claims += 1;
         *claims <= MAX_ROUTES_PER_PREFIX
     }
@@ -200,7 +200,7 @@ impl ZoneRoutes {
         };
         let mut decisions: Vec<(Uuid, bool)> = Vec::new();
         for route in in_claim_order(added) {
-            let is_published: bool = allowed(route).is_some_and(|prefix| {
+            let is_published = allowed(route).is_some_and(|prefix| {
                 (self.keeps_prefix_slot(&removals, &prefix) || admitted.contains(&prefix))
                     && slots.try_claim(prefix, route.scope)
             });
@@ -219,7 +219,9 @@ impl ZoneRoutes {
 
     /// Returns the number of prefix slots that are free after the removals.
     fn free_prefix_slots(&self, max_prefixes: usize, removals: &Removals) -> usize {
-        let vacated_slots: usize = (removals.published.keys())
+        let vacated_slots = removals
+            .published
+            .keys()
             .filter(|prefix| !self.keeps_prefix_slot(removals, prefix))
             .count();
         max_prefixes.saturating_sub(self.published.len() - vacated_slots)
@@ -252,7 +254,7 @@ impl ZoneRoutes {
         removals: &Removals,
         added_ranks: Vec<Rank>,
     ) -> BTreeSet<IpNet> {
-        let free_slots: usize = self.free_prefix_slots(max_prefixes, removals);
+        let free_slots = self.free_prefix_slots(max_prefixes, removals);
         // A prefix has at most two ranks, connected and static, so these cover the first `free_slots` waiting prefixes.
         let mut candidates: Vec<Rank> = self.waiting_ranks(removals, free_slots.saturating_mul(2));
         candidates.extend(added_ranks);
@@ -277,8 +279,10 @@ impl ZoneRoutes {
         admitted: &BTreeSet<IpNet>,
         slots: &mut RouteSlots<'_>,
     ) -> Vec<Uuid> {
-        let shrunk_prefixes =
-            (removals.published.keys()).filter(|prefix| self.keeps_prefix_slot(removals, prefix));
+        let shrunk_prefixes = removals
+            .published
+            .keys()
+            .filter(|prefix| self.keeps_prefix_slot(removals, prefix));
         let mut promoted: Vec<Uuid> = Vec::new();
         for prefix in shrunk_prefixes.chain(admitted) {
             for is_connected in [true, false] {

@@ -19,7 +19,9 @@ type Pairs = Arc<[(Atom, Atom)]>;
 
 /// Returns the table whose row has the rules.
 pub fn global_table(schema: &Schema) -> Option<TableId> {
-    (schema.find("IC_SB_Global")).or_else(|| schema.find("IC_NB_Global"))
+    schema
+        .find("IC_SB_Global")
+        .or_else(|| schema.find("IC_NB_Global"))
 }
 
 fn global_row(version: &Version) -> Option<(TableId, Cells<'_>)> {

@@ -90,7 +90,9 @@ pub struct ZoneRule {
 impl ZoneRule {
     /// Returns whether the zone may write the transit switch of this name.
     pub fn may_write_switch(&self, name: &str) -> bool {
-        (self.switches.iter()).any(|pattern| matches_pattern(pattern, name))
+        self.switches
+            .iter()
+            .any(|pattern| matches_pattern(pattern, name))
     }
 }
 
@@ -158,7 +160,8 @@ impl Rules {
     /// Parsing fails closed, so an unknown mode counts as `enforce`. The readable part of a broken rule still has an
     /// effect: its hosts do not fall back to a wider rule, and its prefixes do not become free for others.
     pub fn parse<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Rules {
-        let stored: BTreeMap<String, String> = (pairs.into_iter())
+        let stored: BTreeMap<String, String> = pairs
+            .into_iter()
             .filter(|(key, _)| key.as_ref().starts_with(KEY_PREFIX))
             .map(|(key, value)| (key.as_ref().to_owned(), value.as_ref().to_owned()))
             .collect();
@@ -314,14 +317,16 @@ impl Rules {
             let renewable = || self.by_certificate.get(&renewable_name(name)?);
             self.by_certificate.get(name).or_else(renewable)
         };
-        (certificate.and_then(by_name))
+        certificate
+            .and_then(by_name)
             .or_else(by_address)
             .filter(|grant| grant.sees_all() || !grant.zones.is_empty())
     }
 
     /// Returns the zones whose prefixes contain a network, each with that prefix, the longest first.
     pub fn prefix_owners(&self, network: IpNet) -> impl Iterator<Item = (&str, IpNet)> {
-        (self.zones_by_prefix.containing(network))
+        self.zones_by_prefix
+            .containing(network)
             .flat_map(|(prefix, zones)| zones.iter().map(move |zone| (zone.as_str(), prefix)))
     }
 

@@ -62,7 +62,8 @@ impl Hosts {
             let value = format!("certificate={}", encode(name));
             (format!("certificate.{name}"), value)
         });
-        (networks.chain(certificates))
+        networks
+            .chain(certificates)
             .map(|(label, value)| (format!("{KEY_PREFIX}{}.{label}", role.as_str()), value))
             .collect()
     }
@@ -82,7 +83,9 @@ impl ZoneRule {
             ("switches", names(&self.switches)),
             ("formerly", names(&self.former_names)),
         ];
-        (words.iter().filter(|(_, items)| !items.is_empty()))
+        words
+            .iter()
+            .filter(|(_, items)| !items.is_empty())
             .map(|(name, items)| format!("{name}={}", items.join(",")))
             .collect::<Vec<_>>()
             .join(" ")
@@ -176,7 +179,8 @@ pub(super) fn decode(item: &str) -> Result<String, String> {
         bytes.push(u8::from_str_radix(digits, 16).map_err(|_| wrong())?);
         bytes.extend(rest.bytes());
     }
-    (String::from_utf8(bytes).ok())
+    String::from_utf8(bytes)
+        .ok()
         .filter(|name| !name.is_empty())
         .ok_or_else(wrong)
 }

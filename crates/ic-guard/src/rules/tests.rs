@@ -30,7 +30,10 @@ fn stored_rules_are_read_and_written_unchanged() {
     assert_eq!(identity(&rules, "::9", Some("night shift")), "operator");
     assert_eq!(identity(&rules, "10.9.0.5", None), "operator");
 
-    let zones = (rules.zones().iter()).map(|(name, rule)| (zone_key(name), rule.to_value()));
+    let zones = rules
+        .zones()
+        .iter()
+        .map(|(name, rule)| (zone_key(name), rule.to_value()));
     let operators = rules
         .operators()
         .values()

@@ -119,9 +119,11 @@ fn routes_of_one_prefix_are_bounded_and_move_up() {
             .routes()
             .into_iter()
             .filter(|(_, (_, mark))| mark.is_none());
-        Vec::from_iter(routes.map(|(id, _)| id))
+        routes.map(|(id, _)| id).collect::<Vec<_>>()
     };
-    let routes = Vec::from_iter((0..40).map(|n| format!("route @{n} @az1 10.1.0.{n}/16")));
+    let routes: Vec<_> = (0..40)
+        .map(|n| format!("route @{n} @az1 10.1.0.{n}/16"))
+        .collect();
     assert_eq!(database.transact(host("10.0.1.1"), &routes.join(";")), "ok");
     let first = published(&database);
     assert_eq!(first.len(), MAX_ROUTES_PER_PREFIX);

@@ -183,7 +183,9 @@ impl Guard {
         };
         let has_guard = |server| {
             server == node.identity().server_id
-                || (node.announcement(server)).is_some_and(|it| it.has_feature(feature))
+                || node
+                    .announcement(server)
+                    .is_some_and(|it| it.has_feature(feature))
         };
         let others = node.members().into_iter().filter(|(id, _)| !has_guard(*id));
         let others = others.filter(|(id, _)| !only_connected || node.is_connected(*id));

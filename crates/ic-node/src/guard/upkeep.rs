@@ -61,7 +61,8 @@ impl Guard {
             }
             if mode != known.mode() {
                 let is_enforced = mode == Mode::Enforce;
-                (self.refusals.lock())
+                self.refusals
+                    .lock()
                     .retain(|it| mode != Mode::Off && it.is_enforced == is_enforced);
             }
             let leads = self.handle().is_some_and(|database| database.leads());
@@ -109,7 +110,8 @@ impl Guard {
         let addresses = addresses.chain(added.iter().flat_map(AddedNodes::addresses));
         let addresses: BTreeSet<IpAddr> = addresses.collect();
         // Stop reporting a node that was refused before it was added.
-        (self.refusals.lock())
+        self.refusals
+            .lock()
             .retain(|it| it.kind == RefusalKind::Write || !addresses.contains(&it.address));
         let mut known = self.members.lock();
         let has_changed = *known != addresses;

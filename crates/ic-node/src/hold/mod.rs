@@ -79,7 +79,9 @@ impl Hold {
         });
         if is_enabled {
             let hold = Arc::clone(&hold);
-            (server.service).set_resume_check(Box::new(move |request| hold.admits(request)));
+            server
+                .service
+                .set_resume_check(Box::new(move |request| hold.admits(request)));
         }
         hold
     }

@@ -63,7 +63,7 @@ impl HoldState {
             return;
         }
         let own: HashSet<u64> = self.known.ids.iter().copied().collect();
-        let room: usize = MAX_TRANSACTIONS.saturating_sub(self.known.ids.len());
+        let room = MAX_TRANSACTIONS.saturating_sub(self.known.ids.len());
         let unknown = other.ids.iter().rev().filter(|id| !own.contains(id));
         let unknown: Vec<u64> = unknown.take(room).copied().collect();
         self.known.ids.splice(..0, unknown.into_iter().rev());
@@ -90,7 +90,8 @@ impl HoldState {
     pub(super) fn report(&mut self, now: Timestamp, version: &Version) -> HoldReport {
         // Release hosts that were held only because this member lagged and did not know their transaction yet.
         let is_own = |id| self.known.ids.contains(&id);
-        (self.held).retain(|_, it| !it.transaction.is_some_and(is_own) && !it.is_expired(now));
+        self.held
+            .retain(|_, it| !it.transaction.is_some_and(is_own) && !it.is_expired(now));
         self.follow_switches(now, version);
         HoldReport {
             held: self.held.values().cloned().collect(),

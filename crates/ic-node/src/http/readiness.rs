@@ -50,7 +50,10 @@ pub fn check_database(database: IcDatabase, server: &ObservedServer) -> Readines
     let served = server.service.database(name).is_some();
     let accepts = server.accepts.load(Ordering::Acquire);
     // Unlike a full disk, a hung disk gives clients no error: they would wait forever.
-    let is_stalled = (server.databases.get(name)).is_some_and(|it| it.is_disk_stalled());
+    let is_stalled = server
+        .databases
+        .get(name)
+        .is_some_and(|it| it.is_disk_stalled());
     let (ready, state) = match is_stalled {
         true => (false, "the disk hangs".to_owned()),
         false if let Some(why) = server.port.as_ref().and_then(|it| it.failure()) => (false, why),

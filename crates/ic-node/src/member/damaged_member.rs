@@ -62,7 +62,11 @@ impl DamagedMember {
         let addresses = servers.flat_map(|servers| servers.values());
         let members: Vec<Host> = addresses.filter_map(|it| Host::of_address(it)).collect();
         let nodes = context.cluster.iter().flat_map(|it| &it.nodes.all);
-        names::resolve_all(Vec::from_iter(members.iter().chain(nodes)), REPLY_TIMEOUT).await;
+        names::resolve_all(
+            members.iter().chain(nodes).collect::<Vec<_>>(),
+            REPLY_TIMEOUT,
+        )
+        .await;
         let readable = log
             .zip(context.cluster.as_ref())
             .and_then(|(log, cluster)| usable_end(&log, cluster));

@@ -109,7 +109,9 @@ impl ClusterMember {
         host: Arc<dyn Host>,
     ) -> Self {
         let mut features = crate::guard::announcement();
-        (features.features).extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
+        features
+            .features
+            .extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
         if settings.cluster.is_some() {
             // The real list needs the database. Without any list, a removed node would mistake this member for an
             // earlier version.
@@ -366,7 +368,11 @@ impl ClusterMember {
     /// Asks the other nodes whether they are in the same cluster as `file`, and records those that are in other
     /// clusters.
     async fn ask_other_nodes(&self, file: &ClusterFile) -> Survey {
-        let cluster: Option<ClusterId> = (file.replayed().header.identity.cluster_id)
+        let cluster: Option<ClusterId> = file
+            .replayed()
+            .header
+            .identity
+            .cluster_id
             .filter(|_| file.replayed().membership() == FileMembership::Member);
         let survey: Survey = match cluster {
             Some(cluster) => self.conflict_context().survey(cluster).await,

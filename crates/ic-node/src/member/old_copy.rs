@@ -20,7 +20,8 @@ const REASON: &str = "its file lists no other member, but other nodes belong to 
 /// Returns whether a file lists only its own server.
 pub(super) fn is_alone(file: &Replayed) -> bool {
     let own: &Identity = &file.header.identity;
-    (file.servers()).is_some_and(|servers| servers.keys().eq([&own.server_id]))
+    file.servers()
+        .is_some_and(|servers| servers.keys().eq([&own.server_id]))
 }
 
 impl ClusterMember {
@@ -34,8 +35,8 @@ impl ClusterMember {
         self.context.service.set_starting(false);
         tracing::warn!(db = self.database.short(), "not electing itself: {REASON}");
         // A member notices within two election timers that it has no leader, and an election takes no longer.
-        let timer: Duration = Duration::from_millis(file.replayed().election_timer());
-        let patience: Duration = timer.saturating_mul(2);
+        let timer = Duration::from_millis(file.replayed().election_timer());
+        let patience = timer.saturating_mul(2);
         let (mut has_leader, mut since) = (false, Instant::now());
         // The others may be in an election, or starting too.
         while since.elapsed() <= patience {

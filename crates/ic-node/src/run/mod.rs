@@ -195,7 +195,10 @@ async fn serve(
     if let [(_, northbound), (_, southbound)] = databases.as_slice() {
         Guard::pair(&northbound.guard, &southbound.guard);
     }
-    let guards = Vec::from_iter(databases.iter().map(|(_, it)| Arc::clone(&it.guard)));
+    let guards: Vec<_> = databases
+        .iter()
+        .map(|(_, it)| Arc::clone(&it.guard))
+        .collect();
     let schemas = Arc::new(Schemas::new(settings.schemas));
     let services = databases.iter().map(|(_, server)| &server.service);
     schemas.set_services(services.cloned().collect());

@@ -115,7 +115,11 @@ impl StartScreen {
                 "Add the addresses of the other nodes, separated by commas."
             )?;
         }
-        if (self.hosts.iter()).all(|host| host.ip().is_some_and(|ip| ip.is_loopback())) {
+        if self
+            .hosts
+            .iter()
+            .all(|host| host.ip().is_some_and(|ip| ip.is_loopback()))
+        {
             writeln!(
                 out,
                 "Only zones on this machine can reach a loopback address."

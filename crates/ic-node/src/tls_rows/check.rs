@@ -107,7 +107,7 @@ impl TlsCheck {
         sessions.retain(|it| it.host != LOCAL_SOCKET && is_ovn_ic(self.database, &it.behavior));
         let hosts = |uses_tls| {
             let sessions = sessions.iter().filter(|it| it.uses_tls == uses_tls);
-            let hosts = BTreeSet::from_iter(sessions.map(|it| &it.host));
+            let hosts: BTreeSet<_> = sessions.map(|it| &it.host).collect();
             hosts.into_iter().take(MAX_HOSTS).cloned().collect()
         };
         TlsReport {

@@ -37,10 +37,14 @@ pub(super) struct PortFacts<'a> {
 /// Returns the most serious difference, or `None` if there is none or the operator has chosen it.
 pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
     let asked = demand::of(facts.targets.iter().copied(), facts.port);
-    let tls_ports = Vec::from_iter(facts.targets.iter().filter_map(|it| match it.parse() {
-        Ok(Remote::Tls(address)) => Some(address.port()),
-        _ => None,
-    }));
+    let tls_ports: Vec<_> = facts
+        .targets
+        .iter()
+        .filter_map(|it| match it.parse() {
+            Ok(Remote::Tls(address)) => Some(address.port()),
+            _ => None,
+        })
+        .collect();
     let lacks_keys = matches!(facts.keys, RowKeys::Missing | RowKeys::Unusable);
     let is_chosen = matches!(
         facts.authority,
@@ -88,7 +92,7 @@ mod tests {
 
     /// Runs the check for port 1. `words` lists the targets, and the differences from a server without settings or TLS.
     fn decide(words: &str) -> Option<TlsMismatch> {
-        let words = Vec::from_iter(words.split(' '));
+        let words: Vec<_> = words.split(' ').collect();
         let has = |word| words.contains(&word);
         let keys = [
             ("no-row", RowKeys::Missing),

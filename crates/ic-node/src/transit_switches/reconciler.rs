@@ -95,8 +95,9 @@ impl SwitchReconciler {
                 Some((known, since)) if known == term => since,
                 _ => Instant::now(),
             };
-            self.kept =
-                (member.node()).map_or(u32::MAX, |node| kept_by_others(node, since.elapsed()));
+            self.kept = member
+                .node()
+                .map_or(u32::MAX, |node| kept_by_others(node, since.elapsed()));
             tenure = Some((term, since));
             self.reconcile_and_log().await;
             if !matches!(self.wanted, DesiredSwitches::Number { .. }) {

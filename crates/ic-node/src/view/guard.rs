@@ -33,7 +33,9 @@ impl Guards {
 
     /// Returns the committed rules of a database.
     pub fn rules(&self, database: IcDatabase) -> Arc<Rules> {
-        (self.server(database).map(|server| server.guard.rules())).unwrap_or_default()
+        self.server(database)
+            .map(|server| server.guard.rules())
+            .unwrap_or_default()
     }
 
     /// Returns the clients that monitor the zones' rows.

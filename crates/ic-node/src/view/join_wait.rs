@@ -12,13 +12,13 @@ pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {
     }
     let with = |wanted| {
         let hosts = member.obstacles.iter().filter(|(_, it)| *it == wanted);
-        Vec::from_iter(hosts.map(|(host, _)| host.clone()))
+        hosts.map(|(host, _)| host.clone()).collect::<Vec<_>>()
     };
     // A server started from a file made by `ovsdb-tool join-cluster` reports connections instead of obstacles.
     let lost = member.connections.iter().filter(|link| !link.connected);
     let mut unreachable = with(JoinObstacle::Unreachable);
     unreachable.extend(lost.map(|link| client_host(&link.address)));
-    let remotes = Vec::from_iter(member.remotes.iter().map(|it| client_host(it)));
+    let remotes: Vec<_> = member.remotes.iter().map(|it| client_host(it)).collect();
     let reason = match (member.troubles.is_empty(), remotes.is_empty()) {
         (false, _) => member.troubles.join("; "),
         (true, true) => "waiting for the leader to add it".to_owned(),

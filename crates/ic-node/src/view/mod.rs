@@ -351,7 +351,7 @@ impl Driver {
             let servers = member.servers.iter().chain(&member.changes);
             hosts.extend(servers.map(|server| client_host(&server.address)));
         }
-        let member_count: usize = hosts.len();
+        let member_count = hosts.len();
         hosts.extend(self.nodes.iter().cloned());
         self.aliases = HostAliases(hosts.iter().filter_map(|it| Host::parse(it)).collect());
         let members = hosts.iter().take(member_count).skip(1);
@@ -364,7 +364,7 @@ impl Driver {
         if accepts.any(|it| it.load(std::sync::atomic::Ordering::Acquire)) {
             // Zones also use the addresses of nodes that have not joined yet. But a cluster without zones may itself be
             // the stray one, so it expects only its own members.
-            let has_zones: bool = !self.members.is_empty() && !view.zones.is_empty();
+            let has_zones = !self.members.is_empty() && !view.zones.is_empty();
             let expected: &BTreeSet<String> = if has_zones { &hosts } else { &self.members };
             self.peers.set_hosts(&hosts, expected);
         }

@@ -135,7 +135,10 @@ impl OwnReporter {
                 .iter()
                 .map(|(database, server)| database_report(*database, server))
                 .collect(),
-            disk_failure: (stalled.into_iter().chain(&handles)).find_map(|it| it.write_failure()),
+            disk_failure: stalled
+                .into_iter()
+                .chain(&handles)
+                .find_map(|it| it.write_failure()),
             is_disk_stalled: stalled.is_some(),
             displacement: files()
                 .find_map(|(path, file)| Some(file.displacement(path)?.to_string())),
@@ -154,9 +157,13 @@ impl OwnReporter {
                 .flat_map(|member| unreachable(&member))
                 .collect(),
             violations: self.violations(),
-            expected_by: (self.servers.iter()).find_map(|(_, it)| it.expected_by.get().cloned()),
+            expected_by: self
+                .servers
+                .iter()
+                .find_map(|(_, it)| it.expected_by.get().cloned()),
             directory: absolute(&self.directory),
-            certificate_file: (self.keys())
+            certificate_file: self
+                .keys()
                 .map_or_else(String::new, |tls| absolute(tls.certificate_file())),
             elections: handles.iter().filter_map(|it| election(now, it)).collect(),
             ..self.fixed.clone()

@@ -140,7 +140,7 @@ async fn ask_always(host: String, ports: [u16; 2], servers: Arc<Servers>, states
     let [mut northbound, mut southbound] = ports.map(|port| PeerPort::new(&host, port));
     loop {
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
-        let is_expected: bool = states.lock().get(&host).is_some_and(|it| it.is_expected);
+        let is_expected = states.lock().get(&host).is_some_and(|it| it.is_expected);
         if is_expected
             && matches!(&answer, PeerAnswer::Report(it) if it.is_standalone())
             && has_quorum(&servers)

@@ -23,7 +23,7 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
     // The first server at a host represents that host, so sort the running one first.
     let mut servers: Vec<&ServerStatus> = known().collect();
     servers.sort_by_key(|it| {
-        let is_absent: bool = it.id != member.server_id && !is_connected(member, it);
+        let is_absent = it.id != member.server_id && !is_connected(member, it);
         (
             !has_vote(it),
             is_absent,
@@ -37,7 +37,9 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
         // leader, both keep their votes afterwards.
         if let Some(first) = members.iter_mut().find(|member| member.host == host) {
             first.is_busy = first.is_busy.max(is_busy);
-            (first.former_ids).extend(has_vote(server).then(|| server.id.to_string()));
+            first
+                .former_ids
+                .extend(has_vote(server).then(|| server.id.to_string()));
             continue;
         }
         let since_campaign = node.and_then(|node| node.since_campaign(server.id));
@@ -92,8 +94,11 @@ pub fn unreachable(member: &MemberStatus) -> Vec<String> {
     };
     // A former ID's address counts as reachable if the node's current server is reachable.
     let lost = member.servers.iter().filter(|server| {
-        let host: String = client_host(&server.address);
-        !(member.servers.iter()).any(|it| client_host(&it.address) == host && is_reached(it))
+        let host = client_host(&server.address);
+        !member
+            .servers
+            .iter()
+            .any(|it| client_host(&it.address) == host && is_reached(it))
     });
     lost.map(|server| {
         let host = client_host(&server.address);

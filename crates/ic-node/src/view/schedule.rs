@@ -47,8 +47,8 @@ async fn refresh_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -
         let started = Instant::now();
         driver = work(driver, Driver::refresh).await?;
         let ended = Instant::now();
-        let pause: Duration = ((ended - started) * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
-        let earliest: Instant = ticks::near(ended + pause);
+        let pause = ((ended - started) * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+        let earliest = ticks::near(ended + pause);
         loop {
             tokio::select! {
                 biased;

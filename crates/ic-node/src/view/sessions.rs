@@ -85,7 +85,7 @@ impl SessionReader {
             for (end, session) in server.service.sessions_ended_after(*read) {
                 *read = end.max(*read);
                 if has_missed_reply(*database, &session) {
-                    let host: String = session.host.clone();
+                    let host = session.host.clone();
                     failed_hosts::Caller { host, port: 0 }.failed(HostFailure::UNREAD_REPLY);
                 }
                 visits.extend(visit(*database, session, time_of(now, end)));

@@ -98,7 +98,11 @@ mod tests {
         ];
         let events = states.windows(2).map(|pair| {
             let events = gateway_events(&pair[0], &pair[1]);
-            Vec::from_iter(events.iter().map(Text::to_string)).join(" | ")
+            events
+                .iter()
+                .map(Text::to_string)
+                .collect::<Vec<_>>()
+                .join(" | ")
         });
         let expected = [
             "the gateway of ts is now a; it was unset",

@@ -107,7 +107,10 @@ fn silent(late: &[String], zones: &ZoneList) -> Issue {
     let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from("Route changes no longer propagate to or from this zone.");
     let writers = zones.named(late).flat_map(|zone| &zone.writers);
-    let hosts = Vec::from_iter(writers.filter(|it| it.connected).map(|it| it.host.clone()));
+    let hosts: Vec<_> = writers
+        .filter(|it| it.connected)
+        .map(|it| it.host.clone())
+        .collect();
     issue.evidence = if hosts.len() == late.len() {
         text!(
             "The ovn-ic at {} is connected and monitors nb_ic_cfg, so its version supports roll calls.",

@@ -84,7 +84,9 @@ impl DeletedSwitches {
     /// Restores the state that was saved before a restart.
     pub fn restore(&mut self, mut switches: Vec<DeletedSwitch>) {
         switches.truncate(MAX_SWITCHES);
-        (switches.iter_mut()).for_each(|switch| switch.ports.truncate(MAX_PORTS));
+        switches
+            .iter_mut()
+            .for_each(|switch| switch.ports.truncate(MAX_PORTS));
         self.switches = switches;
     }
 
@@ -222,7 +224,10 @@ impl DeletedSwitches {
         issue.effect = text!("The zones cannot reach each other.");
         issue.evidence = last.evidence();
         issue.commands = self.switches.iter().map(DeletedSwitch::creation).collect();
-        issue.subjects = Vec::from_iter(zones.iter().map(|it| Subject::Zone(it.name.clone())));
+        issue.subjects = zones
+            .iter()
+            .map(|it| Subject::Zone(it.name.clone()))
+            .collect();
         issue.grace = GRACE;
         Some(issue)
     }

@@ -43,7 +43,7 @@ pub fn not_connected(
         _ => gone(&age(now, since), zone, presence, is_northbound_only),
     };
     // A host whose connections fail has reached the port, so do not advise opening it.
-    let is_told_to_open: bool = matches!(presence.northbound, Northbound::Lost(_))
+    let is_told_to_open = matches!(presence.northbound, Northbound::Lost(_))
         || (is_northbound_only && zone.possible_hosts.is_empty());
     if let Some((remedy, command)) = failure.and_then(unread_reply_remedy) {
         issue.remedy = remedy;

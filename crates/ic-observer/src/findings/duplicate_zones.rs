@@ -54,8 +54,7 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
 /// if just one cluster uses Kube-OVN's port names, the remedy would otherwise change with each write.
 fn platform_of_twins(zone: &Zone) -> Platform {
     let mut ports = zone.writers.iter().flat_map(|writer| &writer.ports);
-    let has_generated_name: bool =
-        ports.any(|it| it.name == format!("{}-{}", it.switch, zone.name));
+    let has_generated_name = ports.any(|it| it.name == format!("{}-{}", it.switch, zone.name));
     if zone.platform == Platform::Ovn && has_generated_name {
         Platform::Unknown
     } else {

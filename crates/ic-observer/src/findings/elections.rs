@@ -31,7 +31,7 @@ impl Elections {
     pub fn report(&mut self, now: Timestamp, report: &mut MemberReport) {
         // Keep elections beyond the window: each report makes an election seem slightly later, so members could
         // otherwise pass one back and forth forever.
-        (self.0).retain(|_, time| now.since(*time) < 2 * WINDOW);
+        self.0.retain(|_, time| now.since(*time) < 2 * WINDOW);
         let elections = std::mem::take(&mut report.elections).into_iter();
         for mut election in elections.take(MAX_ELECTIONS) {
             let age = report.time.saturating_sub(election.time);

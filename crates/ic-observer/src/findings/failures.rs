@@ -74,7 +74,9 @@ impl<'a> Failures<'a> {
                 && !members
                     .iter()
                     .any(|member| is_of_node(failure, &member.host))
-                && !(sightings.iter()).any(|it| it.host == failure.host && is_back(it))
+                && !sightings
+                    .iter()
+                    .any(|it| it.host == failure.host && is_back(it))
         });
         let issue = |failure: &HostFailure| {
             let host = &failure.host;
@@ -144,7 +146,7 @@ impl<'a> Failures<'a> {
 }
 
 fn add_failure(now: Timestamp, failure: &HostFailure, is_newest: bool, issue: &mut Issue) {
-    let room: usize = MAX_SENTENCES.saturating_sub(issue.remedy.sentences());
+    let room = MAX_SENTENCES.saturating_sub(issue.remedy.sentences());
     match room.max(usize::from(is_newest)) {
         0 if issue.evidence.is_empty() => issue.evidence = explanation(now, failure),
         0 => issue.evidence = text!("{} {}", issue.evidence, explanation(now, failure)),
@@ -170,7 +172,7 @@ pub fn unread_reply_remedy(failure: &HostFailure) -> Option<(Text, Command)> {
             "Check whether the path to that host drops large packets, as a VPN with a smaller MTU can, and lower the \
              MTU or clamp the TCP MSS there. Otherwise, check whether the host is overloaded."
         );
-        let ping: &str = "ping -c 3 SERVER; ping -c 3 -s 1472 SERVER  # both must get replies";
+        let ping = "ping -c 3 SERVER; ping -c 3 -s 1472 SERVER  # both must get replies";
         (remedy, Command::new(&failure.host, ping))
     })
 }

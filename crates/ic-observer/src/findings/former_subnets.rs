@@ -45,7 +45,7 @@ impl FormerSubnets {
             };
             let former = contents.zone_id(zone).and_then(|id| self.0.get(&id));
             let former = former.into_iter().flatten().copied();
-            let mut free = Vec::from_iter(former.filter(|it| !contents.is_overlapped(*it)));
+            let mut free: Vec<_> = former.filter(|it| !contents.is_overlapped(*it)).collect();
             free.sort();
             let placeholder = kube_ovn::allow_unknown(zone);
             if !free.is_empty()

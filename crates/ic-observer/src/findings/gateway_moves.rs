@@ -49,7 +49,7 @@ impl GatewayMoves {
             .gateways
             .iter()
             .filter(|it| self.rivals.contains(&it.chassis));
-        let hosts = Vec::from_iter(gateways.map(|it| it.host.clone()));
+        let hosts: Vec<_> = gateways.map(|it| it.host.clone()).collect();
         if hosts.len() < 2 {
             return None;
         }

@@ -127,7 +127,7 @@ impl Withdrawals {
         if zones.iter().len() > 0 {
             self.all.retain(|it| !has_ended(it, contents));
         }
-        let names = Vec::from_iter(self.all.iter().map(|it| it.zone.clone()));
+        let names: Vec<_> = self.all.iter().map(|it| it.zone.clone()).collect();
         zones
             .named(&names)
             .map(|zone| self.issue(contents, zones, zone))
@@ -135,7 +135,7 @@ impl Withdrawals {
     }
 
     fn issue(&self, contents: &Analysis, list: &ZoneList, zone: &Zone) -> Issue {
-        let own = Vec::from_iter(self.all.iter().filter(|it| it.zone == zone.name));
+        let own: Vec<_> = self.all.iter().filter(|it| it.zone == zone.name).collect();
         let rivals = own.iter().flat_map(|it| &it.rivals);
         let names = |rivals: &mut dyn Iterator<Item = &Rival>| {
             Vec::from_iter(BTreeSet::from_iter(rivals.map(|it| it.zone.clone())))
@@ -160,7 +160,7 @@ impl Withdrawals {
         // A zone that has left without cleaning up still has its routes.
         let gone = list.named(&blocking).filter(|it| !it.may_be_running());
         let is_curable = gone.count() == blocking.len();
-        let subnets = Vec::from_iter(own.iter().map(|it| it.subnet.to_string()));
+        let subnets: Vec<_> = own.iter().map(|it| it.subnet.to_string()).collect();
         let zones = |names: &[String]| listed(names, |it| text!("{:name}", it), "and");
         let what = text!(
             "{:name} has withdrawn {} after an overlap with {}",
@@ -204,7 +204,7 @@ impl Withdrawals {
         let show = |nbctl: &str| format!("{nbctl} get NB_Global . options");
         issue.commands = if is_curable {
             let entries = rivals.flat_map(|it| [it.prefix, it.prefix.trunc()]);
-            let entries = BTreeSet::from_iter(entries.chain(own.iter().map(|it| it.subnet)));
+            let entries: BTreeSet<_> = entries.chain(own.iter().map(|it| it.subnet)).collect();
             let kube_ovn =
                 kube_ovn::while_stopped(&zone.name, [kube_ovn::allow(&zone.name, entries)]);
             let remove = |name: &String| {

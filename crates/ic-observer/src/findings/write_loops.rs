@@ -251,9 +251,8 @@ impl WriteLoops {
             "Give the health checks of this backend the same options in all zones. `ovn-ic` keeps only one row for \
              them, which each zone overwrites with its own options."
         );
-        let key: String = "health-check-loop".to_owned();
-        let mut issue: Issue =
-            series.explain(Issue::critical(FindingKind::WriteLoop, key, what, remedy));
+        let key = "health-check-loop".to_owned();
+        let mut issue = series.explain(Issue::critical(FindingKind::WriteLoop, key, what, remedy));
         issue.effect = text!(
             "The backend is checked with changing options. The databases and every ovn-ic must process all these changes."
         );
@@ -298,7 +297,7 @@ impl WriteLoops {
 impl Series {
     /// Records the contents of an address set, and returns whether they repeat recent contents.
     fn repeats(&mut self, digest: u32) -> bool {
-        let is_repeated: bool = self.digests.contains(&digest);
+        let is_repeated = self.digests.contains(&digest);
         self.digests.truncate(MAX_DIGESTS - 1);
         self.digests.push_front(digest);
         is_repeated

@@ -46,7 +46,8 @@ pub fn cutoff(
     for name in registered {
         let zone = zones.get(name.as_str());
         let writers = zone.iter().flat_map(|zone| known_writers(zone));
-        let hosts: BTreeSet<&str> = (writers.filter(|writer| writer.connected))
+        let hosts: BTreeSet<&str> = writers
+            .filter(|writer| writer.connected)
             .map(|writer| writer.host.as_str())
             .collect();
         located.extend(hosts.iter().copied());
@@ -102,7 +103,8 @@ pub fn cutoff(
         }));
     }
     // A zone whose session is not known is safe if some client has its rights.
-    let granted: BTreeSet<&String> = (connected.iter())
+    let granted: BTreeSet<&String> = connected
+        .iter()
         .filter_map(|client| client.grant(rules))
         .flat_map(|grant| &grant.zones)
         .collect();
@@ -114,7 +116,9 @@ pub fn cutoff(
                 "zone {zone} may be connected from {who}, which its rule does not allow"
             )),
             None if client.grant(rules).is_some() => {}
-            None => (cutoff.warnings).push(format!("{who} is connected, but matches no rule")),
+            None => cutoff
+                .warnings
+                .push(format!("{who} is connected, but matches no rule")),
         }
     }
     cutoff

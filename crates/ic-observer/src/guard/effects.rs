@@ -61,7 +61,7 @@ fn listed(items: &[impl ToString]) -> String {
         .take(MAX_NAMED)
         .map(|it| short_name(&it.to_string()));
     let more = (items.len() > MAX_NAMED).then(|| "...".to_owned());
-    Vec::from_iter(named.chain(more)).join(", ")
+    named.chain(more).collect::<Vec<_>>().join(", ")
 }
 
 fn prefixes<'a>(networks: impl IntoIterator<Item = &'a Network>) -> impl Iterator<Item = IpNet> {
@@ -79,8 +79,8 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
     let mut at_risk: BTreeSet<(&str, IpNet)> = BTreeSet::new();
     for (zone, was) in &old {
         let (is, name) = (new.get(zone).unwrap_or(&none), short_name(zone));
-        let gone = Vec::from_iter(was.published.difference(&is.published));
-        let withheld = Vec::from_iter(gone.iter().filter(|it| is.withheld.contains(it)));
+        let gone: Vec<_> = was.published.difference(&is.published).collect();
+        let withheld: Vec<_> = gone.iter().filter(|it| is.withheld.contains(it)).collect();
         if !withheld.is_empty() {
             let routes = if is.published.is_empty() {
                 "all routes".to_owned()
@@ -99,11 +99,11 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
         };
         at_risk.extend(prefixes(changed).map(|it| (*zone, it)));
 
-        let published = Vec::from_iter(
-            was.withheld
-                .difference(&was.published)
-                .filter(|it| is.published.contains(it)),
-        );
+        let published: Vec<_> = was
+            .withheld
+            .difference(&was.published)
+            .filter(|it| is.published.contains(it))
+            .collect();
         if published.is_empty() {
             continue;
         }
@@ -128,7 +128,11 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
         }
     }
     if !at_risk.is_empty() {
-        let sources = Vec::from_iter(old.keys().copied().filter(|it| new.contains_key(it)));
+        let sources: Vec<_> = old
+            .keys()
+            .copied()
+            .filter(|it| new.contains_key(it))
+            .collect();
         effects
             .harms
             .extend(lost_paths(before, after, &sources, &at_risk));
@@ -142,7 +146,7 @@ pub fn published_from_backup(backup: &Rows, before: &Rows, after: &Rows) -> Vec<
     let (old, new, none) = (offers(before), offers(after), Offer::default());
     let sentences = offers(backup).into_iter().filter_map(|(zone, saved)| {
         let (was, is) = (old.get(zone).unwrap_or(&none), new.get(zone)?);
-        let mut routes = Vec::from_iter(saved.withheld.difference(&saved.published));
+        let mut routes: Vec<_> = saved.withheld.difference(&saved.published).collect();
         routes.retain(|it| {
             is.published.contains(it) && !was.published.contains(it) && !was.withheld.contains(it)
         });
@@ -177,9 +181,9 @@ fn lost_paths(
                 .is_ok_and(|it| it.has_path)
         };
         let others = sources.iter().copied().filter(|it| it != zone);
-        let losers = Vec::from_iter(
-            others.filter(|it| has_path(&mut before, it) && !has_path(&mut after, it)),
-        );
+        let losers: Vec<_> = others
+            .filter(|it| has_path(&mut before, it) && !has_path(&mut after, it))
+            .collect();
         if !losers.is_empty() {
             lost.entry((zone, losers)).or_default().push(*prefix);
         }

@@ -187,10 +187,16 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
 
 /// Returns the findings about the stored rules.
 pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
-    let only_northbound = (northbound.broken().iter().take(MAX_BROKEN))
+    let only_northbound = northbound
+        .broken()
+        .iter()
+        .take(MAX_BROKEN)
         .filter(|rule| southbound.broken().iter().all(|it| it.key != rule.key))
         .map(|rule| broken(rule, "northbound"));
-    let mut issues: Vec<Issue> = (southbound.broken().iter().take(MAX_BROKEN))
+    let mut issues: Vec<Issue> = southbound
+        .broken()
+        .iter()
+        .take(MAX_BROKEN)
         .map(|rule| broken(rule, "southbound"))
         .chain(only_northbound)
         .collect();

@@ -29,7 +29,8 @@ pub struct GuardReports(BTreeMap<String, (Timestamp, GuardReport)>);
 impl GuardReports {
     /// Records a report that was made when the member's clock showed `clock`.
     pub fn add(&mut self, now: Timestamp, host: &str, clock: Timestamp, mut report: GuardReport) {
-        (self.0).retain(|_, (time, _)| now.since(*time) <= REFUSAL_TIME);
+        self.0
+            .retain(|_, (time, _)| now.since(*time) <= REFUSAL_TIME);
         if self.0.len() >= MAX_MEMBERS && !self.0.contains_key(host) {
             return;
         }
@@ -47,7 +48,8 @@ impl GuardReports {
     }
 
     fn recent(&self, now: Timestamp) -> impl Iterator<Item = (&String, &GuardReport)> {
-        (self.0.iter())
+        self.0
+            .iter()
             .filter(move |(_, (time, _))| now.since(*time) <= MAX_REPORT_AGE)
             .map(|(host, (_, report))| (host, report))
     }
@@ -71,7 +73,8 @@ impl GuardReports {
         let members: BTreeSet<&String> = self.recent(now).map(|(host, _)| host).collect();
         let has_joined = |it: &Refusal| it.kind != RefusalKind::Write && members.contains(&it.host);
         for refusal in all.filter(|it| is_current(it, now, rules) && !has_joined(it)) {
-            (merged.entry((refusal.kind, &refusal.host)))
+            merged
+                .entry((refusal.kind, &refusal.host))
                 .and_modify(|sum| {
                     let count = sum.count.saturating_add(refusal.count);
                     let first = sum.first.min(refusal.first);

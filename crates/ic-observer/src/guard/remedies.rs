@@ -41,7 +41,7 @@ pub fn for_withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> V
     let free = forbidden
         .filter_map(|it| route_prefix(&it.network))
         .filter(is_free);
-    let free = Vec::from_iter(free.map(|it| it.to_string())).join(",");
+    let free = free.map(|it| it.to_string()).collect::<Vec<_>>().join(",");
     let Some(rule) = &zone.rule else {
         let known = zones
             .iter()
@@ -126,8 +126,8 @@ pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec
                 let mut hosts = gateways.chain(zone.writers.iter().map(|it| &it.host));
                 name == Some(&zone.name) || hosts.any(|it| *it == refusal.host)
             };
-            let owners = Vec::from_iter(zones.iter().filter(is_its_host));
-            let away = Vec::from_iter(zones.iter().filter(|it| !is_connected(it)));
+            let owners: Vec<_> = zones.iter().filter(is_its_host).collect();
+            let away: Vec<_> = zones.iter().filter(|it| !is_connected(it)).collect();
             vec![match (&owners[..], &away[..]) {
                 ([zone], _) | ([], [zone]) => add_host(&zone.name),
                 ([], []) => command(format!("guard zone NAME --from {host}  # a new zone")),

@@ -86,7 +86,8 @@ impl GuardedRoutes {
                 // Summaries are keyed by zone name, which may have changed.
                 self.invalidate();
             } else if self.is_valid {
-                (self.changed).extend([unmarked, former_port, former, zone].into_iter().flatten());
+                self.changed
+                    .extend([unmarked, former_port, former, zone].into_iter().flatten());
             }
         }
     }
@@ -128,7 +129,8 @@ impl GuardedRoutes {
     /// Rebuilds the outdated summaries. Returns whether there were any.
     pub fn update(&mut self, now: Timestamp, contents: &Contents, rules: &Rules) -> bool {
         let changed = std::mem::take(&mut self.changed).into_iter();
-        let mut names: BTreeSet<String> = (changed.filter_map(|id| contents.zone_of(id)))
+        let mut names: BTreeSet<String> = changed
+            .filter_map(|id| contents.zone_of(id))
             .map(|(_, name)| name.to_owned())
             .collect();
         let was_valid = std::mem::replace(&mut self.is_valid, true);

@@ -199,7 +199,11 @@ impl<'a> ZoneHosts<'a> {
             let grant = rules.identify(Some(address), certificate);
             grant.is_some_and(|grant| grant.zones.contains(&zone.name))
         };
-        if is_listed(None) || (clients.iter()).any(|it| is_listed(it.certificate.as_deref())) {
+        if is_listed(None)
+            || clients
+                .iter()
+                .any(|it| is_listed(it.certificate.as_deref()))
+        {
             return;
         }
         // The host of a disconnected zone may have a certificate that its rule names.

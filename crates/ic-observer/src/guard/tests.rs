@@ -160,7 +160,11 @@ fn events_tell_withheld_routes_from_withdrawn_ones() {
         &mut observer,
         vec![(3, None), (4, Some(withheld(1, "10.16.2.1/24")))],
     );
-    let mut events = Vec::from_iter(observer.tick(3_000).iter().map(|it| it.what.to_string()));
+    let mut events: Vec<_> = observer
+        .tick(3_000)
+        .iter()
+        .map(|it| it.what.to_string())
+        .collect();
     events.retain(|it| it.contains("10.16.") && !it.starts_with("finding "));
     assert_eq!(
         events,
@@ -194,7 +198,9 @@ fn report_shows_what_would_be_withheld() {
     let view = view_at(&mut observer, 1);
     assert_eq!(findings(&view, FindingKind::RoutesWithheld), []);
     assert!(
-        (view.events.iter()).any(|it| it.subject == "guard" && it.what.to_string() == "is off")
+        view.events
+            .iter()
+            .any(|it| it.subject == "guard" && it.what.to_string() == "is off")
     );
     assert!(
         ic_terminal::doctor(&view, &[], true)
@@ -355,10 +361,10 @@ fn suggested_hosts_tell_the_zones_apart() {
         ("", &["a 10.0.1.1 10.0.2.1", "b"], &["", ""]),
     ] {
         let found = suggested(&Rules::default(), caller, lines, &["", ""]);
-        let found: Vec<_> = (found
+        let found: Vec<_> = found
             .iter()
-            .map(|it| it.trim_end_matches("max-prefixes=100").trim()))
-        .collect();
+            .map(|it| it.trim_end_matches("max-prefixes=100").trim())
+            .collect();
         assert_eq!(found, expected, "{lines:?}");
     }
 }

@@ -81,7 +81,7 @@ impl Unconfined {
 
     pub fn issues(&self, rules: &Rules) -> impl Iterator<Item = Issue> {
         self.0.iter().map(|(zone, Opening { client, zones })| {
-            let others = Vec::from_iter(zones.iter().filter(|it| *it != zone).cloned());
+            let others: Vec<_> = zones.iter().filter(|it| *it != zone).cloned().collect();
             let (why, remedy, line) = match (others.is_empty(), client.address()) {
                 (false, _) => (
                     text!(

@@ -64,8 +64,9 @@ impl GuardObserver {
         }
         let network = route_prefix(end)?;
         let around = zones.filter_map(|zone| {
-            let (length, route) =
-                (self.routes).withheld_around(&zone.name, network, contents, rules)?;
+            let (length, route) = self
+                .routes
+                .withheld_around(&zone.name, network, contents, rules)?;
             Some((length, route, zone))
         });
         let (length, route, zone) = around.max_by_key(|(length, ..)| *length)?;

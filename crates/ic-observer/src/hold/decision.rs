@@ -62,7 +62,7 @@ impl HoldEvidence {
             };
             host.is_connected() && is_registered
         };
-        let witnesses = Vec::from_iter(self.hosts.iter().filter(|it| has_rows(it)));
+        let witnesses: Vec<_> = self.hosts.iter().filter(|it| has_rows(it)).collect();
         let has_complete_copy = |host: &HostEvidence| {
             self.has_datapaths
                 && host.transaction.is_some()
@@ -73,7 +73,10 @@ impl HoldEvidence {
             has_seen_all && (has_rows(host) || host.is_connected() && !host.is_silent)
         };
         !witnesses.is_empty()
-            && (self.hosts.iter()).all(|it| has_complete_copy(it) || has_shown_ports(it))
+            && self
+                .hosts
+                .iter()
+                .all(|it| has_complete_copy(it) || has_shown_ports(it))
     }
 }
 

@@ -45,7 +45,9 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
     );
     let named = switches.iter().take(MAX_COMMANDS);
     issue.commands = vec![restore()];
-    (issue.commands).extend(named.clone().map(|it| recreate_switch(contents, it)));
+    issue
+        .commands
+        .extend(named.clone().map(|it| recreate_switch(contents, it)));
     issue.commands.push(release());
     issue.subjects = named.cloned().map(Subject::Switch).collect();
     if switches.is_empty() {

@@ -103,7 +103,7 @@ impl Delay {
             self.baseline = sample;
         } else if sample.reported.since(baseline.reported) >= TREND_TIME {
             let lag = |it: LogSample| it.committed - it.index;
-            (self.allowance).take_if(|_| lag(sample) > lag(baseline));
+            self.allowance.take_if(|_| lag(sample) > lag(baseline));
             self.baseline = sample;
         }
     }
@@ -126,17 +126,20 @@ mod tests {
     /// absent for the first `away` seconds, and `index` gives its log index at each second.
     fn states(away: u64, interval: usize, index: fn(u64) -> u64) -> Vec<Option<Impairment>> {
         let mut delay = None;
-        let mut states = Vec::from_iter((0..600).step_by(interval).map(|second| {
-            let sample = LogSample {
-                reported: second * 1000,
-                index: index(second),
-                committed: second * 1000,
-                is_returning: second < away,
-                disk_delay: Duration::ZERO,
-            };
-            delay = Delay::next(delay, sample.reported, sample);
-            delay.and_then(Delay::impairment)
-        }));
+        let mut states: Vec<_> = (0..600)
+            .step_by(interval)
+            .map(|second| {
+                let sample = LogSample {
+                    reported: second * 1000,
+                    index: index(second),
+                    committed: second * 1000,
+                    is_returning: second < away,
+                    disk_delay: Duration::ZERO,
+                };
+                delay = Delay::next(delay, sample.reported, sample);
+                delay.and_then(Delay::impairment)
+            })
+            .collect();
         states.dedup();
         states
     }

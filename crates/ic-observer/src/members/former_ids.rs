@@ -21,7 +21,7 @@ pub(super) fn issues(members: &Members, now: Timestamp, databases: &[Database]) 
         let (_, seen) = members.leader_of(now, &database.name, own);
         for member in &seen.members {
             for id in &member.former_ids {
-                let command: Command = Command::new(&members.own, kick(&database.name, id));
+                let command = Command::new(&members.own, kick(&database.name, id));
                 kicks.entry(&member.host).or_default().push(command);
             }
         }
@@ -33,7 +33,7 @@ pub(super) fn issues(members: &Members, now: Timestamp, databases: &[Database]) 
         );
         let remedy: Text = Text::from("Remove them now, as that needs a quorum.");
         let (kind, severity) = (FindingKind::MemberGone, Severity::Warning);
-        let mut issue: Issue = issue(kind, severity, "former-ids", host, what, remedy);
+        let mut issue = issue(kind, severity, "former-ids", host, what, remedy);
         issue.effect = what_is_left(databases);
         issue.evidence = text!("`ovsdb-server` keeps the old ID of a node that was rebuilt.");
         issue.commands = commands;
@@ -44,8 +44,8 @@ pub(super) fn issues(members: &Members, now: Timestamp, databases: &[Database]) 
 }
 
 fn kick(database: &str, id: &str) -> String {
-    let is_northbound: bool = Side::Northbound.is_named(database);
-    let short: &str = if is_northbound { "nb" } else { "sb" };
+    let is_northbound = Side::Northbound.is_named(database);
+    let short = if is_northbound { "nb" } else { "sb" };
     let (database, id) = (shell_argument(database), shell_argument(id));
     format!("ovn-appctl -t /var/run/ovn/ovn_ic_{short}_db.ctl cluster/kick {database} {id}")
 }
@@ -62,7 +62,7 @@ pub(super) fn lost_quorum(members: &Members, now: Timestamp, database: &Database
     };
     let voters = || own.members.iter().filter(|it| it.votes);
     let all: usize = voters().map(|it| 1 + it.former_ids.len()).sum();
-    let existing: usize = voters().filter(|it| !has_lost_id(it)).count();
+    let existing = voters().filter(|it| !has_lost_id(it)).count();
     if all == 0 || existing * 2 > all {
         return None;
     }
@@ -80,8 +80,7 @@ pub(super) fn lost_quorum(members: &Members, now: Timestamp, database: &Database
          `ovn-ic-db cluster recover`, as docs/user/lost-majority.md describes."
     );
     let what: Text = addresses(what, &rebuilt, "and");
-    let mut issue: Issue =
-        Issue::critical(FindingKind::NoQuorum, "quorum".to_owned(), what, remedy);
+    let mut issue = Issue::critical(FindingKind::NoQuorum, "quorum".to_owned(), what, remedy);
     issue.effect = Text::from(super::issues::WITHOUT_QUORUM);
     issue.grace = ELECTION_TIME;
     issue.since = database.leaderless_since;

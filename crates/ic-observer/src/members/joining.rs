@@ -31,7 +31,9 @@ impl Members {
     /// Returns whether a node answers clients, and should therefore also be listening on its Raft ports.
     fn should_listen(&self, now: Timestamp, host: &str) -> bool {
         let Some(report) = self.fresh(now, host) else {
-            return (self.wait_of_node(now, host)).is_some_and(|wait| !wait.lacks_address);
+            return self
+                .wait_of_node(now, host)
+                .is_some_and(|wait| !wait.lacks_address);
         };
         let mut clusters = report.databases.iter().map(|it| it.raft.as_ref());
         clusters.all(|raft| raft.is_some_and(|raft| !raft.has_left))
@@ -45,7 +47,7 @@ impl Members {
             .own_report()
             .into_iter()
             .flat_map(|it| it.ports.iter().skip(2));
-        sentence_list(&Vec::from_iter(ports.map(u16::to_string)))
+        sentence_list(&ports.map(u16::to_string).collect::<Vec<_>>())
     }
 
     /// Sets the remedy and the commands of an issue about a node that waits.
@@ -97,7 +99,7 @@ impl Members {
                 addresses(Text::from(text), &blocked, "and")
             )
         } else if !wait.unresolved.is_empty() {
-            let names = Vec::from_iter(wait.unresolved.iter().map(String::as_str));
+            let names: Vec<_> = wait.unresolved.iter().map(String::as_str).collect();
             text!(
                 "{} resolve on that node. It then continues automatically.",
                 addresses(Text::from("Make "), &names, "and")

@@ -15,7 +15,11 @@ impl Members {
     /// Returns the nodes that either database allows to join, and that are not its members.
     pub fn not_joined(&self) -> Vec<String> {
         let hosts = self.own_clusters().flat_map(|raft| &raft.not_joined);
-        BTreeSet::from_iter(hosts).into_iter().cloned().collect()
+        hosts
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .cloned()
+            .collect()
     }
 
     /// Returns whether a node considers itself a voting member, although this server's cluster does not.
@@ -23,8 +27,13 @@ impl Members {
         let lacks_node =
             |own: &RaftReport| has_vote(own, &self.own) && !has_vote(own, &report.host);
         report.databases.iter().any(|database| {
-            let own = (self.own_report()).and_then(|it| super::raft_of(it, &database.name));
-            (database.raft.as_ref()).is_some_and(|it| !it.has_left && has_vote(it, &report.host))
+            let own = self
+                .own_report()
+                .and_then(|it| super::raft_of(it, &database.name));
+            database
+                .raft
+                .as_ref()
+                .is_some_and(|it| !it.has_left && has_vote(it, &report.host))
                 && own.is_some_and(lacks_node)
         })
     }
@@ -71,13 +80,16 @@ const MIN_TOLERANT: usize = 3;
 pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
     let reports = members.fresh_reports(now);
     let reports: Vec<&MemberReport> = reports.filter(|it| !it.nodes.is_empty()).collect();
-    let lists: BTreeSet<_> = (reports.iter().map(|it| BTreeSet::from_iter(&it.nodes))).collect();
+    let lists: BTreeSet<_> = reports
+        .iter()
+        .map(|it| BTreeSet::from_iter(&it.nodes))
+        .collect();
     let hosts = common_hosts(members);
     // Different lists mean that the hosts have changed. A listed node that is not a member was then removed on purpose.
     let have_changed = lists.len() > 1 && hosts.len() >= MIN_TOLERANT;
     let missing = missing(members, now, databases);
     // A node that is still receiving its data is not missing, and must stay in the lists.
-    let is_adding = (members.joining.keys()).any(|host| !hosts.contains(host));
+    let is_adding = members.joining.keys().any(|host| !hosts.contains(host));
     if have_changed || (missing.is_empty() && !is_adding) {
         outdated(members, &reports, &hosts).into_iter().collect()
     } else {
@@ -91,7 +103,7 @@ fn common_hosts(members: &Members) -> BTreeSet<&String> {
     let databases = members.own_databases();
     let mut clusters = databases.map(|database| {
         let members = database.raft.iter().flat_map(|raft| &raft.members);
-        BTreeSet::from_iter(members.map(|member| &member.host))
+        members.map(|member| &member.host).collect::<BTreeSet<_>>()
     });
     let first = clusters.next().unwrap_or_default();
     if clusters.all(|other| other == first) {
@@ -114,7 +126,7 @@ fn outdated(
     if outdated.is_empty() {
         return None;
     }
-    let mut hosts = Vec::from_iter(hosts.iter().map(|host| host.as_str()));
+    let mut hosts: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
     hosts.sort_by(|a, b| compare_names(a, b));
     let what = Text::from("The list of nodes is outdated on ");
     let what = addresses(what, &outdated, "and");
@@ -153,8 +165,9 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
         .filter_map(|it| Some((&it.name, it.raft.as_ref()?)));
     let voters = |raft: &RaftReport| raft.members.iter().filter(|it| it.votes).count();
     // A member that joins knows no members yet.
-    let small =
-        Vec::from_iter(clusters.filter(|(_, raft)| (1..nodes.len()).contains(&voters(raft))));
+    let small: Vec<_> = clusters
+        .filter(|(_, raft)| (1..nodes.len()).contains(&voters(raft)))
+        .collect();
     let missing = nodes.iter().filter_map(|host| {
         // The leader also lists the nodes that it is adding, however long that takes.
         let (_, raft) = small.iter().find(|(name, raft)| {

@@ -144,9 +144,12 @@ impl Members {
     pub fn tick(&mut self, now: Timestamp) {
         let members: BTreeSet<String> = self.raft_hosts();
         let is_clustered = !members.is_empty();
-        (self.joining).retain(|_, (reported, _)| now.since(*reported) <= MAX_REPORT_AGE);
-        (self.standalone).retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
-        (self.outside).retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
+        self.joining
+            .retain(|_, (reported, _)| now.since(*reported) <= MAX_REPORT_AGE);
+        self.standalone
+            .retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
+        self.outside
+            .retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
         let own = &self.own;
         self.servers.retain(|host, server| {
             host == own || members.contains(host) || (!is_clustered && server.report.is_some())

@@ -61,7 +61,7 @@ impl Members {
             let name = &database.name;
             let (leader, seen) = self.leader_of(now, name, raft);
             let voters = seen.members.iter().take(MAX_MEMBERS).filter(|it| it.votes);
-            let voters = Vec::from_iter(voters.filter(|it| leader != Some(&it.host)));
+            let voters: Vec<_> = voters.filter(|it| leader != Some(&it.host)).collect();
             let index_of =
                 |member: &RaftMember| self.last_index(now, name, (leader?, seen), member);
             let indexes = voters

@@ -66,7 +66,7 @@ pub(super) fn issue(members: &Members, now: Timestamp) -> Option<Issue> {
             name
         );
         for (position, (value, hosts)) in values.iter().enumerate() {
-            let (value, hosts) = (shortened(value), Vec::from_iter(hosts.iter().copied()));
+            let (value, hosts) = (shortened(value), hosts.iter().copied().collect::<Vec<_>>());
             what = text!(
                 "{}{} {:code} on ",
                 what,

@@ -126,7 +126,10 @@ pub(super) fn stalled(
 /// Returns whether a member joins, has a damaged file or waits for a decision.
 fn waits_for_cluster(report: &MemberReport) -> bool {
     report.databases.iter().any(|database| {
-        let is_joining = (database.raft.as_ref()).is_some_and(|raft| raft.role == Role::Joining);
+        let is_joining = database
+            .raft
+            .as_ref()
+            .is_some_and(|raft| raft.role == Role::Joining);
         is_joining || database.damage.is_some() || database.decision.is_some()
     })
 }

@@ -83,7 +83,7 @@ fn own_issue(members: &Members) -> Option<Issue> {
          standalone, remove it from that cluster and from its `NODE_IPS`, and then restart it."
     );
     let (kind, severity) = (FindingKind::MemberStandalone, Severity::Critical);
-    let mut issue: Issue = issue(kind, severity, "standalone", &members.own, what, remedy);
+    let mut issue = issue(kind, severity, "standalone", &members.own, what, remedy);
     issue.effect = text!("It serves no zones, as they would delete their transit switches.");
     Some(issue)
 }

@@ -23,12 +23,17 @@ type Reports<'a> = [(&'a String, &'a TlsReport)];
 /// Returns one issue per member with a closed port, and one per database and mismatch, listing all affected members.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let hosts = members.servers.keys();
-    let mut issues = Vec::from_iter(hosts.filter_map(|it| closed_ports::closed(members, now, it)));
+    let mut issues: Vec<_> = hosts
+        .filter_map(|it| closed_ports::closed(members, now, it))
+        .collect();
     for side in Side::BOTH {
-        let all = Vec::from_iter(members.fresh_reports(now).filter_map(|report| {
-            let database = report.databases.iter().find(|it| side.is_named(&it.name))?;
-            Some((&report.host, &database.tls))
-        }));
+        let all: Vec<_> = members
+            .fresh_reports(now)
+            .filter_map(|report| {
+                let database = report.databases.iter().find(|it| side.is_named(&it.name))?;
+                Some((&report.host, &database.tls))
+            })
+            .collect();
         let mut groups: BTreeMap<TlsMismatch, Vec<_>> = BTreeMap::new();
         for &(host, tls) in &all {
             if let Some(mismatch) = tls.mismatch {
@@ -127,7 +132,7 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
     let (name, state, mut remedy) = wording(mismatch)?;
     let port = group.first()?.1.port;
     let addresses = |hosts: &[String]| listed(hosts, |it| text!("{:address}", it), "and");
-    let hosts = Vec::from_iter(group.iter().map(|(host, _)| (*host).clone()));
+    let hosts: Vec<_> = group.iter().map(|(host, _)| (*host).clone()).collect();
     let what = match mismatch {
         // Name the database, because the rows may be for a different port.
         KeysUnusable => text!(

@@ -86,9 +86,14 @@ impl Observer {
         }
         let others = self.peers.clients().flat_map(|report| &report.changes);
         let changes = self.own_changes.iter().chain(others);
-        issues.extend((self.deleted_switches).issues(now, &self.contents, &self.zones, changes));
+        issues.extend(
+            self.deleted_switches
+                .issues(now, &self.contents, &self.zones, changes),
+        );
         // Clusters under one name delete each other's routes.
-        (self.withdrawals.all).retain(|it| !self.contests.contains(&it.zone));
+        self.withdrawals
+            .all
+            .retain(|it| !self.contests.contains(&it.zone));
         issues.extend(self.withdrawals.issues(&self.contents, &self.zones));
         issues.extend(self.registrations.issues(now, &self.zones));
         issues

@@ -34,7 +34,10 @@ impl Observer {
             failures: self.own_failures.clone(),
             changes: self.own_changes.clone(),
             withdrawals: Some(self.withdrawals.all.clone()),
-            held: (self.hold.own.iter())
+            held: self
+                .hold
+                .own
+                .iter()
                 .flat_map(|it| it.held.clone())
                 .collect(),
             missing_switches: self.hold.missing.iter().cloned().collect(),

@@ -40,7 +40,7 @@ impl Observer {
         if self.lacks_switch() {
             return None;
         }
-        let has_looked: bool = has_lasted(self.hold.southbound_since, SETTLE_TIME);
+        let has_looked = has_lasted(self.hold.southbound_since, SETTLE_TIME);
         if has_looked && has_lasted(last_addition, FILL_TIME) {
             return Some(HoldEnd::Filled);
         }
@@ -69,7 +69,10 @@ impl Observer {
             return self.after_hold(now);
         }
         self.hold.hosts = self.held_hosts(now);
-        let is_served: bool = (self.members.databases(now).iter())
+        let is_served = self
+            .members
+            .databases(now)
+            .iter()
             .any(|it| Side::Southbound.is_named(&it.name) && it.served);
         self.hold.southbound_since = is_served.then(|| self.hold.southbound_since.unwrap_or(now));
         // A member that was down has not seen the rows that revealed these switches.
@@ -94,7 +97,7 @@ impl Observer {
         let hosts = self.hold.hosts.values().zip(&evidence.hosts);
         let hosts = hosts
             .filter(|((it, _), known)| now.since(it.last) <= MAX_PAUSE || known.southbound > 0);
-        let hosts = Vec::from_iter(hosts.map(|((it, _), _)| it.host.clone()));
+        let hosts: Vec<_> = hosts.map(|((it, _), _)| it.host.clone()).collect();
         let issue = || issue::held(&hosts, &self.missing_switches(), &self.contents);
         (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue()))
     }
@@ -128,11 +131,10 @@ impl Observer {
         }
         let served = self.northbound_sessions();
         let hosts = self.hold.hosts.keys();
-        let hosts = Vec::from_iter(
-            hosts
-                .filter(|it| !served.contains_key(it.as_str()))
-                .cloned(),
-        );
+        let hosts: Vec<_> = hosts
+            .filter(|it| !served.contains_key(it.as_str()))
+            .cloned()
+            .collect();
         (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue::released(&hosts)))
     }
 

@@ -34,7 +34,7 @@ impl GuardClient {
 
     /// Returns whether it may write the rows of a zone while the rules are enforced.
     pub fn may_write(&self, rules: &Rules, zone: &str) -> bool {
-        self.is_operator(rules) || (self.grant(rules)).is_some_and(|it| it.zones.contains(zone))
+        self.is_operator(rules) || self.grant(rules).is_some_and(|it| it.zones.contains(zone))
     }
 }
 

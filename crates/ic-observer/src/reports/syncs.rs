@@ -74,7 +74,9 @@ impl SyncWatch {
         let is_lasting = self.streak.is_some_and(|it| {
             it.samples >= LASTING_SAMPLES && it.last.since(it.first) >= LASTING_TIME
         });
-        let recent = (self.streak).filter(|it| is_lasting || now.since(it.last) <= LASTING_TIME);
+        let recent = self
+            .streak
+            .filter(|it| is_lasting || now.since(it.last) <= LASTING_TIME);
         let duration = recent.map_or(totals.wait, |it| it.duration.max(totals.wait));
         (duration > SLOW_SYNC).then(|| SlowSyncs {
             duration: duration.as_millis().try_into().unwrap_or(u64::MAX),

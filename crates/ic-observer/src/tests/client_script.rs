@@ -114,12 +114,14 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         [name, "is", "held"] => {
             client(scene, name).northbound = None;
             let held = scene.clients.values().filter(|it| it.northbound.is_none());
-            let mut held = Vec::from_iter(held.map(|client| HeldHost {
-                host: client.session.host.clone(),
-                last: now,
-                transaction: Some(1),
-                is_silent: false,
-            }));
+            let mut held: Vec<_> = held
+                .map(|client| HeldHost {
+                    host: client.session.host.clone(),
+                    last: now,
+                    transaction: Some(1),
+                    is_silent: false,
+                })
+                .collect();
             // Only the first server has closed the sessions.
             for server in &mut scene.servers {
                 server.observer.set_hold_report(Some(HoldReport {

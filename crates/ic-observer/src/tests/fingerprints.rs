@@ -262,7 +262,10 @@ fn stored_acceptance_of_each_kind_covers_its_finding() {
             fingerprint: hashes.iter().map(|hash| (*hash).to_owned()).collect(),
             ..StoredAcceptance::default()
         };
-        if !(all[*set_up].iter()).any(|it| it.key == *key && acceptance.covers(it)) {
+        if !all[*set_up]
+            .iter()
+            .any(|it| it.key == *key && acceptance.covers(it))
+        {
             problems.push(format!("covers nothing: {line}"));
         }
         unpinned.remove(*kind);
@@ -278,7 +281,7 @@ fn stored_acceptance_of_each_kind_covers_its_finding() {
             let of_kind = findings.iter().filter(|it| it.kind.name() == kind);
             let line =
                 |it: &Finding| format!("{set_up} {kind} {} {}", it.key, it.fingerprint.join(" "));
-            problems.extend(BTreeSet::from_iter(of_kind.map(line)));
+            problems.extend(of_kind.map(line).collect::<BTreeSet<_>>());
         }
     }
     assert!(problems.is_empty(), "\n{}", problems.join("\n"));

@@ -206,7 +206,7 @@ fn step_of_the_clock_moves_the_stored_times_of_this_run_only() {
     observer.set_clock_step(ClockStep(50_000));
     observer.record(3_000, "s", Text::from("after the step"));
     history.apply(observer.take_history_change());
-    let times = Vec::from_iter(history.events.iter().map(|event| event.time));
+    let times: Vec<_> = history.events.iter().map(|event| event.time).collect();
     assert_eq!(times, [1_000, 52_000, 53_000]);
     assert_eq!(observer.view(4_000).events, Vec::from(history.events));
     // The stored time was in the future at startup, so it was clamped to the start time.

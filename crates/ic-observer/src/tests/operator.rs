@@ -98,7 +98,10 @@ fn finding_begins_once_and_ends_once_over_restarts() {
     scene.restart(0);
     assert_eq!(pass(&mut scene, 70), [""; 0]);
     let texts = |events: &[ic_view::view::Event]| {
-        Vec::from_iter(events.iter().map(|it| (it.number, it.what.to_string())))
+        events
+            .iter()
+            .map(|it| (it.number, it.what.to_string()))
+            .collect::<Vec<_>>()
     };
     assert_eq!(texts(&view(&scene, 0).events), texts(&before));
 
@@ -177,7 +180,12 @@ fn view_with_lists<'a>(own: &str, members: &[&str], nodes: impl Fn(&str) -> &'a 
 
 #[test]
 fn node_that_is_not_a_member_is_a_finding() {
-    let findings = |view: &View| Vec::from_iter(view.findings.iter().map(|it| it.what.to_string()));
+    let findings = |view: &View| {
+        view.findings
+            .iter()
+            .map(|it| it.what.to_string())
+            .collect::<Vec<_>>()
+    };
     let view = view_of_cluster("b", &["a", "b"], &HOSTS);
     let missing = "Node c is not a member: the cluster has 2 of 3 nodes";
     assert_eq!(findings(&view), [missing]);

@@ -428,7 +428,10 @@ impl Scene {
                 is_busy: (!server.program.ends_with("earlier")
                     && (self.leader == Some(i) || i == j))
                     .then_some(member.is_busy),
-                former_ids: (member.faults.contains("former-ids").then_some(["a1", "a2"]))
+                former_ids: member
+                    .faults
+                    .contains("former-ids")
+                    .then_some(["a1", "a2"])
                     .map_or_else(Vec::new, |ids| ids.map(str::to_owned).to_vec()),
             }
         });
@@ -477,7 +480,10 @@ impl Scene {
             restorations: server.restorations,
             certificate_end: server.certificate_end,
             sync: Some(1.6),
-            slow_syncs: (server.disk.report).filter(|_| !server.program.ends_with("earlier")),
+            slow_syncs: server
+                .disk
+                .report
+                .filter(|_| !server.program.ends_with("earlier")),
             nodes: self
                 .servers
                 .iter()

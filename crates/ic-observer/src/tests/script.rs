@@ -238,7 +238,9 @@ fn change_server(scene: &mut Scene, host: &str, change: &[&str]) {
         ["disk", state @ ("hangs" | "responds")] => {
             let server = &mut scene.servers[server];
             server.is_disk_stalled = *state == "hangs";
-            server.disk_failure = (server.is_disk_stalled).then(|| "a.db: no progress".to_owned());
+            server.disk_failure = server
+                .is_disk_stalled
+                .then(|| "a.db: no progress".to_owned());
         }
         ["syncs", "in", time, "ms"] => {
             let time = time.parse().expect("a number");

@@ -44,7 +44,7 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
             issue.remedy = text!(
                 "Make that chassis a gateway, or change the port's `chassis` in the northbound database."
             );
-            let line: String = format!("{MARK_GATEWAY}  # on chassis {}", shell_word(chassis));
+            let line = format!("{MARK_GATEWAY}  # on chassis {}", shell_word(chassis));
             issue.commands.insert(0, zone.command(line));
         }
         Some(issue)

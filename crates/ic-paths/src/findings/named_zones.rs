@@ -53,7 +53,7 @@ impl NamedZone {
 
     /// Returns the commands that show the tunnel address of one of the zone's hosts.
     pub fn show_tunnel_address(&self, host: &str) -> Vec<Command> {
-        let words: &str = "get Open_vSwitch . external_ids:ovn-encap-ip";
+        let words = "get Open_vSwitch . external_ids:ovn-encap-ip";
         self.platform.vsctl(&self.name, host, words)
     }
 

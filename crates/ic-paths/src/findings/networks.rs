@@ -165,5 +165,6 @@ fn attach_commands(zone: &NamedZone, port: &TransitPort) -> Vec<Command> {
         ];
         lines.map(|line| zone.command(format!("{nbctl} {line}")))
     };
-    (zone.platform).commands(commands(ic_view::kube_ovn::NBCTL), commands("ovn-nbctl"))
+    zone.platform
+        .commands(commands(ic_view::kube_ovn::NBCTL), commands("ovn-nbctl"))
 }

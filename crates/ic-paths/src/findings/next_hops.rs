@@ -134,7 +134,7 @@ fn without_ipv6(
         let network = known.copied().unwrap_or_else(|| private_network(switch));
         if !declared.contains(&network) && zone.platform.may_be_kube_ovn() {
             let ipv4 = declared.iter().chain(used).find(|it| it.addr().is_ipv4());
-            let all = Vec::from_iter(ipv4.copied().into_iter().chain([network]));
+            let all: Vec<_> = ipv4.copied().into_iter().chain([network]).collect();
             issue.commands.push(remedies::set_subnets(switch, &all));
             sets_subnets = true;
         }
@@ -147,7 +147,9 @@ fn without_ipv6(
         let ports = zones.flat_map(|id| analysis.topology.routed_on(id, switch));
         let ports = ports.filter(|port| port.networks(true).next().is_none());
         let ports = ports.take(MAX_FIXES);
-        (issue.commands).extend(ports.flat_map(|port| added.commands(analysis, port, network)));
+        issue
+            .commands
+            .extend(ports.flat_map(|port| added.commands(analysis, port, network)));
     }
     if sets_subnets {
         issue.remedy = text!(

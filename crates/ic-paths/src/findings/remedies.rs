@@ -55,7 +55,9 @@ pub fn resolve_clashes(
     let mut lines = Vec::new();
     let networks = port.addresses.networks.iter();
     let taken = networks.filter(|it| clashes.contains(&Clash::Address(it.addr())));
-    let new = Vec::from_iter(taken.filter_map(|it| free.draw(&port.switch, it.trunc())));
+    let new: Vec<_> = taken
+        .filter_map(|it| free.draw(&port.switch, it.trunc()))
+        .collect();
     if !new.is_empty() {
         lines.push(set_addresses("ovn-nbctl", port, &new));
     }
@@ -75,7 +77,11 @@ pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
     } else {
         ""
     };
-    let subnets = Vec::from_iter(subnets.iter().map(IpNet::to_string)).join(",");
+    let subnets = subnets
+        .iter()
+        .map(IpNet::to_string)
+        .collect::<Vec<_>>()
+        .join(",");
     let column = column_argument("external_ids:subnet", &subnets);
     let name = shell_word(switch);
     Command::new(
@@ -90,7 +96,11 @@ pub fn create_switch(name: &str, subnets: &str, is_marked: bool) -> Command {
     let mut line = format!("{IC_NBCTL} -- --may-exist ts-add {name}");
     let subnets = (!subnets.is_empty()).then(|| column_argument("external_ids:subnet", subnets));
     let mark = is_marked.then(|| "external_ids:vendor=kube-ovn".to_owned());
-    let columns = Vec::from_iter(subnets.into_iter().chain(mark)).join(" ");
+    let columns = subnets
+        .into_iter()
+        .chain(mark)
+        .collect::<Vec<_>>()
+        .join(" ");
     if !columns.is_empty() {
         line += &format!(" -- set Transit_Switch {name} {columns}");
     }

@@ -46,8 +46,8 @@ pub fn without_binding(analysis: &Analysis) -> Vec<Issue> {
             Some(router) => text!("{:name} of {:name}", port.name, router),
             None => text!("{:name}", port.name),
         };
-        let is_shared: bool = port.router.is_none() && port.chassis.is_empty();
-        let mut issue: Issue = if gateway.is_some() || is_shared {
+        let is_shared = port.router.is_none() && port.chassis.is_empty();
+        let mut issue = if gateway.is_some() || is_shared {
             not_created(analysis, port, &label, gateway.map(|it| it.zone))
         } else {
             wrong_chassis(port, &label, meant)
@@ -97,13 +97,13 @@ fn wrong_chassis(port: RequestedPort, label: &Text, meant: Option<&TransitGatewa
              name is right, check that `ovn-controller` and the zone's `ovn-ic` are running."
         ),
     };
-    let mut issue: Issue = Issue::critical(
+    let mut issue = Issue::critical(
         FindingKind::NoGateway,
         key(KEY, &[text_key(port.name)]),
         what,
         remedy,
     );
-    let chassis: String = meant.map_or("CHASSIS", |it| &it.chassis).to_owned();
+    let chassis = meant.map_or("CHASSIS", |it| &it.chassis).to_owned();
     issue.commands = vec![update_command(
         port.table(),
         port.name,
@@ -120,7 +120,7 @@ fn not_created(
     label: &Text,
     zone: Option<RowId>,
 ) -> Issue {
-    let release: &str = match port.router {
+    let release = match port.router {
         Some(_) => "OVN 26.03 or later",
         None => "a release after OVN 26.03",
     };
@@ -142,7 +142,7 @@ fn not_created(
         whose,
         release
     );
-    let mut issue: Issue = Issue::critical(
+    let mut issue = Issue::critical(
         FindingKind::SwitchMismatch,
         key(KEY, &[text_key(port.name)]),
         what,

@@ -80,7 +80,7 @@ fn networks<'a>(
 
 fn address_twice(analysis: &Analysis, both: [PortNetwork; 2]) -> Issue {
     let what: Text = text!("the same address {:address}", both[1].network.addr());
-    let mut issue: Issue = clash(FindingKind::AddressTwice, "router-address", both, &what);
+    let mut issue = clash(FindingKind::AddressTwice, "router-address", both, &what);
     let subject = |it: PortNetwork| Subject::Port {
         zone: analysis.zone_name(it.port.zone),
         switch: it.port.switch.clone(),
@@ -101,7 +101,7 @@ fn overlap(analysis: &Analysis, both: [PortNetwork; 2]) -> Issue {
             inner
         )
     };
-    let mut issue: Issue = clash(FindingKind::SubnetOverlap, "router-overlap", both, &what);
+    let mut issue = clash(FindingKind::SubnetOverlap, "router-overlap", both, &what);
     let subject = |it: PortNetwork| Subject::Subnet {
         zone: analysis.zone_name(it.port.zone),
         network: it.network.trunc().to_string(),
@@ -116,7 +116,7 @@ fn clash(
     [first, second]: [PortNetwork; 2],
     shared: &Text,
 ) -> Issue {
-    let mut issue: Issue = Issue::critical(
+    let mut issue = Issue::critical(
         kind,
         key(about, &[text_key(&second.port.name)]),
         text!(
@@ -138,8 +138,8 @@ fn clash(
 pub fn invalid_networks(analysis: &Analysis) -> Vec<Issue> {
     let issues = analysis.requested_ports().filter_map(|port| {
         let mut words = port.networks.split_whitespace();
-        let word: &str = words.find(|word| parse_prefix(word).is_none())?;
-        let mut issue: Issue = Issue::warning(
+        let word = words.find(|word| parse_prefix(word).is_none())?;
+        let mut issue = Issue::warning(
             FindingKind::InvalidRow,
             key("invalid-network", &[text_key(port.name)]),
             text!(

@@ -117,7 +117,7 @@ pub fn recreate_switch(analysis: &Analysis, name: &str) -> Command {
     let ports = ports.flat_map(|it| it.routed.values()).flatten();
     let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());
     let networks = [false, true].into_iter().filter_map(network);
-    let subnets = Vec::from_iter(networks.map(|it| it.trunc().to_string()));
+    let subnets: Vec<_> = networks.map(|it| it.trunc().to_string()).collect();
     // Incus names its ports as Kube-OVN does.
     let mut zones = ports.clone().map(|it| NamedZone::new(analysis, it.zone));
     let is_marked = !name.starts_with("ts-incus-") && zones.any(|it| it.platform.may_be_kube_ovn());

@@ -175,13 +175,16 @@ pub fn tunnel_mismatches(analysis: &Analysis) -> Vec<Issue> {
 
 /// Returns the long key if a small one would end the mismatch.
 fn needs_small_key(mismatch: &TunnelMismatch) -> Option<&LongKey> {
-    (mismatch.long_key.as_ref()).filter(|it| it.cure == Cure::SmallKey)
+    mismatch
+        .long_key
+        .as_ref()
+        .filter(|it| it.cure == Cure::SmallKey)
 }
 
 /// `ovn-ic` replaces existing keys only at the moment when it sees the option change.
 fn small_key_commands(analysis: &Analysis, long_key: &LongKey) -> Vec<Command> {
     if !analysis.has_vxlan_mode() {
-        let line: String = format!("{IC_NBCTL} set IC_NB_Global . options:vxlan_mode=true");
+        let line = format!("{IC_NBCTL} set IC_NB_Global . options:vxlan_mode=true");
         return vec![Command::new("", line)];
     }
     let destroy = |id: RowId| {

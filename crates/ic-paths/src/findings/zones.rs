@@ -126,7 +126,11 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
                 "Check whether `ic-route-adv` is off, a deny list or filter excludes the subnets, or the zone's router has no subnets."
             ),
         );
-        if (analysis.topology.routed(zone.id)).any(|port| port.networks(true).next().is_some()) {
+        if analysis
+            .topology
+            .routed(zone.id)
+            .any(|port| port.networks(true).next().is_some())
+        {
             remedy = text!("{} {}", remedy, ovn_bugs::IPV6_DENY_LIST);
         }
         let mut issue = Issue::critical(
@@ -145,7 +149,9 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
         let kube_ovn =
             kube_ovn::while_stopped(&zone.name, [edit, kube_ovn::allow_unknown(&zone.name)]);
         issue.commands = zone.nbctl(|nbctl| format!("{nbctl} get NB_Global . options"));
-        (issue.commands).extend(zone.platform.commands(kube_ovn, [zone.command(turn_on)]));
+        issue
+            .commands
+            .extend(zone.platform.commands(kube_ovn, [zone.command(turn_on)]));
         issue
     })
 }
@@ -213,7 +219,9 @@ pub fn old_routes(analysis: &Analysis) -> Vec<Issue> {
         issue.effect = "Zones with OVN 23.09.0 to 23.09.6, 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn this zone's subnets.".into();
         issue.evidence =
             "This zone's routes lack the router ID that other zones' routes carry.".into();
-        issue.commands = (zones[0].platform).beside_ovn_ic(&zones[0].name, "ovn-ic --version");
+        issue.commands = zones[0]
+            .platform
+            .beside_ovn_ic(&zones[0].name, "ovn-ic --version");
         issue.commands.extend(add_router(analysis, &zones[0]));
         issue
     })
@@ -308,7 +316,7 @@ pub fn unknown_check_targets(analysis: &Analysis) -> Vec<Issue> {
         );
         issue.effect = "No zone checks the health of those backends.".into();
         let list = |nbctl: &str| format!("{nbctl} --columns=name,ip_port_mappings list Load_Balancer");
-        issue.commands = (sources.iter().take(MAX_FIXES)).flat_map(|it| it.nbctl(list)).collect();
+        issue.commands = sources.iter().take(MAX_FIXES).flat_map(|it| it.nbctl(list)).collect();
         issue.subjects = sources.iter().map(NamedZone::subject).collect();
         issue.grace = MISSING_GRACE;
         Some(issue)

@@ -85,7 +85,9 @@ impl Analysis {
         let zones = self.zone_names.iter().map(|(_, id)| *id);
         let silent: Vec<RowId> = zones.filter(|zone| self.is_silent(*zone)).collect();
         let (sources, goals) = (self.places(from, &silent), self.places(to, &silent));
-        let pairs = (sources.iter()).flat_map(|a| goals.iter().map(move |b| (a, b)));
+        let pairs = sources
+            .iter()
+            .flat_map(|a| goals.iter().map(move |b| (a, b)));
         let pairs = pairs
             .filter(|(a, b)| a.owners != b.owners)
             .take(MAX_PAIRS + 1);

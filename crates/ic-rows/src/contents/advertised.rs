@@ -44,7 +44,9 @@ impl Contents {
 
     /// Returns whether a route is a subnet of its zone.
     pub fn is_subnet(&self, id: RowId) -> bool {
-        (self.routes.get(&id)).is_some_and(|it| it.origin == Origin::Connected)
+        self.routes
+            .get(&id)
+            .is_some_and(|it| it.origin == Origin::Connected)
     }
 
     /// Returns the prefixes that a registered zone advertises: its subnets, or those of all its routes.

@@ -319,11 +319,16 @@ impl Contents {
 
     /// Returns whether any switch of the northbound database has a datapath.
     pub fn has_datapaths(&self) -> bool {
-        (self.switches.wanted()).any(|it| self.switches.datapaths(it).next().is_some())
+        self.switches
+            .wanted()
+            .any(|it| self.switches.datapaths(it).next().is_some())
     }
 
     pub fn switches_without_datapath(&self) -> Vec<String> {
-        Vec::from_iter(self.switches.without_datapath().map(str::to_owned))
+        self.switches
+            .without_datapath()
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Computes the offer of each zone whose rows have changed.

@@ -71,7 +71,7 @@ fn has_random_mac(address: &str) -> bool {
     match PortAddresses::new(address).mac {
         Some([0, 0, 0, rest @ ..]) => !rest.contains(&0),
         Some([_, rest @ ..]) => {
-            let is_repeated: bool = rest[0] == rest[1] && rest[1] == rest[2];
+            let is_repeated = rest[0] == rest[1] && rest[1] == rest[2];
             !is_repeated && rest.iter().filter(|byte| **byte == 0).count() < 2
         }
         None => false,

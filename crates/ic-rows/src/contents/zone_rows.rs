@@ -194,7 +194,7 @@ impl Contents {
             return None;
         };
         // The port of a transit router has only its MAC address in the southbound database.
-        let requested: &str = self.requested_port(name).map_or("", |it| it.networks);
+        let requested = self.requested_port(name).map_or("", |it| it.networks);
         let addresses = port_addresses(address).chain(port_addresses(requested));
         Some(Port {
             switch: switch.clone(),

@@ -102,7 +102,9 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             name: word(2),
             chassis: match words[3] {
                 "none" => String::new(),
-                host => (host.strip_prefix('=')).map_or_else(|| chassis(host), str::to_owned),
+                host => host
+                    .strip_prefix('=')
+                    .map_or_else(|| chassis(host), str::to_owned),
             },
             networks: words[4..].join(" "),
             router: (word(1) == "tr").then(|| id("router tr")),

@@ -234,7 +234,10 @@ fn node_addresses(given: &Given) -> Result<Vec<Host>, SettingError> {
 }
 
 fn check_node(given: &Given, address: Host) -> Result<Host, SettingError> {
-    if (address.ip()).is_some_and(|ip| ip.is_unspecified() || ip.is_multicast()) {
+    if address
+        .ip()
+        .is_some_and(|ip| ip.is_unspecified() || ip.is_multicast())
+    {
         return Err(given.reject(format!("{address} is not the address of a node")));
     }
     Ok(address)

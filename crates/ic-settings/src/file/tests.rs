@@ -7,7 +7,7 @@ fn parse(text: &str) -> SettingsFile {
 #[test]
 fn each_way_to_save_a_value_reads_the_same() {
     let utf16 = "\u{feff}OVN_DBDIR=/a b#c\r\n".encode_utf16();
-    let utf16 = Vec::from_iter(utf16.flat_map(u16::to_le_bytes));
+    let utf16: Vec<_> = utf16.flat_map(u16::to_le_bytes).collect();
     let texts = [
         "OVN_DBDIR=/a b#c",
         "\u{feff}OVN_DBDIR=/a b#c\r\n",
@@ -58,7 +58,7 @@ fn mistakes_are_named_with_their_line_and_without_their_value() {
         let file = parse(&format!(
             "NODE_IPS=a,\\\r\nb\r\n{line}\nPROTOCOL=\"dual\"\n"
         ));
-        let found = Vec::from_iter(file.errors().chain(file.warnings()));
+        let found: Vec<_> = file.errors().chain(file.warnings()).collect();
         assert!(
             matches!(&found[..], [(3, text)] if text.contains(reason) && !text.contains("secret")),
             "{line}: {found:?}"

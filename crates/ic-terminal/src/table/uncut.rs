@@ -20,7 +20,9 @@ impl Table {
         // A first column that is too wide by itself is wrapped.
         widths.iter_mut().for_each(|it| *it = room.min(*it));
         let rows = self.rows.iter();
-        let rests = Vec::from_iter(rows.map(|row| self.rest(row, shown, indent + FOLD_INDENT)));
+        let rests: Vec<_> = rows
+            .map(|row| self.rest(row, shown, indent + FOLD_INDENT))
+            .collect();
         let cells = self.rows.iter_mut().flatten();
         for cell in cells.filter(|cell| cell.is_blank()) {
             *cell = Cell::new("-");

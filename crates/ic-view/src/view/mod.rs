@@ -78,8 +78,7 @@ pub struct View {
 impl View {
     /// Returns what to do with a server that works and has no zones, or `None` for any other.
     pub fn first_step(&self) -> Option<Text> {
-        let is_served: bool =
-            !self.databases.is_empty() && self.databases.iter().all(|it| it.served);
+        let is_served = !self.databases.is_empty() && self.databases.iter().all(|it| it.served);
         (is_served && self.zones.is_empty()).then(|| {
             text!(
                 "Next, give each zone a name and the addresses of all nodes; a zone without a name connects, but \

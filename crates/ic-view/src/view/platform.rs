@@ -65,7 +65,7 @@ impl Platform {
 
     /// Returns the commands that run `ovs-vsctl` for a host of a zone. With Kube-OVN, the tool is only in a pod.
     pub fn vsctl(self, zone: &str, host: &str, words: &str) -> Vec<Command> {
-        let in_pod: String = format!("kubectl ko vsctl {} {words}", shell_word(host));
+        let in_pod = format!("kubectl ko vsctl {} {words}", shell_word(host));
         self.commands(
             [Command::new(zone, in_pod)],
             [Command::new(host, format!("ovs-vsctl {words}"))],

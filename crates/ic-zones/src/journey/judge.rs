@@ -143,7 +143,7 @@ impl<'a> Walk<'a, '_, '_> {
             End::Output(_) | End::Unresolved => {
                 let mut ports = zone.router_ports();
                 let (router, _) = ports.find(|(_, it)| it.name == course.last_entry)?;
-                let is_transit: bool = self.evidence.is_transit_router(zone, router);
+                let is_transit = self.evidence.is_transit_router(zone, router);
                 is_transit.then(|| ways_out::by_transit_router(zone, router))
             }
             End::Dropped(_) | End::Unreadable => None,

@@ -58,13 +58,13 @@ pub fn special(name: &str) -> Option<&'static str> {
 /// empty if `parent` is the program.
 pub fn add_to_help(parent: Command, prefix: &str) -> Command {
     parent.mut_subcommands(|command: Command| {
-        let name: String = format!("{prefix}{}", command.get_name());
-        let command: Command = add_to_help(command, &format!("{name} "));
+        let name = format!("{prefix}{}", command.get_name());
+        let command = add_to_help(command, &format!("{name} "));
         if command.is_subcommand_required_set() {
             return command;
         }
-        let statuses: &str = special(&name).unwrap_or(USUAL);
-        let text: String = match command.get_after_help() {
+        let statuses = special(&name).unwrap_or(USUAL);
+        let text = match command.get_after_help() {
             Some(examples) => format!("{examples}\n\nExit status: {statuses}."),
             None => format!("Exit status: {statuses}."),
         };

@@ -253,5 +253,7 @@ fn parse_certificate_name(text: &str) -> Result<String, String> {
 }
 
 fn parse_limit(text: &str) -> Result<u32, String> {
-    (unquoted(text).parse()).map_err(|_| format!("must be a number from 0 to {}", u32::MAX))
+    unquoted(text)
+        .parse()
+        .map_err(|_| format!("must be a number from 0 to {}", u32::MAX))
 }

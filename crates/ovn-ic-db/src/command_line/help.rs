@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn each_command_is_in_one_group() {
         let program = super::super::definition();
-        let mut all = Vec::from_iter(program.get_subcommands().map(Command::get_name));
+        let mut all: Vec<_> = program.get_subcommands().map(Command::get_name).collect();
         let mut grouped = GROUPS.map(|(_, names)| names).concat();
         all.sort_unstable();
         grouped.sort_unstable();

@@ -73,7 +73,7 @@ pub fn message(error: &clap::Error, words: &[String]) -> Option<String> {
     // A similar command exists if the word is only misspelled.
     let is_misspelled = error.get(ContextKind::SuggestedSubcommand).is_some();
     HINTS.iter().find_map(|(pattern, hint)| {
-        let parts = Vec::from_iter(pattern.split(' '));
+        let parts: Vec<_> = pattern.split(' ').collect();
         let start = words.get(..parts.len())?;
         let fits = parts.iter().zip(start).all(|(part, word)| match *part {
             "*" => !word.starts_with('-') && !is_misspelled,
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     fn hint(line: &str) -> Option<String> {
-        let words = Vec::from_iter(line.split(' ').map(str::to_owned));
+        let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
         let program = format!("ovn-ic-db {line}");
         message(&parse(program.split(' ')).expect_err(line), &words)
     }
@@ -101,7 +101,9 @@ mod tests {
             let mut lines = vec![String::new()];
             for part in pattern.replace('*', "paris").split(' ') {
                 let longer = |line: &String| {
-                    Vec::from_iter(part.split('|').map(|word| format!("{line} {word}")))
+                    part.split('|')
+                        .map(|word| format!("{line} {word}"))
+                        .collect::<Vec<_>>()
                 };
                 lines = lines.iter().flat_map(longer).collect();
             }

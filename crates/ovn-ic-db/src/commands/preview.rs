@@ -130,7 +130,10 @@ impl Preview {
                     .unwrap_or_default(),
                 certificate: access.caller.certificate,
             };
-            let zones = Vec::from_iter(registered_zones(before).into_iter().map(str::to_owned));
+            let zones: Vec<_> = registered_zones(before)
+                .into_iter()
+                .map(str::to_owned)
+                .collect();
             let under = |rules| cutoff(rules, &zones, &view, &caller, &clients);
             let known = if old.mode() == Mode::Enforce {
                 under(&old)

@@ -29,7 +29,10 @@ fn is_volatile(path: &Path) -> bool {
 
 /// A container may mount a directory of the host's disk below `/run`.
 fn is_run_time_data(path: &Path) -> bool {
-    let Ok(inner) = (path.strip_prefix("/run")).or_else(|_| path.strip_prefix("/var/run")) else {
+    let Ok(inner) = path
+        .strip_prefix("/run")
+        .or_else(|_| path.strip_prefix("/var/run"))
+    else {
         return false;
     };
     // Docker and systemd fill these two again for each start.

@@ -56,7 +56,9 @@ pub fn check(
     let directory = directory_of(settings);
     files::check(settings, &directory, &mut found);
     if settings.directories.databases.is_none() {
-        (found.errors).extend(ovn_ctl::check_none_overlooked(&directory).err());
+        found
+            .errors
+            .extend(ovn_ctl::check_none_overlooked(&directory).err());
     }
     if let Predecessor::Known(running) = predecessor
         && has_databases(&directory_of(running))

@@ -23,7 +23,7 @@ fn each_change_of_a_session_has_its_own_comment() -> Result<()> {
     ] {
         let insert = json!({"op": "insert", "table": "Transit_Switch", "row": {"name": name}});
         let comment = (!comment.is_empty()).then(|| json!({"op": "comment", "comment": comment}));
-        let operations = Vec::from_iter(comment.into_iter().chain([insert]));
+        let operations: Vec<_> = comment.into_iter().chain([insert]).collect();
         client.transact("OVN_IC_Northbound", &operations)?;
     }
     let events = events_of(&mut program, "127.0.0.7", 3)?;

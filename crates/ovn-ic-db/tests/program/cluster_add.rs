@@ -23,7 +23,11 @@ pub fn start(numbers: &[usize], election_timer: Option<u32>) -> Result<(TempDir,
         variables: Variables::new(move |_, _| tls.clone()),
         ..cluster::Options::three(Kind::OvnIcDb, Wiring::Loopback)
     })?;
-    let list = Vec::from_iter(numbers.iter().map(|it| format!("@{it}"))).join(",");
+    let list = numbers
+        .iter()
+        .map(|it| format!("@{it}"))
+        .collect::<Vec<_>>()
+        .join(",");
     for number in numbers {
         nodes.launch_with(*number, &format!("NODE_IPS={list} LOCAL_IP=@{number}"))?;
     }

@@ -181,7 +181,9 @@ fn removal_leaves_the_ports_that_all_zones_share() -> Result<()> {
     ];
     program.transact("sb", &bindings)?;
     program.wait("the ports in the view", |program| {
-        Ok((json_of(program, "zone show az1")?["zone"]["ports"][3].is_object()).then_some(()))
+        Ok(json_of(program, "zone show az1")?["zone"]["ports"][3]
+            .is_object()
+            .then_some(()))
     })?;
     let select = |name: &str| {
         let columns = ["_uuid", "tunnel_key", "availability_zone"];

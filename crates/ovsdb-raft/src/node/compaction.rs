@@ -100,7 +100,13 @@ impl RunningMember {
             && !self.compaction.has_failed.load(Ordering::Relaxed);
         // Unapplied entries cannot be compacted, however large they are.
         let applied = instance.shared.last().index;
-        if due || is_long && (instance.store.snapshot()).is_some_and(|own| own.index < applied) {
+        if due
+            || is_long
+                && instance
+                    .store
+                    .snapshot()
+                    .is_some_and(|own| own.index < applied)
+        {
             let (member, instance) = (self.clone(), instance.clone());
             tokio::spawn(async move {
                 if let Err(error) = member.compact(&instance).await {

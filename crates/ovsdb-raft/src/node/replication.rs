@@ -168,7 +168,10 @@ impl AppendTransport for Replication {
     fn send(&self, request: Request) -> Result<PendingAppend, RPCError<TypeConfig>> {
         // openraft does not purge entries that a running stream has yet to send, so a follower that cannot keep up with
         // the writes would keep the whole log in memory. Failing the stream makes openraft send a snapshot instead.
-        if (request.entries.first()).is_some_and(|first| self.store.is_retired(first.log_id.index))
+        if request
+            .entries
+            .first()
+            .is_some_and(|first| self.store.is_retired(first.log_id.index))
         {
             return Err(RpcFailure::Failed("the peer is too far behind".to_owned()).into());
         }

@@ -32,7 +32,9 @@ impl ClusteredDatabase {
             // replies.
             let is_member = node.is_member(node.identity().server_id);
             let committed = database.committed();
-            let unsupported = (database.policy()).filter(|_| !self.has_feature(leader, GUARD));
+            let unsupported = database
+                .policy()
+                .filter(|_| !self.has_feature(leader, GUARD));
             let leader = LeaderConnection {
                 lacks_policy: unsupported.is_some_and(|it| it.is_enforced(&committed.version)),
                 is_legacy: !self.has_extensions(leader),
@@ -70,7 +72,10 @@ impl ClusteredDatabase {
                     self.resolve_all(resolutions);
                     drop(core);
                     if let (Some(request), Some(_)) = (&mut request, unsupported) {
-                        (request.all.iter_mut()).for_each(|one| one.permissions.sender = None);
+                        request
+                            .all
+                            .iter_mut()
+                            .for_each(|one| one.permissions.sender = None);
                     }
                     if request.is_some_and(|request| !self.send_transactions(node, link, &request))
                     {

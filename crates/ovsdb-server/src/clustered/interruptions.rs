@@ -19,7 +19,10 @@ pub(super) async fn watch(clustered: Arc<ClusteredDatabase>) {
             // pre-vote.
             let is_missing =
                 node.is_some_and(|(node, it)| node.is_silent(it) || !node.is_connected(it));
-            (clustered.interruptions.lock()).tick(is_missing, Instant::now());
+            clustered
+                .interruptions
+                .lock()
+                .tick(is_missing, Instant::now());
             ticks::pause(TICK_INTERVAL).await;
         }
     };

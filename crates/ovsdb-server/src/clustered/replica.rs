@@ -73,7 +73,9 @@ impl Replica for ClusteredDatabase {
     }
 
     fn leadership_changed(&self, leadership: &Leadership) {
-        (self.interruptions.lock()).set_leadership(leadership, Instant::now());
+        self.interruptions
+            .lock()
+            .set_leadership(leadership, Instant::now());
         self.leadership.send_replace(leadership.clone());
         // The first report arrives after the file's committed entries have been applied.
         if self.database.get().is_some() {

@@ -122,10 +122,10 @@ impl ClusteredDatabase {
     /// only the follower can see.
     pub(super) fn receive_transactions(&self, from: Uuid, data: Bytes, reservation: MessageMemory) {
         let is_queued = self.node.get().is_some_and(|it| !it.may_be_delayed(from))
-            && (self
+            && self
                 .queued_requests
-                .try_send((from, data.clone(), reservation)))
-            .is_ok();
+                .try_send((from, data.clone(), reservation))
+                .is_ok();
         if !is_queued && let Some(request) = ForwardRequest::read(&data) {
             self.reject(from, &request);
         }

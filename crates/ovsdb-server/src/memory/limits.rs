@@ -32,7 +32,7 @@ impl MemoryConfig {
             let wanted = DEFAULT_LIMIT.max(databases.saturating_mul(DATABASE_FACTOR));
             // Reserve a quarter for the Raft log, the history, and memory that is freed but still resident.
             let available = |cgroup: usize| {
-                let program: usize = (cgroup / 3).clamp(MIN_PROGRAM_MEMORY, MAX_PROGRAM_MEMORY);
+                let program = (cgroup / 3).clamp(MIN_PROGRAM_MEMORY, MAX_PROGRAM_MEMORY);
                 cgroup.saturating_sub(program + databases) / 4 * 3
             };
             let available = self.cgroup.map_or(usize::MAX, available);

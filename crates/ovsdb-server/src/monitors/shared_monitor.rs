@@ -74,7 +74,8 @@ impl SharedMonitor {
     }
 
     pub(super) fn set_subscriber_count(&self, count: usize) {
-        (self.has_many_subscribers).store(count >= MANY_SUBSCRIBERS, Ordering::Relaxed);
+        self.has_many_subscribers
+            .store(count >= MANY_SUBSCRIBERS, Ordering::Relaxed);
     }
 
     /// Returns whether the monitor was parsed with this schema.
@@ -175,9 +176,11 @@ impl SharedMonitor {
         };
         state.has_new_updates = true;
         if self.has_many_subscribers.load(Ordering::Relaxed) {
-            let size: usize = self.burst_bytes(newest);
+            let size = self.burst_bytes(newest);
             let encode = |run: &[Arc<Changes>]| self.encode_block(run);
-            (state.recent).push_and_merge(update, &commit.changes, size, encode);
+            state
+                .recent
+                .push_and_merge(update, &commit.changes, size, encode);
         } else {
             state.recent.push(update);
         }
@@ -187,11 +190,11 @@ impl SharedMonitor {
     /// cannot be shrunk while it is locked to grow.
     fn burst_bytes(&self, newest: &Version) -> usize {
         let memory = self.account.memory();
-        let limit: usize = memory.limit(Limit::Total);
+        let limit = memory.limit(Limit::Total);
         if memory.used() > limit / 2 {
             return 0;
         }
-        let tables: usize = self.monitor.initial_size(newest);
+        let tables = self.monitor.initial_size(newest);
         tables.saturating_mul(BURST_FACTOR).min(limit / 8)
     }
 

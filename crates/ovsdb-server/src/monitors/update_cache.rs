@@ -101,8 +101,8 @@ impl UpdateCache {
         encode: impl FnOnce(&[Arc<Changes>]) -> Option<SharedBuffer>,
     ) {
         // The changes keep their rows in memory until they are merged.
-        let rows: usize = changes.row_count() * MIN_ROW_BYTES + changes.replaced_size();
-        let size: usize = update.updates.bytes.len().max(rows);
+        let rows = changes.row_count() * MIN_ROW_BYTES + changes.replaced_size();
+        let size = update.updates.bytes.len().max(rows);
         self.append(update);
         let (mut run, run_size) = std::mem::take(&mut self.unmerged);
         run.push(Arc::clone(changes));
@@ -134,11 +134,16 @@ impl UpdateCache {
         sequence: u64,
         mut deliver: impl FnMut(Uuid, &SharedBuffer),
     ) -> bool {
-        let last_seen = (self.entries.iter()).rposition(|it| it.update.sequence <= sequence);
-        let first: usize = last_seen.map_or(0, |position| position + 1);
+        let last_seen = self
+            .entries
+            .iter()
+            .rposition(|it| it.update.sequence <= sequence);
+        let first = last_seen.map_or(0, |position| position + 1);
         // A merged update may start before that version.
-        let starts_earlier: bool =
-            (self.entries.get(first)).is_some_and(|it| it.update.from < sequence);
+        let starts_earlier = self
+            .entries
+            .get(first)
+            .is_some_and(|it| it.update.from < sequence);
         if sequence < self.since || starts_earlier {
             return false;
         }
@@ -183,7 +188,7 @@ impl UpdateCache {
     pub(super) fn tick(&mut self) {
         self.ticks += 1;
         self.unmerged = Default::default();
-        let recent: u64 = self.ticks.saturating_sub(BURST_TICKS);
+        let recent = self.ticks.saturating_sub(BURST_TICKS);
         self.drop_beyond(MAX_UPDATES, MAX_BYTES, recent);
         self.entries.shrink_to(2 * self.entries.len());
     }

@@ -24,14 +24,17 @@ pub(crate) struct Sight {
 impl Sight {
     fn new(filter: Option<RowFilter>) -> Sight {
         let hash = |hash: Uuid, owner: &String| Uuid::new_v5(&hash, owner.as_bytes());
-        let tag =
-            (filter.as_ref()).map_or(Uuid::nil(), |it| it.owners.iter().fold(Uuid::max(), hash));
+        let tag = filter
+            .as_ref()
+            .map_or(Uuid::nil(), |it| it.owners.iter().fold(Uuid::max(), hash));
         let tag = tag.as_u128();
         Sight { filter, tag }
     }
 
     fn includes(&self, owner: &str) -> bool {
-        (self.filter.as_ref()).is_none_or(|filter| filter.owners.contains(owner))
+        self.filter
+            .as_ref()
+            .is_none_or(|filter| filter.owners.contains(owner))
     }
 
     pub(crate) fn includes_any(&self, owners: &BTreeSet<String>) -> bool {

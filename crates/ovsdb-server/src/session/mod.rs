@@ -328,7 +328,7 @@ impl Session {
             }
         };
         // While the client is behind, its updates wait in the shared cache instead of in a copy of its own.
-        let are_updates_delayed: bool = self.backlog && self.mailbox.has_updates();
+        let are_updates_delayed = self.backlog && self.mailbox.has_updates();
         if !self.backlog && self.mailbox.has_updates() {
             self.flush_monitors();
         }
@@ -337,7 +337,7 @@ impl Session {
         self.send()?;
         self.input.tidy();
         self.count_old_versions();
-        let has_room_again: bool = was_full && self.outbox.len() < HIGH_WATER;
+        let has_room_again = was_full && self.outbox.len() < HIGH_WATER;
         Ok(more || has_room_again || are_updates_delayed && !self.backlog)
     }
 

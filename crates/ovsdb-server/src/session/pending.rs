@@ -242,7 +242,10 @@ impl PendingTransactions {
 
     /// Releases the delayed replies that are due, or `all` of them.
     pub(super) fn release_delayed(&mut self, all: bool) {
-        while let Some(next) = (self.delayed).pop_front_if(|it| all || it.due <= Instant::now()) {
+        while let Some(next) = self
+            .delayed
+            .pop_front_if(|it| all || it.due <= Instant::now())
+        {
             self.memory -= next.results.len();
             self.finish(
                 next.number,

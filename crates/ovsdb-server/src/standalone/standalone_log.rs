@@ -115,7 +115,9 @@ impl StandaloneLog {
         // schedule applies.
         let is_overwritten = matches!(status.failed.as_deref(), Some(LogError::Overwritten { .. }));
         schedule.is_requested = (is_overwritten && self.counters().rewriting_failure().is_none())
-            || (schedule.rules).is_due(now, status.records, status.size, status.base, random());
+            || schedule
+                .rules
+                .is_due(now, status.records, status.size, status.base, random());
         schedule.is_requested
     }
 

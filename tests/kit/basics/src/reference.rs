@@ -16,7 +16,7 @@ pub fn table<const N: usize>(
     header: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> String {
-    let mut text: String = format!("| {} |\n|{}\n", header.join(" | "), "---|".repeat(N));
+    let mut text = format!("| {} |\n|{}\n", header.join(" | "), "---|".repeat(N));
     for row in rows {
         let cells: [String; N] = row.map(|cell| cell.replace('|', "\\|"));
         text += &format!("| {} |\n", cells.join(" | "));
@@ -33,10 +33,10 @@ pub fn check_page(page: &str, blocks: &[(&str, String)]) {
     let directory: PathBuf =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/user/reference");
     let path: PathBuf = directory.join(page);
-    let written: String = fs::read_to_string(&path).expect(page);
+    let written = fs::read_to_string(&path).expect(page);
     assert_eq!(written.matches(START).count(), blocks.len(), "{page}");
     let fill = |page: String, (name, text): &(&str, String)| {
-        let start: String = format!("{START}{name} -->");
+        let start = format!("{START}{name} -->");
         let (before, rest) = page.split_once(&start).expect(&start);
         let (_, after) = rest.split_once(END).expect(&start);
         format!("{before}{start}\n\n{text}\n{END}{after}")

@@ -65,11 +65,14 @@ impl Namespace {
     }
 
     fn start(within: &[OsString], kinds: &[Isolation], setup: &str) -> Result<Self> {
-        let options = Vec::from_iter(kinds.iter().map(|kind| match kind {
-            Isolation::Network => "--net",
-            Isolation::Mounts => "--mount",
-            Isolation::Processes => "--pid",
-        }));
+        let options: Vec<_> = kinds
+            .iter()
+            .map(|kind| match kind {
+                Isolation::Network => "--net",
+                Isolation::Mounts => "--mount",
+                Isolation::Processes => "--pid",
+            })
+            .collect();
         let mut command = process::command(within, require("unshare", "util-linux")?);
         if within.is_empty() && !is_root() {
             command.arg("--map-root-user");

@@ -20,7 +20,7 @@ pub fn utf8(path: &Path) -> Result<&str> {
 
 /// Returns a text as one line with single spaces.
 pub fn unwrapped(text: &str) -> String {
-    Vec::from_iter(text.split_whitespace()).join(" ")
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Checks that no line is wider than 80 columns.

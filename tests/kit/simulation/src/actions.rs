@@ -97,8 +97,10 @@ impl Cluster {
             } => {
                 set_execution_time(Duration::from_millis(execution));
                 if let Some(connection) = self.members[member].port.connect() {
-                    let client =
-                        (self.clients.clone()).pipeline(connection, number..number + count);
+                    let client = self
+                        .clients
+                        .clone()
+                        .pipeline(connection, number..number + count);
                     self.writers.push(tokio::spawn(client));
                 }
             }

@@ -47,7 +47,9 @@ pub struct Scenario {
 impl Scenario {
     /// Returns whether the members have the guard, and the tables for it.
     pub fn has_guard(&self) -> bool {
-        (self.steps.iter()).any(|step| matches!(step.action, Action::Guard { .. }))
+        self.steps
+            .iter()
+            .any(|step| matches!(step.action, Action::Guard { .. }))
     }
 }
 

@@ -23,7 +23,7 @@ fn member_without_its_log_gets_the_data_and_votes_again() -> Result<()> {
             let file = cluster.node(repaired).file(SIDE);
             let own = tool("ovsdb-tool", ["db-local-address", utf8(&file)?])?;
             let addresses = before.servers.iter().map(|(_, address)| address);
-            let others = Vec::from_iter(addresses.filter(|it| *it != own.trim()));
+            let others: Vec<_> = addresses.filter(|it| *it != own.trim()).collect();
             let header = json!({"name": DATABASE, "server_id": before.server_id,
                 "local_address": own.trim(), "remote_addresses": others});
             std::fs::write(&file, record("CLUSTER", &header.to_string()))?;

@@ -79,7 +79,7 @@ fn has(server: &Server, names: &[&str]) -> Result<()> {
         let select = json!({"op": "select", "table": "Thing", "where": []});
         let results = server.client()?.transact("Things", &[select])?;
         let rows = results[0]["rows"].as_array().context("rows")?;
-        let mut found = Vec::from_iter(rows.iter().filter_map(|row| row["name"].as_str()));
+        let mut found: Vec<_> = rows.iter().filter_map(|row| row["name"].as_str()).collect();
         found.sort_unstable();
         ensure!(found == names, "{found:?}");
         Ok(())
@@ -160,7 +160,9 @@ fn cluster_survives_two_crashes_and_a_leaving_member() -> Result<()> {
     stop(&mut members[leaves])?;
     refuses(&members, &format!("{leaves}.db"), "has left the cluster")?;
     // A new server can join at the same address.
-    let mut others = Vec::from_iter((0..5).map(|number| members.address(number).to_owned()));
+    let mut others: Vec<_> = (0..5)
+        .map(|number| members.address(number).to_owned())
+        .collect();
     let (address, options) = (others.remove(leaves), options(&members));
     let new = members.add_through(Program::OvnIcDb, &address, &others, &options)?;
     wait(&members[new], "connected")?;

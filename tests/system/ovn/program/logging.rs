@@ -242,7 +242,10 @@ fn memory_show_matches_ovsdb_server() -> Result<()> {
             let pairs: BTreeMap<_, _> = pairs.map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
             let of = keys.map(|key| (key, pairs.get(key).cloned().unwrap_or_default()));
             // The connection that checked whether the server is running may not be closed yet.
-            Ok((pairs.get("sessions").is_some_and(|n| n == "1")).then_some(of))
+            Ok(pairs
+                .get("sessions")
+                .is_some_and(|n| n == "1")
+                .then_some(of))
         })?;
         outputs.push(figures);
     }

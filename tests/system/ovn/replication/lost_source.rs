@@ -90,7 +90,9 @@ async fn relay_without_source_executes_reads_and_queues_writes() {
     assert_eq!(rows[0]["connected"], true);
     // New writes wait until the source returns.
     let numbers = [5, 6];
-    let ids: Vec<_> = (clients.iter_mut().zip(numbers))
+    let ids: Vec<_> = clients
+        .iter_mut()
+        .zip(numbers)
         .map(|(client, n)| client.send_transact(&insert(n)))
         .collect();
     main.start_again().expect("started");

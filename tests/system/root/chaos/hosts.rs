@@ -124,6 +124,6 @@ impl Hosts {
         let rule = |selector| format!("rule {verb} {selector} prio {} blackhole\n", 10 + owner);
         self.network
             .router()
-            .ip(&String::from_iter(selectors.iter().map(rule)))
+            .ip(&selectors.iter().map(rule).collect::<String>())
     }
 }

@@ -58,7 +58,7 @@ impl Ledger {
     /// Checks the keys of each member. A key that all of them have must stay, even if it was not acknowledged.
     pub fn settle(&mut self, members: &[BTreeSet<usize>]) -> Result<()> {
         for (key, expected) in self.keys.iter_mut().enumerate() {
-            let found = Vec::from_iter(members.iter().map(|keys| keys.contains(&key)));
+            let found: Vec<_> = members.iter().map(|keys| keys.contains(&key)).collect();
             let (is_anywhere, is_everywhere) = (found.contains(&true), !found.contains(&false));
             match expected {
                 Expected::Present => ensure!(is_everywhere, "write {key} is lost: {found:?}"),

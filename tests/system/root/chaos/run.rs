@@ -165,7 +165,7 @@ impl ChaosRun {
         );
         for ((writers, sent), side) in self.writers.iter_mut().zip(sent).zip(Side::BOTH) {
             let sent = sent.into_iter().filter(|(node, _)| *node == silenced);
-            let keys = Vec::from_iter(sent.map(|(_, key)| key));
+            let keys: Vec<_> = sent.map(|(_, key)| key).collect();
             self.nodes
                 .note(&format!("{side:?}: writes {keys:?} are given up"))?;
             if node.works() {
@@ -183,7 +183,7 @@ impl ChaosRun {
             .steps
             .iter()
             .filter(|it| it.action.scope() == Scope::Zone);
-        let stuck = Vec::from_iter(stuck.map(|step| step.target));
+        let stuck: Vec<_> = stuck.map(|step| step.target).collect();
         if !round.keeps_service(self.nodes.setup) {
             let wait = Wait::new("current zones or a finding").every(VIEW_INTERVAL);
             return wait.until_ok(|| {

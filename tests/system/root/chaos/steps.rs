@@ -56,7 +56,7 @@ impl ChaosRun {
                 self.launch(target)?;
             }
             CrashAll => {
-                let working = Vec::from_iter(self.nodes.working().map(Node::number));
+                let working: Vec<_> = self.nodes.working().map(Node::number).collect();
                 working.iter().try_for_each(|node| self.kill(*node))?;
                 working.iter().try_for_each(|node| self.launch(*node))?;
             }
@@ -75,7 +75,8 @@ impl ChaosRun {
             ChangeRules => {
                 // While the node starts, the command would turn to another one, whose guard refuses this host.
                 self.nodes.run(sound, "health")?;
-                (self.nodes).run(sound, "guard zone az2 --add-from 10.99.0.0/24")?
+                self.nodes
+                    .run(sound, "guard zone az2 --add-from 10.99.0.0/24")?
             }
             SuspendGuard => self.nodes.run(sound, "guard off")?,
             RenewCertificates => self.hosts.pki("--renew")?,
@@ -235,7 +236,8 @@ impl ChaosRun {
 
     fn rebuild(&mut self) -> Result<()> {
         self.back_up_and_lose_all()?;
-        (self.nodes).try_run(0, &format!("{RESTORE} --to \"$CHAOS_DIR/0/db\""))?;
+        self.nodes
+            .try_run(0, &format!("{RESTORE} --to \"$CHAOS_DIR/0/db\""))?;
         self.launch(0)?;
         self.nodes.run(0, "health")
     }

@@ -156,7 +156,7 @@ impl Zones {
 
     pub fn check_lasting(&mut self) -> Result<()> {
         let rows = self.lasting_rows()?;
-        let lost = Vec::from_iter(self.lasting.difference(&rows));
+        let lost: Vec<_> = self.lasting.difference(&rows).collect();
         ensure!(lost.is_empty(), "the zones have lost {lost:#?}");
         Ok(())
     }

@@ -96,7 +96,9 @@ pub fn play(rounds: &[Round<'_>], jobs: usize) -> Result<()> {
 
 fn play_quick(is_chosen: impl Fn(Class) -> bool) -> Result<()> {
     let entries = catalogue()?;
-    let quick = (entries.iter()).filter(|entry| entry.is_quick && is_chosen(entry.class));
+    let quick = entries
+        .iter()
+        .filter(|entry| entry.is_quick && is_chosen(entry.class));
     let round = |(entry, ovn)| {
         let options = Options {
             ovn,

@@ -124,7 +124,7 @@ pub fn catalogue() -> Result<Vec<Entry>> {
             let (name, marks) = head.split_once(' ').unwrap_or((head, ""));
             let marks: Vec<&str> = marks.split_whitespace().collect();
             let managers = MANAGERS.iter().filter(|(mark, _)| marks.contains(mark));
-            let mut managers = Vec::from_iter(managers.map(|(_, manager)| *manager));
+            let mut managers: Vec<_> = managers.map(|(_, manager)| *manager).collect();
             if managers.is_empty() {
                 managers.push(Manager::Operator);
             }
@@ -159,9 +159,12 @@ impl Script {
         };
         for (entry, number) in entries.iter().zip(2..) {
             for line in &entry.lines {
-                let line = (line.replace("{N}", &number.to_string()))
+                let line = line
+                    .replace("{N}", &number.to_string())
                     .replace("{NET}", &format!("10.{}", 15 + number));
-                (script.add(&line)).with_context(|| format!("{}: {line}", entry.name))?;
+                script
+                    .add(&line)
+                    .with_context(|| format!("{}: {line}", entry.name))?;
             }
         }
         if matches!(entries, [entry] if !entry.is_alone) {
@@ -173,7 +176,9 @@ impl Script {
             script.add(&format!("spares tenant{from} 10.11{to}.0.2"))?;
         }
         let passing = script.probes.iter().filter(|probe| probe.passes);
-        (script.bystanders).extend(passing.map(|probe| probe.pings[0].clone()));
+        script
+            .bystanders
+            .extend(passing.map(|probe| probe.pings[0].clone()));
         Ok(script)
     }
 

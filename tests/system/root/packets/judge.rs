@@ -150,7 +150,10 @@ fn check_trace(world: &World, probe: &Probe) -> Result<()> {
     let to = target.rsplit(' ').next().unwrap_or_default();
     let line = format!("ovn-ic-db trace {from} {to}");
     let output = world.output(NODE, &line)?;
-    let is_expected = (probe.answers.iter()).any(|it| output.status == Some(*it as i32));
+    let is_expected = probe
+        .answers
+        .iter()
+        .any(|it| output.status == Some(*it as i32));
     ensure!(is_expected, "{line} disagrees:\n{output}");
     Ok(())
 }

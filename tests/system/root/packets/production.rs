@@ -35,7 +35,11 @@ impl Expectation {
             output.status.is_some_and(|it| self.statuses.contains(&it)),
             "wrong exit status:\n{output}"
         );
-        let text = Vec::from_iter(output.to_string().split_whitespace()).join(" ");
+        let text = output
+            .to_string()
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
         for &(phrase, is_wanted) in &self.phrases {
             let verb = if is_wanted { "lacks" } else { "has" };
             ensure!(
@@ -95,7 +99,7 @@ impl Scenario {
             }
             return Ok(());
         }
-        let action = match Vec::from_iter(line.splitn(3, ' '))[..] {
+        let action = match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
             ["tcp", share @ ("all" | "some" | "none"), ends] => {
                 let (pod, address) = ends.split_once(' ').context("too few words")?;
                 Action::Tcp {

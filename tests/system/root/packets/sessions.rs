@@ -133,7 +133,7 @@ fn only_early_refusals_and_probe_timeouts_fail_the_check() {
         let lines = lines.iter().map(|(time, message)| {
             format!("2026-01-01T12:00:{time}Z|00001|ovsdb_cs|INFO|tcp:10.0.0.1:6646: {message}")
         });
-        check_setbacks(&parse_log(&Vec::from_iter(lines).join("\n")).0, stopped).is_ok()
+        check_setbacks(&parse_log(&lines.collect::<Vec<_>>().join("\n")).0, stopped).is_ok()
     };
     assert!(!passes(&[opening, ("00.010", refusal)], None));
     assert!(passes(&[opening, ("00.010", refusal)], Some("10.0.0.1")));

@@ -19,7 +19,12 @@ pub fn nodes(numbers: &[u8]) -> Vec<String> {
 
 /// Restarts the `ovn-ic` of a zone with other addresses. It uses TLS if its host has `IC_KEYS`.
 pub fn connect_zone(world: &World, zone: u8, addresses: &[String]) -> Result<()> {
-    let remotes = |port| Vec::from_iter(addresses.iter().map(|it| format!("$method:{it}:{port}")));
+    let remotes = |port| {
+        addresses
+            .iter()
+            .map(|it| format!("$method:{it}:{port}"))
+            .collect::<Vec<_>>()
+    };
     let (northbound, southbound) = (remotes(6645).join(","), remotes(6646).join(","));
     let line = format!(
         "method=${{IC_KEYS:+ssl}}; method=${{method:-tcp}}

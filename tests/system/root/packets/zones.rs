@@ -11,7 +11,7 @@ fn expect(world: &World, line: &str, status: i32, words: &str) -> Result<()> {
     eventually(|| {
         let output = world.output("az1", line)?;
         let text = output.to_string();
-        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         ensure!(
             output.status == Some(status) && text.contains(words),
             "{line}: expected {status}, {words}:\n{output}"

@@ -83,7 +83,10 @@ pub fn is_on_host(reply: &ServerReply, member: &str) -> bool {
     let Some(member) = Host::of_address(member) else {
         return false;
     };
-    let has_same_ip = (reply.addresses.iter()).any(|at| names::has_address(&member, at.ip()));
+    let has_same_ip = reply
+        .addresses
+        .iter()
+        .any(|at| names::has_address(&member, at.ip()));
     has_same_ip || Host::of_address(&reply.remote) == Some(member)
 }
 

@@ -216,7 +216,11 @@ mod tests {
     use super::*;
 
     fn row(metric: &Metric) -> [String; 4] {
-        let labels = Vec::from_iter(metric.labels.iter().map(|label| format!("`{label}`")));
+        let labels: Vec<_> = metric
+            .labels
+            .iter()
+            .map(|label| format!("`{label}`"))
+            .collect();
         [
             format!("`{}`", metric.name),
             format!("{:?}", metric.kind).to_lowercase(),

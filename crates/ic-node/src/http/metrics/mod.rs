@@ -33,7 +33,10 @@ pub fn text(context: &HttpContext) -> prometheus::Result<String> {
         add_certificates(&mut exposition, &tls.current());
     }
     process::add(&mut exposition);
-    let current = (context.interconnection.as_ref()).filter(|it| it.check_current().is_ok());
+    let current = context
+        .interconnection
+        .as_ref()
+        .filter(|it| it.check_current().is_ok());
     let view = current.map(|handle| handle.view());
     if let Some(view) = &view {
         interconnection::add(&mut exposition, view);

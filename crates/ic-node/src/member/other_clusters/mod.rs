@@ -149,7 +149,7 @@ impl ConflictContext {
                 // A member that an operator has added is not a stale one.
                 let is_added = |it: &&Host| added.addresses().any(|ip| names::has_address(it, ip));
                 let added = own.members.iter().filter(is_added);
-                let nodes = Vec::from_iter(cluster.nodes.all.iter().chain(added).cloned());
+                let nodes: Vec<_> = cluster.nodes.all.iter().chain(added).cloned().collect();
                 member_list.check(self.database, node, &nodes, &own.members, now);
             }
             let Some(conflicts) = self.conflicts(&mut conflicts, node) else {

@@ -86,7 +86,7 @@ impl ConflictContext {
         node: Host,
         own: ClusterId,
     ) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
-        let database: &str = self.database.database();
+        let database = self.database.database();
         let query = move |client| query_membership(client, database);
         let asking = self.ask(&node, query);
         let needs_tls = self.refuses_plaintext

@@ -102,7 +102,10 @@ impl ConflictContext {
     fn listed_nodes(&self, own: &ClusterSummary, added: &AddedNodes) -> Option<BTreeSet<Host>> {
         let mut nodes: BTreeSet<Host> = own.members.clone();
         nodes.extend(self.cluster.as_ref()?.nodes.all.iter().cloned());
-        let addresses = (nodes.iter().flat_map(names::addresses)).chain(added.addresses());
+        let addresses = nodes
+            .iter()
+            .flat_map(names::addresses)
+            .chain(added.addresses());
         Some(addresses.map(Host::from).chain(nodes.clone()).collect())
     }
 

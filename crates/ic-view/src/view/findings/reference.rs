@@ -10,11 +10,11 @@ const GROUPS: [&str; 4] = ["Paths", "Sessions", "Guard", "Nodes"];
 /// Returns a kind's group and table row, or `None` if its doc comment does not have the required form.
 fn parse(kind: FindingKind, comment: &[&str]) -> Option<(&'static str, [String; 3])> {
     // Each line starts with the space that follows `///`.
-    let text: String = comment.concat();
+    let text = comment.concat();
     let (label, rest) = text.trim_start().split_once(": ")?;
     let group: &'static str = GROUPS.into_iter().find(|group| *group == label)?;
     let (meaning, fix) = rest.split_once(" Fix: ")?;
-    let name: String = format!("`{}`", kind.name());
+    let name = format!("`{}`", kind.name());
     Some((group, [name, meaning.to_owned(), fix.to_owned()]))
 }
 

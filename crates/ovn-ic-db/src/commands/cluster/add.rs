@@ -65,7 +65,7 @@ fn addresses_of(host: &str) -> anyhow::Result<Vec<IpAddr>> {
         !found.is_empty(),
         "{host} was not added: the name does not resolve"
     );
-    let addresses = BTreeSet::from_iter(found.iter().map(IpAddr::to_canonical));
+    let addresses: BTreeSet<_> = found.iter().map(IpAddr::to_canonical).collect();
     Ok(Vec::from_iter(addresses))
 }
 
@@ -105,7 +105,10 @@ impl NewSettings {
         members.sort_by_key(|member| (member.parse::<IpAddr>().ok(), member.clone()));
         members.dedup();
         let others = added.0.iter().filter(|(name, addresses)| {
-            let mut names = (addresses.iter().map(IpAddr::to_string)).chain([(*name).clone()]);
+            let mut names = addresses
+                .iter()
+                .map(IpAddr::to_string)
+                .chain([(*name).clone()]);
             !names.any(|name| name == host || members.contains(&name))
         });
         let not_joined: Vec<String> = others.map(|(name, _)| name.clone()).collect();

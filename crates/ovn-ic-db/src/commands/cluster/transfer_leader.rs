@@ -89,7 +89,10 @@ fn plan(status: &MemberStatus, reports: &[Member], host: Option<&str>) -> anyhow
     let is_stalled = |server: &ServerStatus| {
         quorum::report_of(reports, server).is_some_and(Member::takes_no_entries)
     };
-    let mut others = (status.servers.iter()).filter(|server| Some(server.id) != status.leader);
+    let mut others = status
+        .servers
+        .iter()
+        .filter(|server| Some(server.id) != status.leader);
     match successor {
         Some(successor) if Some(successor.id) == status.leader => Ok(Transfer::Done(leader)),
         None if !leads => Ok(Transfer::Done(leader)),
@@ -121,7 +124,10 @@ async fn transfer_one(
             tokio::time::sleep(REPEAT_INTERVAL).await;
             // The request also fails during the election that an earlier one has started, which can still succeed.
             if let Err(error) = request().await
-                && (local.status(database).await).is_ok_and(|now| now.leader == before.leader)
+                && local
+                    .status(database)
+                    .await
+                    .is_ok_and(|now| now.leader == before.leader)
             {
                 return error;
             }

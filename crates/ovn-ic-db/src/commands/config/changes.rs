@@ -14,7 +14,11 @@ pub fn between(before: &Values, after: &Values) -> Vec<String> {
         Some("") => "(empty)".to_owned(),
         Some(value) => text::value(value),
     };
-    let names = BTreeSet::from_iter(before.keys().chain(after.keys())).into_iter();
+    let names = before
+        .keys()
+        .chain(after.keys())
+        .collect::<BTreeSet<_>>()
+        .into_iter();
     let changed = names.filter(|it| *it != CONFIG && before.get(*it) != after.get(*it));
     changed
         .map(|it| {

@@ -53,7 +53,7 @@ pub fn no_finding(view: &View, keys: &[&str], typed: &str) -> String {
         let meant = line(&finding.key);
         return format!("finding numbers change, so type the key: finding {key} is {meant}");
     }
-    let accepted = Vec::from_iter(view.accepted.iter().map(|it| it.key.as_str()));
+    let accepted: Vec<_> = view.accepted.iter().map(|it| it.key.as_str()).collect();
     let why = match find(&accepted, typed) {
         Some(_) => "the finding has ended, and stays accepted",
         None => "there is no such finding, or it has ended",

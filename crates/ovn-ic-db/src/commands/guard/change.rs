@@ -210,11 +210,10 @@ impl<'a> Change<'a> {
         });
         if self.flags.query.format == OutputFormat::Json {
             let list = |changes: &[RuleChange]| {
-                Vec::from_iter(
-                    changes
-                        .iter()
-                        .map(|it| json!({"key": it.key, "old": it.old, "new": it.new})),
-                )
+                changes
+                    .iter()
+                    .map(|it| json!({"key": it.key, "old": it.old, "new": it.new}))
+                    .collect::<Vec<_>>()
             };
             return print_json(&json!({
                 "mode": new.mode().as_str(),
@@ -225,8 +224,12 @@ impl<'a> Change<'a> {
                 "dry_run": dry_run,
             }));
         }
-        let lines =
-            |changes: &[RuleChange]| String::from_iter(changes.iter().map(|it| format!("{it}\n")));
+        let lines = |changes: &[RuleChange]| {
+            changes
+                .iter()
+                .map(|it| format!("{it}\n"))
+                .collect::<String>()
+        };
         let mut text = summary.unwrap_or_else(|| {
             if changes.is_empty() {
                 "The rules are unchanged.\n".to_owned()

@@ -57,7 +57,13 @@ fn decode(bytes: &[u8]) -> String {
         [0xfe, 0xff, ..] => u16::from_be_bytes,
         _ => return String::from_utf8_lossy(bytes).into_owned(),
     };
-    String::from_utf16_lossy(&Vec::from_iter(
-        bytes.as_chunks().0.iter().copied().map(unit),
-    ))
+    String::from_utf16_lossy(
+        &bytes
+            .as_chunks()
+            .0
+            .iter()
+            .copied()
+            .map(unit)
+            .collect::<Vec<_>>(),
+    )
 }

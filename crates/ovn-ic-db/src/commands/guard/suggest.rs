@@ -150,7 +150,9 @@ impl Shell {
     /// only some shells have quotes for invisible characters.
     fn is_runnable(&self, suggestion: &Suggestion) -> bool {
         let rule = &suggestion.rule;
-        let mut names = (suggestion.zone.iter())
+        let mut names = suggestion
+            .zone
+            .iter()
             .chain(&rule.hosts.certificates)
             .chain(&rule.switches);
         let command = self.command(suggestion);

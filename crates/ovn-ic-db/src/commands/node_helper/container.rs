@@ -76,7 +76,10 @@ impl Container {
     }
 
     fn flags(&self) -> Result<RunFlags> {
-        let words = Vec::from_iter([self.text("/Path")].into_iter().chain(self.texts("/Args")));
+        let words: Vec<_> = [self.text("/Path")]
+            .into_iter()
+            .chain(self.texts("/Args"))
+            .collect();
         let is_named = |word: &str, name: &str| word.rsplit('/').next() == Some(name);
         match words[..] {
             _ if !self.is_own() && !words.iter().any(|it| contains_setting(it)) => {
@@ -170,9 +173,9 @@ impl Container {
         let conflicts = own.iter().filter(|(name, value)| {
             !decided.contains(&name.as_str()) && present.get(*name).is_some_and(|it| it != *value)
         });
-        let conflicts = Vec::from_iter(
-            conflicts.map(|(name, value)| shell_word(format!("{name}={}", text::value(value)))),
-        );
+        let conflicts: Vec<_> = conflicts
+            .map(|(name, value)| shell_word(format!("{name}={}", text::value(value))))
+            .collect();
         ensure!(
             conflicts.is_empty(),
             "{} contradicts the container ovn-ic-db. Set the values that you want in one command; this one keeps the \
@@ -205,7 +208,7 @@ mod tests {
     use super::*;
 
     fn container(command: &str, variables: &[&str]) -> Container {
-        let words = Vec::from_iter(command.split(' '));
+        let words: Vec<_> = command.split(' ').collect();
         let labels = json!({"org.opencontainers.image.title": "ovn-ic-db"});
         Container(json!({
             "Id": "1", "Path": words[0], "Args": words[1..], "Config": {"Env": variables, "Labels": labels},
@@ -216,12 +219,12 @@ mod tests {
     fn added(container: &Container, text: &str, decided: &[&str]) -> Result<String> {
         let mut file = SettingsFile::parse(text.as_bytes());
         container.add_settings(Path::new("file"), &mut file, decided)?;
-        Ok(Vec::from_iter(
-            file.values()
-                .iter()
-                .map(|(name, value)| format!("{name}={value}")),
-        )
-        .join(" "))
+        Ok(file
+            .values()
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect::<Vec<_>>()
+            .join(" "))
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> 
         .iter()
         .map(|it| parse_argument(it))
         .collect::<Result<Values>>()?;
-    let names = Vec::from_iter(values.keys().map(String::as_str));
+    let names: Vec<_> = values.keys().map(String::as_str).collect();
     store::edit(path, |file| {
         container.map_or(Ok(()), |it| it.add_settings(path, file, &names))?;
         values

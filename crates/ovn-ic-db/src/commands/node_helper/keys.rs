@@ -85,7 +85,7 @@ impl Keys {
     pub fn write(&self, directory: &Path) -> Result<()> {
         for (name, file) in &self.0 {
             let path = directory.join(name);
-            let above = Vec::from_iter(path.ancestors().skip(1).zip(&file.directories));
+            let above: Vec<_> = path.ancestors().skip(1).zip(&file.directories).collect();
             for (parent, access) in above.into_iter().rev() {
                 access.create_directory(parent)?;
             }

@@ -78,7 +78,10 @@ pub fn translate(
                 }
             }
         };
-        let translated = Vec::from_iter(list_items(value).map(translate)).join(",");
+        let translated = list_items(value)
+            .map(translate)
+            .collect::<Vec<_>>()
+            .join(",");
         *value = present
             .get(name)
             .filter(|_| is_listener && is_foreign)

@@ -127,7 +127,7 @@ fn kept(container: &Container) -> Result<Vec<String>> {
     let refused = REFUSED
         .iter()
         .filter(|(member, _)| !values(of_host(member)).is_empty());
-    let mut lost = Vec::from_iter(refused.map(|(_, option)| format!("--{option}")));
+    let mut lost: Vec<_> = refused.map(|(_, option)| format!("--{option}")).collect();
     let network = container.text("/HostConfig/NetworkMode");
     if network != "host" && !network.starts_with("container:") {
         lost.push(format!(
@@ -156,7 +156,7 @@ fn kept(container: &Container) -> Result<Vec<String>> {
         add(option, values(of_host(member)));
     }
     if container.is_podman() {
-        let size: &str = container.text("/HostConfig/LogConfig/Size");
+        let size = container.text("/HostConfig/LogConfig/Size");
         if !["", "0B", "-1B"].contains(&size) {
             add("log-opt", vec![format!("max-size={size}")]);
         }
@@ -181,8 +181,8 @@ fn kept(container: &Container) -> Result<Vec<String>> {
     );
     let limit = |it: &Value| {
         // Podman describes nofile as RLIMIT_NOFILE.
-        let name: String = values(&it["Name"]).concat().to_lowercase();
-        let name: &str = name.trim_start_matches("rlimit_");
+        let name = values(&it["Name"]).concat().to_lowercase();
+        let name = name.trim_start_matches("rlimit_");
         format!("{name}={}:{}", it["Soft"], it["Hard"])
     };
     add(

@@ -206,13 +206,12 @@ impl Destination<'_> {
             .filter_map(|it| Host::of_address(&it.member()?.header.identity.local_address));
         let named = self.name.map_or(Some(from.clone()), Host::parse);
         let configured = localize::own_address(present);
-        let mut known = Vec::from_iter(
-            configured
-                .clone()
-                .into_iter()
-                .chain(of_files)
-                .chain(named.clone()),
-        );
+        let mut known: Vec<_> = configured
+            .clone()
+            .into_iter()
+            .chain(of_files)
+            .chain(named.clone())
+            .collect();
         running::resolve_names(known.iter().chain(nodes).chain([from]));
         let mut nodes = nodes.to_vec();
         if self.name.is_some() {
@@ -267,6 +266,6 @@ fn is_other_cluster(
     let others = members
         .filter_map(|it| Host::of_address(it))
         .filter(|it| !names::is_same_host(it, own));
-    let others = Vec::from_iter(others);
+    let others: Vec<_> = others.collect();
     !files.is_empty() && (!is_listed(own) || !others.is_empty() && !others.iter().any(is_listed))
 }

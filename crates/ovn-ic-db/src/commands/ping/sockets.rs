@@ -35,9 +35,11 @@ impl Listener {
                 SockFilter::new(RETURN, 0, 0, SNAP_LENGTH as u32),
             ]
         });
-        socket.attach_filter(&Vec::from_iter(
-            tests.chain([SockFilter::new(RETURN, 0, 0, 0)]),
-        ))?;
+        socket.attach_filter(
+            &tests
+                .chain([SockFilter::new(RETURN, 0, 0, 0)])
+                .collect::<Vec<_>>(),
+        )?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
         // tokio has no type for a packet socket, and `recv` is the same for all datagram sockets.
         UdpSocket::from_std(socket.into()).map(Listener)

@@ -55,7 +55,8 @@ impl Ca {
             (parsed.public_key().raw == public_key).then(|| parsed.validity.not_after.to_datetime())
         };
         let own = all.iter().filter_map(|it| Some((own_expiry(it)?, it)));
-        let (expiry, own) = (own.max_by_key(|(expiry, _)| *expiry))
+        let (expiry, own) = own
+            .max_by_key(|(expiry, _)| *expiry)
             .context("cakey is not the key of a certificate in cacert")?;
         let others = all.iter().filter(|it| own_expiry(it).is_none());
         Ok(Ca {
@@ -111,7 +112,7 @@ impl Ca {
         );
         let mut params = params(subject_of(&old)?, expiry);
         if let Some(names) = old.get_extension_unique(&OID_X509_EXT_SUBJECT_ALT_NAME)? {
-            let oid = Vec::from_iter(names.oid.iter().into_iter().flatten());
+            let oid: Vec<_> = names.oid.iter().into_iter().flatten().collect();
             let mut copy = CustomExtension::from_oid_content(&oid, names.value.to_vec());
             copy.set_criticality(names.critical);
             params.custom_extensions.push(copy);
@@ -169,7 +170,7 @@ fn subject_with(common_name: &str) -> DistinguishedName {
 fn subject_of(certificate: &X509Certificate<'_>) -> anyhow::Result<DistinguishedName> {
     let mut subject = DistinguishedName::new();
     for attribute in certificate.subject().iter_attributes() {
-        let oid = Vec::from_iter(attribute.attr_type().iter().into_iter().flatten());
+        let oid: Vec<_> = attribute.attr_type().iter().into_iter().flatten().collect();
         let kind = DnType::from_oid(&oid);
         // `push` would replace the first value.
         let is_first = subject.get(&kind).is_none();

@@ -20,7 +20,10 @@ pub fn renew(flags: &PkiFlags, ca: &Ca, expiry: OffsetDateTime) -> anyhow::Resul
     let (paths, advice) = match flags.name.as_slice() {
         [] => (all_certificates(directory)?, "--name selects the others"),
         names => (
-            Vec::from_iter(names.iter().map(|name| certificate_of(directory, name))),
+            names
+                .iter()
+                .map(|name| certificate_of(directory, name))
+                .collect::<Vec<_>>(),
             "--name without --renew adds a zone",
         ),
     };
@@ -55,7 +58,7 @@ pub fn renew(flags: &PkiFlags, ca: &Ca, expiry: OffsetDateTime) -> anyhow::Resul
 fn all_certificates(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let entries = entries.with_context(|| format!("{}: cannot be read", directory.display()))?;
-    let mut paths = Vec::from_iter(entries.iter().map(fs::DirEntry::path));
+    let mut paths: Vec<_> = entries.iter().map(fs::DirEntry::path).collect();
     paths.retain(|path| path.ends_with("cert") || path.extension().is_some_and(|it| it == "cert"));
     paths.sort();
     Ok(paths)

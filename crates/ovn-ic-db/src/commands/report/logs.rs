@@ -29,11 +29,13 @@ impl LogEnd {
     pub fn read(path: &Path) -> Result<LogEnd, String> {
         let bytes = last_bytes(path).map_err(|error| ovsdb_util::text::os_error_text(&error))?;
         let text = String::from_utf8_lossy(&bytes);
-        let mut last = Vec::from_iter(text.lines().rev().take(MAX_LINES));
+        let mut last: Vec<_> = text.lines().rev().take(MAX_LINES).collect();
         last.reverse();
         // The message follows the level in both formats of the log. Elsewhere, the words may be those of a client.
         let starts = ["|INFO|", "\"message\":\""].map(|before| format!("{before}{LOG_PREFIX}"));
-        let settings = (text.lines()).rfind(|line| starts.iter().any(|it| line.contains(it)));
+        let settings = text
+            .lines()
+            .rfind(|line| starts.iter().any(|it| line.contains(it)));
         let shown =
             |lines: &[&str]| Vec::from_iter(safe_lines(lines).map(|line| cut(&line, MAX_COLUMNS)));
         Ok(LogEnd {

@@ -36,7 +36,7 @@ pub fn all(facts: &Facts) -> String {
     for (heading, body) in sections {
         let _ = writeln!(out, "\n== {heading} ==\n");
         let body = plain(&body);
-        out.extend(safe_lines(&Vec::from_iter(body.lines())).map(|line| line + "\n"));
+        out.extend(safe_lines(&body.lines().collect::<Vec<_>>()).map(|line| line + "\n"));
     }
     out
 }
@@ -61,7 +61,9 @@ fn versions(facts: &Facts) -> String {
         concat!("ovn-ic-db ", env!("PROGRAM_VERSION")),
     );
     let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
-    let mut names = (release.lines()).filter_map(|line| line.strip_prefix("PRETTY_NAME="));
+    let mut names = release
+        .lines()
+        .filter_map(|line| line.strip_prefix("PRETTY_NAME="));
     row(
         "Its system",
         names.next().unwrap_or("unknown").trim_matches('"'),
@@ -155,6 +157,6 @@ fn logs(facts: &Facts) -> String {
                 heading(path) + &format!("Missing: {}; {advice}.\n", text::line(why))
             }
         });
-        Vec::from_iter(texts).join("\n")
+        texts.collect::<Vec<_>>().join("\n")
     })
 }

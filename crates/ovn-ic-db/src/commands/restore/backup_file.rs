@@ -75,7 +75,11 @@ fn read_one(path: PathBuf, databases: &[IcDatabase], hint: &str) -> anyhow::Resu
     };
     let found = &version.schema().name;
     let Some(&database) = databases.iter().find(|it| **found == *it.database()) else {
-        let expected = Vec::from_iter(databases.iter().map(|it| it.database())).join(" or ");
+        let expected = databases
+            .iter()
+            .map(|it| it.database())
+            .collect::<Vec<_>>()
+            .join(" or ");
         bail!("{name}: contains the database {found}, not {expected}; nothing was changed");
     };
     Ok(BackupFile {

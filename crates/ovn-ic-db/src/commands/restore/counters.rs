@@ -27,8 +27,11 @@ pub struct Counters {
 pub fn are_in(version: &Version) -> bool {
     let schema = version.schema();
     let mut tables = [NB_GLOBAL, SB_GLOBAL].into_iter();
-    tables
-        .any(|name| (schema.find(name)).is_some_and(|it| schema.table(it).find(COUNTER).is_some()))
+    tables.any(|name| {
+        schema
+            .find(name)
+            .is_some_and(|it| schema.table(it).find(COUNTER).is_some())
+    })
 }
 
 /// Returns the northbound counter.

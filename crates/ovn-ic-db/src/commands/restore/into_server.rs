@@ -287,7 +287,7 @@ async fn reasons_to_hold(wanted: &Version, query: &ViewQuery) -> Vec<String> {
     };
     let names: BTreeSet<String> = live_values::switch_names(wanted);
     let missing = awaited_switches(&reply.view).into_iter();
-    (missing.filter(|name| !names.contains(*name)))
+    missing.filter(|name| !names.contains(*name))
         .map(|name| format!("the backup lacks transit switch {name}: the zones stay held back until you add it, {RELEASE}"))
         .collect()
 }

@@ -69,7 +69,9 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
         of_live
     };
     let is_node = |key: &String| key.starts_with(added_nodes::KEY_PREFIX);
-    let mut kept = (global(live).map(|row| row.pairs(EXTERNAL_IDS))).unwrap_or_default();
+    let mut kept = global(live)
+        .map(|row| row.pairs(EXTERNAL_IDS))
+        .unwrap_or_default();
     kept.retain(|key, _| is_node(key) || key == EMPTIED_KEY && rules.stored().is_empty());
     // Without it, the server would take the database for a lost one, and copy the rules of the other one back.
     if had_rules && rules.stored().is_empty() {

@@ -228,7 +228,9 @@ impl NamedRow<'_> {
         let column = self.table.find(column).into_iter();
         let pairs = column.flat_map(|column| self.row.get(column).pairs());
         let texts = pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()));
-        (texts.map(|(key, value)| (key.to_owned(), value.to_owned()))).collect()
+        texts
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect()
     }
 
     fn atom(&self, column: &str) -> Option<&Atom> {

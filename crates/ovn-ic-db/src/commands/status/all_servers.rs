@@ -192,8 +192,8 @@ fn client(at: &str, session: &SessionReport) -> Vec<Cell> {
 fn certificate(session: &SessionReport) -> Vec<Cell> {
     let [expires, issuer, subject]: [String; 3] = match &session.certificate {
         Some(it) => {
-            let seconds: u64 = u64::try_from(it.not_after).unwrap_or(0);
-            let day: String = utc(seconds.saturating_mul(1000)).date().to_string();
+            let seconds = u64::try_from(it.not_after).unwrap_or(0);
+            let day = utc(seconds.saturating_mul(1000)).date().to_string();
             [day, it.issuer.clone(), it.subject.clone()]
         }
         None => ["unknown"; 3].map(str::to_owned),

@@ -51,7 +51,9 @@ impl Inventory {
             .filter(|(table, _)| *table == "Port_Binding")
         {
             ports.retain(|row| {
-                (row["logical_port"].as_str()).is_none_or(|it| !shared_ports.contains(it))
+                row["logical_port"]
+                    .as_str()
+                    .is_none_or(|it| !shared_ports.contains(it))
             });
         }
         let all = tables.iter().flat_map(|(_, rows)| rows);

@@ -43,8 +43,11 @@ fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
     Ok(match flags.query.format {
         OutputFormat::Text => print_screen(&ic_terminal::zone_show(&view, name)),
         OutputFormat::Json => {
-            let [findings, pending] = [&view.findings, &view.pending]
-                .map(|all| Vec::from_iter(all.iter().filter(|it| it.is_about(name))));
+            let [findings, pending] = [&view.findings, &view.pending].map(|all| {
+                all.iter()
+                    .filter(|it| it.is_about(name))
+                    .collect::<Vec<_>>()
+            });
             let accepted = Vec::from_iter(view.acceptances_about(name));
             print_json(&json!({
                 "zone": zone, "findings": findings, "pending": pending, "accepted": accepted

@@ -68,7 +68,9 @@ async fn without_chassis(query: &ViewQuery) -> anyhow::Result<Vec<String>> {
     }
     let select: Value = json!({"op": "select", "table": REQUESTS, "where": [["chassis", "==", ""]], "columns": ["name"]});
     let results: Vec<Value> = server.transact(vec![select], query.limit).await?;
-    let rows: &Vec<Value> = (results.first().and_then(|it| it["rows"].as_array()))
+    let rows: &Vec<Value> = results
+        .first()
+        .and_then(|it| it["rows"].as_array())
         .context("the server sent no rows")?;
     let names = rows.iter().filter_map(|row| row["name"].as_str());
     Ok(names.map(str::to_owned).collect())

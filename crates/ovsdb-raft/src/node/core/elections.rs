@@ -233,8 +233,9 @@ impl MemberCore {
         request: &VoteRequest,
         now: Instant,
     ) -> bool {
-        let is_asking =
-            (self.pre_vote_since).is_some_and(|at| now - at < self.timer.pre_vote_time());
+        let is_asking = self
+            .pre_vote_since
+            .is_some_and(|at| now - at < self.timer.pre_vote_time());
         let theirs = (request.term, request.last_log_term, request.last_log_index);
         is_asking
             && self.own_id < from

@@ -173,7 +173,9 @@ impl MemberCore {
     /// one. A leader accepts them only after its first entry is committed, which takes a long time with slow disks.
     pub fn has_had_time_to_remove(&self, now: Instant) -> bool {
         let limit = self.timer.timer().max(LEAVE_REQUEST_TIME);
-        (self.leadership.leading_since).is_some_and(|since| now - since >= limit)
+        self.leadership
+            .leading_since
+            .is_some_and(|since| now - since >= limit)
     }
 
     /// Returns the number of other members that have recently replied to this leader.

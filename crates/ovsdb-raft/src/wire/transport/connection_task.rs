@@ -202,7 +202,8 @@ impl ConnectionTask {
                 };
                 let is_alone = is_last && !self.identified.load(Ordering::Relaxed);
                 let voucher =
-                    (self.shared).check_voucher(&message, client, self.peer.as_ref(), is_alone);
+                    self.shared
+                        .check_voucher(&message, client, self.peer.as_ref(), is_alone);
                 let _ = self.voucher.set(voucher.map_err(CloseReason::Refused)?);
                 Err(CloseReason::NotNeeded)
             }
@@ -333,7 +334,7 @@ impl ConnectionTask {
             let last_active = self.activity.last_active();
             let idle_time = self.activity.idle_time();
             if idle_time < interval {
-                let remaining: Duration = interval - idle_time;
+                let remaining = interval - idle_time;
                 if remaining > MAX_CHECK_INTERVAL {
                     ticks::pause(MAX_CHECK_INTERVAL).await;
                 } else {

@@ -48,7 +48,9 @@ impl NamedListeners {
         };
         listeners.update()?;
         let stop = shared.stop.clone();
-        (shared.tasks).spawn(stop.run_until_cancelled_owned(listeners.follow()));
+        shared
+            .tasks
+            .spawn(stop.run_until_cancelled_owned(listeners.follow()));
         Ok(())
     }
 
@@ -62,7 +64,9 @@ impl NamedListeners {
             let listener = Listener::open(&SocketAddr::new(ip, self.port).into(), None)?;
             let accept = accept_all(self.shared.clone(), listener, self.use_tls);
             let stop = CancellationToken::new();
-            (self.shared.tasks).spawn(stop.clone().run_until_cancelled_owned(accept));
+            self.shared
+                .tasks
+                .spawn(stop.clone().run_until_cancelled_owned(accept));
             self.open.insert(ip, stop.drop_guard());
             let (db, host) = (self.shared.db(), &self.host);
             tracing::info!(db, "{host}: accepting members at {ip}");

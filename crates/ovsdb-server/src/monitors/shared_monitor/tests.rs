@@ -80,14 +80,17 @@ impl Fixture {
         let (now, mut all) = (self.database.committed(), Vec::new());
         let deliver = |id, updates: &SharedBuffer| all.push((id, updates.clone()));
         let reached =
-            (self.shared).catch_up(&self.database, seen, &now, &self.account, None, deliver);
+            self.shared
+                .catch_up(&self.database, seen, &now, &self.account, None, deliver);
         assert!(reached.is_ok_and(|it| it.version.sequence() == now.version.sequence()));
         all
     }
 
     fn is_cached(&self, seen: &Committed) -> bool {
         let state = self.shared.state.lock();
-        (state.recent).deliver_after(seen.version.sequence(), |_, _| {})
+        state
+            .recent
+            .deliver_after(seen.version.sequence(), |_, _| {})
     }
 }
 

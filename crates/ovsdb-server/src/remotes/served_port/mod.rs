@@ -133,7 +133,9 @@ impl State {
         };
         let is_tls_address = || {
             self.tls_remotes.is_empty()
-                || (rules.member_address.iter())
+                || rules
+                    .member_address
+                    .iter()
                     .any(|own| names::has_address(own, endpoint.address))
                 || best_match(&self.tls_remotes, endpoint).is_some()
         };
@@ -224,7 +226,10 @@ impl ServedPort {
         let (rules, _) = state.by_rows.as_ref()?;
         let is_closed = rules.plaintext == Plaintext::Refuse
             && rules.keys.current().is_none()
-            && (state.remotes.iter()).all(|it| it.tls || it.address.is_loopback());
+            && state
+                .remotes
+                .iter()
+                .all(|it| it.tls || it.address.is_loopback());
         let why = state.key_error.as_deref().unwrap_or("none are loaded");
         let port = self.port;
         is_closed.then(|| {

@@ -162,7 +162,9 @@ fn close_during_failing_conversion_writes_acknowledged_transactions() {
         std::thread::sleep(Duration::from_millis(200));
     };
     disk.0.hold();
-    (writer.log).replace(0, Version::empty(Arc::new(newer)), Box::new(done));
+    writer
+        .log
+        .replace(0, Version::empty(Arc::new(newer)), Box::new(done));
     disk.0.release();
     assert!(matches!(reported.recv(), Ok(Err(_))));
     Switches::set(&disk.0.full, false);

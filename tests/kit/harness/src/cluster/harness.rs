@@ -114,11 +114,10 @@ impl Cluster {
     /// If the node is running.
     pub fn launch_with(&mut self, number: usize, settings: &str) -> Result<()> {
         let settings = self.addressed(settings);
-        let own = Vec::from_iter(
-            settings
-                .split_whitespace()
-                .filter_map(|word| word.split_once('=')),
-        );
+        let own: Vec<_> = settings
+            .split_whitespace()
+            .filter_map(|word| word.split_once('='))
+            .collect();
         let node = &mut self.nodes[number];
         node.set_kind(Kind::OvnIcDb)?;
         self.site.configure(node, &own);
@@ -325,7 +324,7 @@ impl Cluster {
             .flatten()
             .flatten();
         let bytes = files.filter_map(|file| fs::read(file.path()).ok());
-        String::from_utf8_lossy(&Vec::from_iter(bytes).concat()).into_owned() + &node.said()
+        String::from_utf8_lossy(&bytes.collect::<Vec<_>>().concat()).into_owned() + &node.said()
     }
 
     /// Returns the end of each node's logs, and the path of all files.

@@ -34,7 +34,7 @@ impl Site {
             Manner::Found => number,
             Manner::Join(leader) => leader,
         };
-        let addresses = Vec::from_iter(self.addresses.iter().map(IpAddr::to_string));
+        let addresses: Vec<_> = self.addresses.iter().map(IpAddr::to_string).collect();
         self.configure(
             node,
             &[

@@ -59,7 +59,9 @@ impl Recorder {
     #[must_use]
     pub fn must_pause(&self, client: &str) -> bool {
         let priority = lock(&self.priority);
-        (priority.as_ref()).is_some_and(|(name, from)| name != client && self.now() >= *from)
+        priority
+            .as_ref()
+            .is_some_and(|(name, from)| name != client && self.now() >= *from)
     }
 
     /// Records an operation whose outcome has just become known.

@@ -36,7 +36,7 @@ impl Owner {
         let listed = docker(&[list, &[&filter, &format]].concat()).unwrap_or_default();
         let objects = listed.lines().filter_map(|line| line.split_once(' '));
         let unused = objects.filter(|(_, id)| *id == self.id || has_exited(id));
-        let names = Vec::from_iter(unused.map(|(name, _)| name));
+        let names: Vec<_> = unused.map(|(name, _)| name).collect();
         if !names.is_empty() {
             // Another test may be removing some of them. Docker still removes the rest.
             let _ = docker(&[remove, &names].concat());

@@ -41,9 +41,11 @@ impl Step {
     #[must_use]
     pub fn is_check(&self) -> bool {
         let prefixes = ["ENABLE_SSL=false ", "docker exec ovn-ic-db "];
-        let command = (prefixes.iter()).fold(self.command.as_str(), |command, prefix| {
-            command.strip_prefix(prefix).unwrap_or(command)
-        });
+        let command = prefixes
+            .iter()
+            .fold(self.command.as_str(), |command, prefix| {
+                command.strip_prefix(prefix).unwrap_or(command)
+            });
         matches!(
             Vec::from_iter(command.split_whitespace())[..],
             ["ovn-ic-db", "status" | "doctor" | "trace", ..]
@@ -111,8 +113,9 @@ pub fn steps(link: &str) -> Result<Vec<Step>> {
 /// If the page has none.
 pub fn example(page: &str, language: &str) -> Result<String> {
     let text = read(page)?;
-    let block =
-        (text.split_once(&format!("```{language}\n"))).and_then(|(_, rest)| rest.split_once("```"));
+    let block = text
+        .split_once(&format!("```{language}\n"))
+        .and_then(|(_, rest)| rest.split_once("```"));
     let (block, _) = block.with_context(|| format!("{page} has no {language}"))?;
     Ok(block.to_owned())
 }
@@ -173,7 +176,9 @@ fn typed(block: &[&str]) -> Result<Vec<Step>> {
                 _ => groups.push((hosts, vec![step])),
             }
         } else if let Some(step) = last {
-            let status = (line.strip_prefix("[status ")).and_then(|it| it.strip_suffix(']'));
+            let status = line
+                .strip_prefix("[status ")
+                .and_then(|it| it.strip_suffix(']'));
             match status {
                 _ if is_continued => step.command += &format!("\n{line}"),
                 Some(status) => step.status = status.parse().context((*line).to_owned())?,
@@ -243,7 +248,7 @@ When both hosts have finished:
     A# this, too
 ";
         let sections = parse("p.md", text)?;
-        let links = Vec::from_iter(sections.iter().map(|it| it.link.as_str()));
+        let links: Vec<_> = sections.iter().map(|it| it.link.as_str()).collect();
         assert_eq!(links, ["p.md#step-one", "p.md#back"]);
         let one = [
             step("A", "first \\\n  and more", &["prints ...", "  two"], 0),

@@ -68,8 +68,10 @@ impl Site {
     pub fn follow_on(&self, machines: &str, link: &str) -> Result<()> {
         let mut selected = Vec::new();
         for step in steps(link)? {
-            let name: char =
-                (step.host.parse()).with_context(|| format!("{link}: no zones here"))?;
+            let name: char = step
+                .host
+                .parse()
+                .with_context(|| format!("{link}: no zones here"))?;
             if machines.contains(name) {
                 self.machine(name).connect(&self.sandbox)?;
                 selected.push((name, step));

@@ -25,7 +25,7 @@ impl Node {
         let path = self.database("nb")?;
         create_database(&path, &schema)?;
         let row = |row| format!(r#""{row:08x}-0000-4000-8000-000000000000":{{"name":"s{row}"}}"#);
-        let rows = Vec::from_iter((0..rows).map(row)).join(",");
+        let rows = (0..rows).map(row).collect::<Vec<_>>().join(",");
         let mut file = fs::File::options().append(true).open(path)?;
         file.write_all(record("JSON", &format!(r#"{{"Transit_Switch":{{{rows}}}}}"#)).as_bytes())?;
         Ok(())
@@ -54,8 +54,11 @@ pub fn debian_database(file: &Path, db: &str, operations: &str) -> Result<()> {
 /// Returns a record in the format of database files.
 pub fn record(kind: &str, json: &str) -> String {
     let data = format!("{json}\n");
-    let hash =
-        Vec::from_iter(Sha1::digest(&data).iter().map(|byte| format!("{byte:02x}"))).concat();
+    let hash = Sha1::digest(&data)
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect::<Vec<_>>()
+        .concat();
     format!("OVSDB {kind} {} {hash}\n{data}", data.len())
 }
 

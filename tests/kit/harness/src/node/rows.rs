@@ -45,9 +45,14 @@ impl Node {
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned)
         };
-        let line =
-            |row: &Value| Vec::from_iter(columns.split(',').map(|name| cell(&row[name]))).join(",");
-        let mut lines = Vec::from_iter(self.rows(db, table)?.iter().map(line));
+        let line = |row: &Value| {
+            columns
+                .split(',')
+                .map(|name| cell(&row[name]))
+                .collect::<Vec<_>>()
+                .join(",")
+        };
+        let mut lines: Vec<_> = self.rows(db, table)?.iter().map(line).collect();
         lines.sort();
         Ok(lines.join(" "))
     }

@@ -10,7 +10,8 @@ pub const VIRTUAL_ADDRESS: &str = "198.51.100.200";
 
 /// Returns a text of the manual with the addresses, routers and devices of a world.
 fn in_world(text: &str) -> String {
-    let text = (text.replace("192.168.65.100", VIRTUAL_ADDRESS))
+    let text = text
+        .replace("192.168.65.100", VIRTUAL_ADDRESS)
         .replace("ovn-cluster", "router")
         .replace("eth0", "mgmt");
     let nodes = (1..=6).map(|node| (format!("192.168.65.{}", node + 2), 100 + node));
@@ -42,7 +43,7 @@ impl World {
         let command = in_world(&step.command);
         let typed = assignments(&[("TYPED", command.clone())]);
         let line = format!("{}{typed}{command}", include_str!("pages.sh"));
-        let printed = Vec::from_iter(step.printed.iter().map(|line| in_world(line)));
+        let printed: Vec<_> = step.printed.iter().map(|line| in_world(line)).collect();
         let attempt = || {
             let output = self.output(&host, &line)?;
             ensure!(

@@ -105,7 +105,7 @@ impl Ovn {
         let mut path = vec!["/run/world/bin"];
         path.extend(folders.chain(["/usr/bin", "/usr/sbin", "/bin", "/sbin"]));
         path.dedup();
-        let schemas: String = self.shared_files()?.display().to_string();
+        let schemas = self.shared_files()?.display().to_string();
         Ok([("PATH", path.join(":")), ("SCHEMAS", schemas)])
     }
 }

@@ -105,7 +105,9 @@ impl Zone {
             ("nb", &self.servers[0], &mut self.nbctl),
             ("sb", &self.servers[1], &mut self.sbctl),
         ] {
-            let schema = (ovn.shared_files()?).join(format!("ovn/ovn-{stem}.ovsschema"));
+            let schema = ovn
+                .shared_files()?
+                .join(format!("ovn/ovn-{stem}.ovsschema"));
             tool(
                 "ovsdb-tool",
                 [Path::new("convert"), server.database(), &schema],

@@ -29,7 +29,12 @@ impl Cluster {
         leader.disk_delay.stall(time);
         self.write(number, TransactionKind::Insert, row, 1);
         self.maintain_until(Instant::now() + time).await;
-        if (self.members.iter().filter(leads)).any(|member| member.number != number) {
+        if self
+            .members
+            .iter()
+            .filter(leads)
+            .any(|member| member.number != number)
+        {
             self.trace.count("leaders replaced while their disk hangs");
         } else {
             let text = format!("the disk of leader {number} hangs, but no other member leads");

@@ -75,7 +75,10 @@ impl Cluster {
         let is_steady = matches!(self.steadiness, Steadiness::Steady(_));
         let known = self.clients.known.lock();
         let has_succeeded = known.acknowledged.contains(&progress.row);
-        let is_pending = (known.pending.get(&progress.row)).is_some_and(|it| !it.has_ended());
+        let is_pending = known
+            .pending
+            .get(&progress.row)
+            .is_some_and(|it| !it.has_ended());
         drop(known);
         if has_succeeded {
             self.trace.count("writes while disks are slow");

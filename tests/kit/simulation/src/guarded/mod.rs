@@ -181,7 +181,9 @@ impl GuardedZones {
     /// Checks that the marks on each member agree with its rules.
     pub fn check(members: &[Member], trace: &Trace) {
         for member in members {
-            let fault = (member.database()).and_then(|it| fault_in(&it.committed().version));
+            let fault = member
+                .database()
+                .and_then(|it| fault_in(&it.committed().version));
             if let Some(fault) = fault {
                 trace.fault(format!("member {}: {fault}", member.number));
             }

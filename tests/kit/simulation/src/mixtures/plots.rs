@@ -113,10 +113,12 @@ impl Plot<'_> {
     /// One node recovers the cluster while the others are down. They return with their old files.
     fn recover_minority(&mut self) {
         // The loss of the recovered node's disk would leave no cluster that may serve.
-        (self.scenario.steps).retain(|step| !matches!(step.action, Action::Wipe { .. }));
-        let survivor: usize = self.random.index(self.scenario.members);
+        self.scenario
+            .steps
+            .retain(|step| !matches!(step.action, Action::Wipe { .. }));
+        let survivor = self.random.index(self.scenario.members);
         for member in (0..self.scenario.members).filter(|member| *member != survivor) {
-            let down: u64 = 2_000 + self.random.below(30_000);
+            let down = 2_000 + self.random.below(30_000);
             self.add(FORMED, Action::Restart { member, down });
         }
         self.add(FORMED + 1_000, Action::Recover { member: survivor });
@@ -126,7 +128,9 @@ impl Plot<'_> {
     /// The first node starts alone, and later returns with its file from that time.
     fn put_back_first_file(&mut self) {
         // A node that reaches no leader cannot know that its file is old.
-        (self.scenario.steps).retain(|step| matches!(step.action, Action::Write { .. }));
+        self.scenario
+            .steps
+            .retain(|step| matches!(step.action, Action::Write { .. }));
         for member in 1..self.scenario.members {
             self.add(
                 0,

@@ -136,8 +136,10 @@ impl Ledger {
         self.trace
             .note(format_args!("node {node} renames its file to {name}"));
         let mut state = self.state.lock();
-        let is_listed: bool =
-            (state.listed.get(&node)).is_some_and(|at| at.elapsed() <= MAX_MAJORITY_AGE);
+        let is_listed = state
+            .listed
+            .get(&node)
+            .is_some_and(|at| at.elapsed() <= MAX_MAJORITY_AGE);
         let event = if name.contains(".left-") && !is_listed {
             Err("joins again after its removal, although no member lists it".to_owned())
         } else if name.contains(".left-") {

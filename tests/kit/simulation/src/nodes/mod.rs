@@ -122,8 +122,9 @@ impl Nodes {
                 listed.for_each(|other| self.ledger.is_listed(*other));
             }
             if node.leads_with_old_copy() {
-                let number: usize = node.number;
-                (self.trace).fault(format!("node {number} elects itself with an old file"));
+                let number = node.number;
+                self.trace
+                    .fault(format!("node {number} elects itself with an old file"));
             }
             if node.is_connected_to_majority() {
                 self.ledger.is_connected_to_majority(node.number);

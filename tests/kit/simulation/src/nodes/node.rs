@@ -87,7 +87,11 @@ impl Node {
     /// Cleans up after a crash at a backup, and starts a process when it is time.
     pub fn maintain(&mut self, network: &SimulatedNetwork) {
         let number = self.number;
-        if (self.process.as_ref()).is_some_and(|process| process.lifetime.has_ended()) {
+        if self
+            .process
+            .as_ref()
+            .is_some_and(|process| process.lifetime.has_ended())
+        {
             self.trace.note(format_args!("node {number} crashed"));
             self.trace.count("crashes during or after a rename");
             self.stop();

@@ -161,7 +161,10 @@ impl Clients {
     /// Sends transactions without waiting for replies, and stays until it has them all or is disconnected.
     pub async fn pipeline(self, mut connection: ClientConnection, rows: Range<i64>) {
         let session = rows.start.unsigned_abs();
-        (self.known.lock().sessions).insert(session, rows.clone().collect());
+        self.known
+            .lock()
+            .sessions
+            .insert(session, rows.clone().collect());
         // The rows that were sent and have no reply.
         let mut open = rows.start..rows.start;
         let mut ticks = tokio::time::interval(PIPELINE_INTERVAL);
@@ -197,8 +200,12 @@ impl Clients {
         };
         connection.send(request(&row.to_string(), "transact", &params));
         let member = connection.member;
-        (self.trace).note(format_args!("client {row} at member {member}: {params}"));
-        (self.known.lock().pending).insert(row, connection.lifetime.clone());
+        self.trace
+            .note(format_args!("client {row} at member {member}: {params}"));
+        self.known
+            .lock()
+            .pending
+            .insert(row, connection.lifetime.clone());
         self.promises.history().sent(row, member);
         let (promises, mut leadership) = (self.promises.clone(), connection.leadership.clone());
         let leader_of = |it: &Leadership| (it.term, it.leader, it.leading);

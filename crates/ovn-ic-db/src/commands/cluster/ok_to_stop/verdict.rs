@@ -85,7 +85,11 @@ impl Evidence<'_> {
     pub fn verdict(&self) -> Verdict {
         let own = self.own;
         let (size, needed) = (own.servers.len(), own.servers.len() / 2 + 1);
-        let others = Vec::from_iter(own.servers.iter().filter(|it| it.id != own.server_id));
+        let others: Vec<_> = own
+            .servers
+            .iter()
+            .filter(|it| it.id != own.server_id)
+            .collect();
         if others.len() == size || matches!(own.state, MemberState::Left | MemberState::Failed) {
             return Verdict::new(Answer::NoQuorum, "this node is not a working member");
         }
@@ -98,7 +102,11 @@ impl Evidence<'_> {
             );
             return Verdict::new(Answer::NoQuorum, &why);
         }
-        let working = Vec::from_iter(others.iter().copied().filter(|it| self.fault(it).is_none()));
+        let working: Vec<_> = others
+            .iter()
+            .copied()
+            .filter(|it| self.fault(it).is_none())
+            .collect();
         if working.len() < needed {
             let mut why = format!("it needs {needed} of {size} members");
             for server in &others {
@@ -132,13 +140,16 @@ impl Evidence<'_> {
             .final_if(false);
         }
         let mut why = format!("{} of {size} members would keep the quorum", working.len());
-        let mut slow = Vec::from_iter(working.iter().filter_map(|server| {
-            let sync = format::duration(self.slow_sync(server)?);
-            Some(format!(
-                "{} ({sync} per sync)",
-                client_host(&server.address)
-            ))
-        }));
+        let mut slow: Vec<_> = working
+            .iter()
+            .filter_map(|server| {
+                let sync = format::duration(self.slow_sync(server)?);
+                Some(format!(
+                    "{} ({sync} per sync)",
+                    client_host(&server.address)
+                ))
+            })
+            .collect();
         if working.len() - slow.len() < needed {
             // Both databases then give the same reason, which is printed once.
             slow.sort();
@@ -165,7 +176,8 @@ impl Evidence<'_> {
     fn is_too_slow(&self, server: &ServerStatus) -> bool {
         let limit = MAX_SLOW_SYNC.min(self.election_timer() * 2);
         // A disk at the limit is measured slightly above it.
-        (self.slow_sync(server)).is_some_and(|it| Duration::from_millis(it) > limit + limit / 10)
+        self.slow_sync(server)
+            .is_some_and(|it| Duration::from_millis(it) > limit + limit / 10)
     }
 
     fn status_of(&self, server: &ServerStatus) -> Option<&MemberStatus> {

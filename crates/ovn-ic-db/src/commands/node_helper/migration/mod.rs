@@ -42,9 +42,11 @@ pub fn migrate(path: &Path, directory: &Path, options: &[u8]) -> Result<ExitCode
         && !gaps.is_empty()
         && super::read(path)?.file.line_of(LISTEN).is_none();
     let proposal = needs_decision.then(|| values.remove(LISTEN).unwrap_or("127.0.0.1".to_owned()));
-    let is_tls_decided: bool = store::edit(path, |file| {
+    let is_tls_decided = store::edit(path, |file| {
         settings::drop_overruled(&mut values, &file.values());
-        (values.iter()).for_each(|(name, value)| file.set(name, value));
+        values
+            .iter()
+            .for_each(|(name, value)| file.set(name, value));
         Ok(file.line_of("OVN_IC_DB_PLAINTEXT").is_some())
     })?;
     if !values.is_empty() {

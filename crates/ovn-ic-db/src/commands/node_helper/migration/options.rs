@@ -26,16 +26,16 @@ impl Options {
             .lines()
             .map(|it| it.trim_start_matches('\u{feff}').trim());
         let lines: Vec<&str> = lines.filter(|it| !it.starts_with(['#', ';'])).collect();
-        let text: String = lines.join("\n");
+        let text = lines.join("\n");
         let is_rpm_host =
             text.contains(RPM_VARIABLE) || text.contains(&format!("{HEADER}/etc/sysconfig/"));
         // The last assignment counts. If it uses others, the options of all of them do.
         let last = &last_assignment(&lines, RPM_VARIABLE)
             .or_else(|| last_assignment(&lines, DEBIAN_VARIABLE))
             .unwrap_or_default();
-        let has_expansions: bool = last.contains(['$', '`']);
+        let has_expansions = last.contains(['$', '`']);
         let text: &str = if has_expansions { &text } else { last };
-        let text: String = text.replace("=--", " --").replace(['"', '\''], "");
+        let text = text.replace("=--", " --").replace(['"', '\''], "");
         let words = text.split(|it: char| it.is_whitespace() || it == '\\');
         let option = |word: &str| {
             let (_, word) = word.split_once("--")?;

@@ -77,13 +77,18 @@ impl Migration {
             migration.add_clients(server, options);
             for name in WITHOUT_SETTING {
                 if options.get(server.database, name).is_some() {
-                    let name: String = name.replace("DB", server.database.short());
+                    let name = name.replace("DB", server.database.short());
                     migration.add_gap(&format!("no setting replaces the option --{name}"));
                 }
             }
         }
         let tls_only = servers.iter().filter_map(|it| client_port(it, options));
-        if BTreeSet::from_iter(tls_only.map(|it| it.is_tls_only)).len() > 1 {
+        if tls_only
+            .map(|it| it.is_tls_only)
+            .collect::<BTreeSet<_>>()
+            .len()
+            > 1
+        {
             migration.add_gap("only one old server required TLS: choose ENABLE_SSL and OVN_IC_DB_PLAINTEXT for both databases");
         }
         migration
@@ -91,13 +96,12 @@ impl Migration {
 
     /// Sets a value. If the other database needs another one, the first stays.
     fn set(&mut self, name: &str, value: &str) {
-        let first: &str = self
+        let first = self
             .values
             .entry(name.to_owned())
             .or_insert(value.to_owned());
         if first != value {
-            let gap: String =
-                format!("the old servers differ: set {name} to {first} or to {value}");
+            let gap = format!("the old servers differ: set {name} to {first} or to {value}");
             self.gaps.push(gap);
         }
     }
@@ -133,7 +137,7 @@ impl Migration {
             self.add_gap(&format!("the new server also follows the rows Connection of {name}, which the old one ignored"));
         }
         let keys: [Option<&str>; 3] = KEYS.map(|(option, _)| options.get(database, option));
-        let has_keys: bool = keys.iter().all(Option::is_some);
+        let has_keys = keys.iter().all(Option::is_some);
         let mut remotes = server.targets.iter().chain(&server.members);
         if has_keys && remotes.any(|it| it.starts_with("pssl:") || it.starts_with("ssl:")) {
             self.set("ENABLE_SSL", "true");
@@ -170,14 +174,14 @@ impl Migration {
 /// keep opening any others. Returns `None` if there was none.
 fn client_port(server: &OldServer, options: &Options) -> Option<ClientPort> {
     let option = |name: &str| options.get(server.database, name);
-    let usual: u16 = server.database.default_port();
+    let usual = server.database.default_port();
     let mut targets: Vec<String> = Vec::new();
     if option("db-ic-DB-create-insecure-remote") == Some("yes") {
-        let port: String = option("db-ic-DB-port").map_or(usual.to_string(), str::to_owned);
-        let address: &str = option("db-ic-DB-addr").unwrap_or("0.0.0.0");
+        let port = option("db-ic-DB-port").map_or(usual.to_string(), str::to_owned);
+        let address = option("db-ic-DB-addr").unwrap_or("0.0.0.0");
         targets.push(format!("ptcp:{port}:{address}"));
     }
-    let own_count: usize = targets.len();
+    let own_count = targets.len();
     if option("db-ic-DB-use-remote-in-db") != Some("no") {
         targets.extend(server.targets.iter().cloned());
     }
@@ -190,14 +194,14 @@ fn client_port(server: &OldServer, options: &Options) -> Option<ClientPort> {
         });
     let mut sockets: Vec<(SocketAddr, bool)> = sockets.collect();
     // No row would open the port of the option.
-    let is_usual: bool = own_count == 0 && sockets.iter().any(|it| it.0.port() == usual);
-    let number: u16 = if is_usual {
+    let is_usual = own_count == 0 && sockets.iter().any(|it| it.0.port() == usual);
+    let number = if is_usual {
         usual
     } else {
         sockets.first()?.0.port()
     };
     sockets.retain(|(address, _)| address.port() == number);
-    let is_tls_only: bool = sockets.iter().all(|(_, is_tls)| *is_tls);
+    let is_tls_only = sockets.iter().all(|(_, is_tls)| *is_tls);
     // Where some addresses had TLS and others did not, plain clients must not get the former.
     sockets.retain(|(_, is_tls)| *is_tls == is_tls_only);
     Some(ClientPort {
@@ -245,7 +249,11 @@ mod tests {
     }
 
     fn text(values: &Values) -> String {
-        Vec::from_iter(values.iter().map(|(name, value)| format!("{name}={value}"))).join(" ")
+        values
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     #[test]
