@@ -311,8 +311,8 @@ impl ConflictDetector {
         }
     }
 
-    /// Returns the nodes of other clusters. They reject members of this one, and members of older versions among them
-    /// would discard their own file for it.
+    /// Returns the nodes of other clusters. They reject members of this one, and members among them that run builds
+    /// before 0.1.0 would discard their own file for it.
     pub fn foreign_nodes(&self) -> BTreeSet<Host> {
         self.statements.keys().cloned().collect()
     }

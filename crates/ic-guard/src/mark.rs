@@ -11,6 +11,6 @@ pub const MAX_STORED_ROUTES: usize = 100_000;
 pub const MAX_ROUTES_PER_PREFIX: usize = 16;
 
 /// The `external_ids` key that marks a global row whose rules were all removed. It distinguishes such a database from a
-/// recreated one, which gets the other database's rules. It has no `guard.` prefix, because earlier versions would
+/// recreated one, which gets the other database's rules. It has no `guard.` prefix, because version 0.1.0 would
 /// report that as a broken rule.
 pub const EMPTIED_KEY: &str = "ovn-ic-db-rules-removed";

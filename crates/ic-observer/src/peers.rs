@@ -35,7 +35,7 @@ struct Peer {
     /// The time of its last report. `None` if it is lost.
     reported: Option<Timestamp>,
     sightings: Vec<Sighting>,
-    /// `None` if it is lost, or of an earlier version.
+    /// `None` if it is lost, or runs the first 0.1.0 release.
     clients: Option<ClientReport>,
     findings: Vec<FindingStart>,
     /// The number of the last change that it has reported.
@@ -64,7 +64,8 @@ impl Peers {
                 clients.held.truncate(crate::hold::MAX_HELD_HOSTS);
                 clients.changes.truncate(MAX_CHANGES);
             }
-            // An earlier version reports every client that monitors the zones. A real ovn-ic stays only on the leader.
+            // The first 0.1.0 release reports every client that monitors the zones. A real ovn-ic stays only on the
+            // leader.
             None if southbound_role(report).is_some_and(|it| it != Role::Leader) => {
                 peer.sightings.retain(|sighting| !sighting.zone.is_empty());
             }

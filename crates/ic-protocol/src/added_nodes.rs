@@ -1,7 +1,7 @@
 //! The nodes that `cluster add` has allowed to join, stored as keys in `external_ids` of each database's global row.
 //! This is a persistent format: every later version must be able to read it.
 //!
-//! The keys do not begin with `guard.`, because earlier versions would report them as invalid rules. The value contains
+//! The keys do not begin with `guard.`, because version 0.1.0 would report them as invalid rules. The value contains
 //! the node's addresses, so that the guard need not resolve a name when it accepts a connection.
 
 use std::collections::BTreeMap;

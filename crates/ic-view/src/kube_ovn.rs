@@ -17,7 +17,7 @@ pub const SHOW_ROUTES: &str = "kubectl get vpc ovn-cluster -o jsonpath={.spec.st
 const KUBECTL: &str = "kubectl -n kube-system";
 const CONTROLLER: &str = "deploy/ovn-ic-controller";
 
-/// Returns the note about older releases, or `None` if no command of these findings names the controller.
+/// Returns the note about older Kube-OVN releases, or `None` if no command of these findings names the controller.
 pub fn note<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Option<&'static str> {
     let mut commands = findings.into_iter().flat_map(|it| &it.commands);
     commands.any(|it| it.line.contains(CONTROLLER)).then_some(

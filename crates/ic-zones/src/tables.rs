@@ -47,7 +47,7 @@ pub struct Database {
     /// The port that it is usually served at.
     pub port: u16,
     selections: &'static [Selection],
-    /// A selection from a table that older releases lack. It comes last, as its error ends the transaction.
+    /// A selection from a table that older OVN releases lack. It comes last, as its error ends the transaction.
     optional: Option<Selection>,
 }
 

@@ -171,7 +171,7 @@ impl Guard {
         }
     }
 
-    /// Returns the Raft addresses of the other members that have not announced guard support: earlier versions,
+    /// Returns the Raft addresses of the other members that have not announced guard support: the first 0.1.0 release,
     /// `ovsdb-server`s, and members that have not been connected since this one started.
     pub fn members_without_guard(&self) -> Vec<String> {
         self.members_without(GUARD, false)

@@ -113,8 +113,8 @@ impl ClusterMember {
             .features
             .extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
         if settings.cluster.is_some() {
-            // The real list needs the database. Without any list, a removed node would mistake this member for an
-            // earlier version.
+            // The real list needs the database. Without any list, a removed node would mistake this member for a
+            // version before 0.4.0.
             features = features.with_fact(LISTED_FACT, "");
         }
         ClusterMember {

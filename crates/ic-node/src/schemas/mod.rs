@@ -14,7 +14,7 @@ use ovsdb_server::service::Service;
 use parking_lot::Mutex;
 
 /// Name of the fact in which a member announces its schema settings. A member with default settings omits it, so that
-/// it agrees with earlier versions.
+/// it agrees with the first 0.1.0 release, which has no such settings.
 const SETTINGS_FACT: &str = "schema";
 
 /// The state that both databases of a node share.

@@ -37,7 +37,7 @@ const MAX_PEERS: usize = 64;
 /// The answer of a member.
 #[derive(Debug, Clone, PartialEq)]
 pub enum PeerAnswer {
-    /// Its report. For another program or an old version, it holds only the host, the program and the time.
+    /// Its report. For another program or a build before 0.1.0, it holds only the host, the program and the time.
     Report(Box<MemberReport>),
     /// The reason why it did not answer.
     Lost(String),
@@ -145,7 +145,7 @@ async fn ask_always(host: String, ports: [u16; 2], servers: Arc<Servers>, states
             && matches!(&answer, PeerAnswer::Report(it) if it.is_standalone())
             && has_quorum(&servers)
         {
-            // Earlier versions lack the method. After any other failure, the next round calls it again.
+            // Versions before 0.4.0 lack the method. After any other failure, the next round calls it again.
             let _ = southbound.call(EXPECTED, WITH_QUORUM).await;
         }
         let failures = [
@@ -263,7 +263,7 @@ impl PeerPort {
             .cloned()
     }
 
-    /// Returns the program of a member that has no reports: an older version of this one, or `ovsdb-server`.
+    /// Returns the program of a member that has no reports: a build of this one before 0.1.0, or `ovsdb-server`.
     async fn program(&mut self) -> String {
         let database = IcDatabase::Southbound.database();
         let params = format!("[{}]", quoted(database));

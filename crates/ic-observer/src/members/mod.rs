@@ -205,7 +205,7 @@ impl Members {
         self.fresh(now, host).map_or(&[], |it| &it.databases[..])
     }
 
-    /// Returns a server's fresh report, or `None` for an `ovsdb-server` or an older version, which only have
+    /// Returns a server's fresh report, or `None` for an `ovsdb-server` or a build before 0.1.0, which only have
     /// placeholders.
     fn full_report(&self, now: Timestamp, host: &str) -> Option<&MemberReport> {
         self.fresh(now, host)

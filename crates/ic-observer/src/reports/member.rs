@@ -58,7 +58,7 @@ pub struct MemberReport {
     pub restorations: u64,
     /// The 99th percentile of its disk sync times over the last few minutes, in milliseconds.
     pub sync: Option<f64>,
-    /// Its latest syncs. `None` if they are fast, and from earlier versions.
+    /// Its latest syncs. `None` if they are fast, and from versions before 0.4.0.
     pub slow_syncs: Option<SlowSyncs>,
     /// The 99th percentile of its transaction latency over the last few minutes, in milliseconds.
     pub latency: Option<f64>,
@@ -66,7 +66,7 @@ pub struct MemberReport {
     pub transactions: f64,
     /// Number of its clients' southbound transactions that have violated a constraint since startup.
     pub violations: u64,
-    /// Its schema settings and conversions. `None` from earlier versions.
+    /// Its schema settings and conversions. `None` from the first 0.1.0 release.
     pub schemas: Option<SchemaReport>,
     /// Its ports for clients and for members. Empty if they are unknown.
     pub ports: Vec<u16>,
@@ -77,7 +77,7 @@ pub struct MemberReport {
     pub deployment: Deployment,
     /// Whether `ovn-ic-db-node` manages it.
     pub uses_node_script: bool,
-    /// The effective values of the settings that members must share, by variable. Empty from earlier versions.
+    /// The effective values of the settings that members must share, by variable. Empty from versions before 0.3.0.
     pub settings: BTreeMap<String, String>,
     /// Whether it makes no reports of its own, and its `_Server` shows a standalone database.
     #[serde(skip)]
@@ -94,7 +94,7 @@ pub struct MemberReport {
     pub unreachable: Vec<String>,
     /// The zones' writers that it has seen.
     pub sightings: Vec<Sighting>,
-    /// Further observations about its clients. `None` from earlier versions.
+    /// Further observations about its clients. `None` from the first 0.1.0 release.
     pub clients: Option<ClientReport>,
     /// The start times of its findings.
     pub findings: Vec<FindingStart>,
@@ -177,7 +177,7 @@ pub struct JoinWait {
     pub reason: String,
     /// Whether its own name does not resolve to it, so that it neither listens nor connects.
     pub lacks_address: bool,
-    /// Whether it asks to join under a new server ID, as it has no member's file. False from earlier versions.
+    /// Whether it asks to join under a new server ID, as it has no member's file. False from versions before 0.4.0.
     pub has_no_file: bool,
     /// The nodes whose Raft port it cannot connect to.
     pub unreachable: Vec<String>,
@@ -223,7 +223,7 @@ pub struct RaftReport {
     pub role: Role,
     /// Whether it has left the cluster, or was removed from it.
     pub has_left: bool,
-    /// Whether its Raft address uses TLS. `None` from earlier versions.
+    /// Whether its Raft address uses TLS. `None` from versions before 0.3.0.
     pub uses_tls: Option<bool>,
     pub term: u64,
     /// The leader's host.
@@ -232,7 +232,7 @@ pub struct RaftReport {
     pub last_index: u64,
     /// All members that it knows, itself included.
     pub members: Vec<RaftMember>,
-    /// Number of entries that its leader has announced as committed, and that it lacks. 0 from earlier versions.
+    /// Number of entries that its leader has announced as committed, and that it lacks. 0 from versions before 0.3.0.
     pub missing_entries: u64,
     /// Why it cannot hand sessions over to its leader. `None` if nothing shows that.
     pub hand_over_failure: Option<String>,
@@ -256,7 +256,7 @@ pub struct RaftMember {
     /// Whether there is no Raft connection with it.
     pub disconnected: bool,
     /// Whether a long message to it is making progress, or it is waiting for a slow disk. Only the leader and the
-    /// member itself know this; `None` from others, and from earlier versions.
+    /// member itself know this; `None` from others, and from version 0.1.0.
     pub is_busy: Option<bool>,
     /// The IDs of further voters at its host, which are left over from before the node was rebuilt.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The TLS state of one client port. Earlier versions report none, which deserializes as the default.
+/// The TLS state of one client port. Versions before 0.3.0 report none, which deserializes as the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TlsReport {

@@ -13,7 +13,7 @@ use super::counting::{self, Census, Group, KnownZone, Location, Unnamed};
 use crate::reports::member::Sighting;
 use crate::time::Time;
 
-/// A session without a write counts after this time. Members of earlier versions also report
+/// A session without a write counts after this time. Members of the first 0.1.0 release also report
 /// commands such as `ovn-ic-sbctl show`.
 const MIN_QUIET_SESSION: Duration = Duration::from_secs(2);
 

@@ -72,7 +72,7 @@ fn fence_lasts_until_a_restart_outside_the_cluster() -> Result<()> {
     cluster.wait(BLANK, "health", 0, "healthy")?;
     check_serves(&cluster)?;
 
-    // An earlier version that does have a quorum is still obeyed.
+    // A member of version 0.4.0 that does have a quorum is still obeyed.
     eventually(|| {
         call_as_earlier_version(&cluster)?;
         ensure!(!serves(&cluster, BLANK, Side::Northbound)?);

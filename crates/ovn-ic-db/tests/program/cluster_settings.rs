@@ -53,7 +53,7 @@ fn new_cluster_gets_five_seconds_and_existing_one_keeps_its_timer() -> Result<()
         node.stop()
     };
     expect_timer(&mut Node::new()?.single_member()?, 5000)?;
-    // A file with this timer names none, like those of earlier versions.
+    // A file with this timer names none, like those of versions before 0.4.0.
     let name = "OVN_IC_DB_ELECTION_TIMER";
     let mut node = Node::new()?.single_member()?.set(name, "1000");
     expect_timer(&mut node, 1000)?;

@@ -13,8 +13,8 @@ use crate::wire::transport::ConnectionId;
 
 /// Kind of the extension message by which a leader notifies a server that it is not a member.
 const NO_MEMBER: &str = "no-member";
-/// Kind of the same message from a follower. Older versions ignore it: they do not check the sender's log index, and a
-/// lagging follower may not know yet that the server was added.
+/// Kind of the same message from a follower. Builds before 0.1.0 ignore it: they do not check the sender's log index,
+/// and a lagging follower may not know yet that the server was added.
 const NO_MEMBER_BY_FOLLOWER: &str = "no-member-by-follower";
 const ISSUE_SUBJECT: &str = "no member";
 

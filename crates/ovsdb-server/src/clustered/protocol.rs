@@ -41,7 +41,7 @@ pub struct ForwardedTransaction {
 
 /// Permissions of a client. The default allows everything.
 ///
-/// A leader of an older version does not know the array of permissions, and parses it as the `params`. It thus rejects
+/// A leader from before 0.1.0 does not know the array of permissions, and parses it as the `params`. It thus rejects
 /// a transaction with limited permissions, and never executes one without its limits.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientPermissions {

@@ -19,7 +19,7 @@ pub(super) fn derived(id: Uuid, term: u64) -> impl FnMut() -> Uuid {
 }
 
 /// Maps the UUIDs of new rows in `own` to their counterparts in `logged`. Both are changes of the same transaction.
-/// This is for a leader that runs an older release, which chooses UUIDs at random.
+/// This is for a leader that runs the first 0.1.0 release, which chooses UUIDs at random.
 ///
 /// Rows are paired by their values. The pairs can be wrong if rows differ only in references from or to other new
 /// rows, so the caller has to check them.

@@ -45,7 +45,7 @@ pub struct DatabaseStatus {
     pub sessions: Vec<SessionReport>,
     /// Number of sessions that are not listed.
     pub sessions_left_out: u64,
-    /// Maximum memory of one message from a client, in bytes. `None` in reports from older releases.
+    /// Maximum memory of one message from a client, in bytes. `None` in reports from the first 0.1.0 release.
     #[serde(default)]
     pub message_limit: Option<u64>,
     /// Why the client port rejects all clients, or `None` if it is open.
@@ -135,7 +135,7 @@ pub struct SessionReport {
     pub tables: Vec<String>,
     /// Bytes waiting to be sent to the client.
     pub backlog: u64,
-    /// `None` without TLS, and if a follower of an earlier version has handed the client over.
+    /// `None` without TLS, and if a follower older than 0.4.0 has handed the client over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<CertificateReport>,
 }

@@ -36,7 +36,7 @@ fn lasts(directory: &Path, file: &str, days: u32) -> bool {
     openssl(directory, &line).is_ok()
 }
 
-/// Writes a CA and a server's certificate that expire together, as earlier versions made them.
+/// Writes a CA and a server's certificate that expire together, as version 0.1.0 made them.
 fn short_lived_ca(directory: &Path, days: i64) -> Result<()> {
     let params = |name: &str| {
         let mut params = CertificateParams::new(vec!["db.example".to_owned()])?;

@@ -39,7 +39,7 @@ pub(super) struct ReportedState {
 impl ConflictContext {
     /// Announces this member's cluster to other nodes.
     ///
-    /// Only a cluster with a majority of the nodes connects to non-members, because older versions of this program
+    /// Only a cluster with a majority of the nodes connects to non-members, because builds before 0.1.0
     /// would discard their cluster for any other one, even a smaller one.
     pub(super) fn announce_cluster(
         &self,
@@ -58,7 +58,7 @@ impl ConflictContext {
         let nodes = nodes.map(|nodes| nodes.iter().cloned().collect());
         let has_majority = are_majority(&own.connected, nodes.as_ref().unwrap_or(&own.members));
         let data = if has_majority {
-            // Older versions join the cluster that has data, and discard their own for it.
+            // Builds before 0.1.0 join the cluster that has data, and discard their own for it.
             ClusterData::Other
         } else {
             own.data

@@ -18,7 +18,8 @@ use crate::commands::config::{Forecast, NextStart, running};
 
 /// The note with the name of the node's image.
 pub const IMAGE: &str = "image";
-/// The note with the image's ID and name. It is outdated if an earlier script has changed the name in [`IMAGE`].
+/// The note with the image's ID and name. It is outdated if the script of version 0.2.0 has changed the name in
+/// [`IMAGE`].
 pub const IMAGE_ID: &str = "image-id";
 /// The exit status of `check` if the running server has these settings and this program.
 const UNCHANGED: u8 = 10;

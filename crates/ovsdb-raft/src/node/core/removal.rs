@@ -30,7 +30,7 @@ pub(in crate::node) struct RemovalState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) struct RemovalNotice {
     pub term: Term,
-    /// The sender's last applied index. `None` if an older version sent it.
+    /// The sender's last applied index. `None` if a build before 0.1.0 sent it.
     pub index: Option<Index>,
     /// Whether the receiver's whole log is committed, including the entry that added the receiver.
     pub all_committed: bool,
