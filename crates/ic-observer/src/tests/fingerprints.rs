@@ -229,7 +229,6 @@ fn all_findings(
                 it.schemas = Some(SchemaReport {
                     settings: format!("--schema={}", it.host),
                     failures: vec![ConversionFailure::default()],
-                    ..SchemaReport::default()
                 });
             }),
         ),
