@@ -115,7 +115,8 @@ impl Node {
         status.state = conditions.state();
         status.role = conditions.role(in_raft);
         status.leader = match status.role {
-            Role::Leader => Some(own),
+            // Probes take a known leader for readiness, and a new one serves only after it has applied its first entry.
+            Role::Leader => (!conditions.is_catching_up).then_some(own),
             _ => leadership.leader.filter(|_| !conditions.has_lost_quorum()),
         };
         if conditions.is_joining {
