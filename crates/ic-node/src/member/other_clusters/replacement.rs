@@ -26,6 +26,9 @@ const UNDONE: &str = "undone";
 
 /// Maximum age of a message from a cluster that still runs. Members report at least every 4 s.
 const MAX_REPORT_AGE: Duration = Duration::from_secs(5);
+/// Number of times that the nodes are asked before their cluster counts as gone. A busy one can miss a query.
+const SEARCH_ROUNDS: usize = 3;
+const SEARCH_PAUSE: Duration = Duration::from_millis(200);
 /// Maximum time for which the reply to `cluster keep-this` waits for the other members to follow.
 const MAX_REPLY_DELAY: Duration = Duration::from_secs(3);
 
@@ -243,12 +246,15 @@ impl<'a> Replacement<'a> {
         own: &ClusterSummary,
         matches: impl Fn(ClusterId) -> bool,
     ) -> bool {
-        let nodes = conflicts.missed_nodes(own).into_iter();
-        let mut queries: JoinSet<_> = nodes.map(|it| self.context.query(it, own.id)).collect();
-        while let Some(reply) = queries.join_next().await {
-            if matches!(reply, Ok(Some((_, membership))) if matches(membership.cluster)) {
-                return true;
+        for _ in 0..SEARCH_ROUNDS {
+            let nodes = conflicts.missed_nodes(own).into_iter();
+            let mut queries: JoinSet<_> = nodes.map(|it| self.context.query(it, own.id)).collect();
+            while let Some(reply) = queries.join_next().await {
+                if matches!(reply, Ok(Some((_, membership))) if matches(membership.cluster)) {
+                    return true;
+                }
             }
+            tokio::time::sleep(SEARCH_PAUSE).await;
         }
         // A firewall between the nodes may leave only the Raft ports open.
         let mut foreign = self
