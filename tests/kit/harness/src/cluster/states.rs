@@ -14,7 +14,7 @@ use crate::world::interconnect::Side;
 const MAX_ATTEMPTS: usize = 30;
 
 impl Cluster {
-    /// Makes a node the leader of the southbound database. Any other leader is stopped, which transfers the leadership,
+    /// Makes a node the leader of the southbound database. Any other leader is made to transfer the leadership
     /// while the third node is down and cannot take it.
     ///
     /// # Errors
@@ -29,7 +29,11 @@ impl Cluster {
             let third = others.next().context("a third node")?;
             self.node_mut(third).stop()?;
             let leader = self.wait_for_leader(Side::Southbound, |_| true)?;
-            if leader != node {
+            if leader != node && self.node(leader).kind().is_ovsdb_server() {
+                // If it were stopped, it would exit before it has voted for its successor.
+                let transfer = ["cluster/failure-test", "transfer-leadership"];
+                self.node(leader).control(Side::Southbound, &transfer)?;
+            } else if leader != node {
                 self.node_mut(leader).stop()?;
                 self.start(leader)?;
             }
