@@ -32,7 +32,8 @@ use crate::swarm::Swarm;
 /// The measured database.
 pub const DATABASE: &str = "OVN_IC_Southbound";
 
-pub const SOUTHBOUND: &str = include_str!("../../../schemas/ovn-ic-sb.ovsschema");
+/// The default schema. Any other would be converted during a measurement, which cancels the monitors.
+pub const SOUTHBOUND: &str = include_str!("../../../schemas/compatible/ovn-ic-sb.ovsschema");
 
 /// Maximum time until the members are one cluster.
 const START_DEADLINE: Duration = Duration::from_secs(60);
