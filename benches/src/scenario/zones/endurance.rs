@@ -85,7 +85,7 @@ fn join<T>(thread: std::thread::ScopedJoinHandle<'_, Result<T>>) -> Result<T> {
 }
 
 fn load(cluster: Cluster, time: Duration) -> Result<Samples> {
-    let mut trial = Trial::new(cluster, ZONES, DEADLINE, false)?;
+    let mut trial = Trial::new(cluster, ZONES, DEADLINE, super::LOOPBACK)?;
     ensure!(
         trial.cold_start()?.is_finished(),
         "the zones never became current"

@@ -4,6 +4,7 @@
 //! failed link. This needs root.
 
 use std::fs::File;
+use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use test_harness::cluster::network::Namespaces;
 use test_harness::cluster::network::slow::Pace;
 use test_harness::packets::in_parallel;
 
-use super::faults::Fault;
+use super::faults::{Fault, ZONE_NETWORK};
 use super::redial::PROBE_INTERVAL;
 use super::{REST, Trial};
 use crate::cluster::Cluster;
@@ -53,7 +54,7 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
         with_zones(
             run,
             fault.measured_members(),
-            zones,
+            (zones, Some(ZONE_NETWORK)),
             probe,
             |trial, links| fault.measure(trial, links),
         )
@@ -69,7 +70,8 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
 pub fn short_probes(run: &mut Run<'_>) -> Result<()> {
     let zones = *run.zones.zones.last().context("no zones")?;
     for probe in [SHORT_PROBE, SHORT_PROBE * 2, SHORT_PROBE * 3] {
-        let connections = with_zones(run, 0..3, zones, probe, |trial, links| {
+        // Only the address of their namespace has slow links, so the zones share it.
+        let connections = with_zones(run, 0..3, (zones, None), probe, |trial, links| {
             links.start_slow_links()?;
             // Real zones do not share one link.
             links.slow_down(Pace {
@@ -105,17 +107,24 @@ pub fn short_probes(run: &mut Run<'_>) -> Result<()> {
 fn with_zones(
     run: &Run<'_>,
     members: Range<usize>,
-    zones: usize,
+    (zones, network): (usize, Option<Ipv4Addr>),
     probe: Duration,
     measure: impl FnOnce(&mut Trial, &Namespaces) -> Result<Measurement>,
 ) -> Result<Measurement> {
     let links = Namespaces::make(members.end + 1)?;
+    if let Some(network) = network {
+        let (site, address) = (links.node(members.end), Namespaces::address(members.end));
+        site.ip(&format!("route add local {network}/16 dev lo\n"))?;
+        links
+            .router()
+            .ip(&format!("route add {network}/16 via {address}\n"))?;
+    }
     let home = File::open("/proc/thread-self/ns/net")?;
     let site = File::open(format!("/proc/{}/ns/net", links.node(members.end).pid()))?;
     setns(site, CloneFlags::CLONE_NEWNET).context("entering a network namespace needs root")?;
     let measured =
         Cluster::start_in(&links, run.programs, run.role, &run.dir, members).and_then(|cluster| {
-            let mut trial = Trial::new(cluster, zones, run.zones.deadline, false)?;
+            let mut trial = Trial::new(cluster, zones, run.zones.deadline, network)?;
             if !trial.gentle_start(ROUTES.div_ceil(zones))? {
                 return Ok(Measurement::unfinished().remark("the zones never became current"));
             }

@@ -1,5 +1,6 @@
 //! The faults of the scenario `failover`, and how the time that each costs the zones is measured.
 
+use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -10,6 +11,8 @@ use super::{REST, ROUTES_IN_OUTAGE, Trial};
 use crate::cluster::Cluster;
 use crate::figure::Measurement;
 
+/// The /16 network of the zones' addresses.
+pub const ZONE_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 78, 0, 0);
 /// Time between the return of a host and the next fault.
 const RECOVERY_TIME: Duration = Duration::from_secs(4);
 /// Time between two new routes during a lasting fault.
@@ -70,9 +73,9 @@ impl Fault {
             }),
             Self::ReturnDuringMigration => trial.slowest_route(|_| {
                 ensure!(leader != members - 1, "the migrated member leads");
-                links.isolate(members - 1)?;
+                unplug(links, members - 1)?;
                 std::thread::sleep(FAULT_TIME);
-                links.mend_all()?;
+                plug_in(links, members - 1)?;
                 std::thread::sleep(FAULT_TIME);
                 Ok(())
             }),
@@ -86,6 +89,25 @@ impl Fault {
             }),
         }
     }
+}
+
+/// Cuts a member off from the other members and from the zones.
+fn unplug(links: &Namespaces, member: usize) -> Result<()> {
+    links.router().ip(&zone_rules("add", member))?;
+    links.isolate(member)
+}
+
+fn plug_in(links: &Namespaces, member: usize) -> Result<()> {
+    links.router().ip(&zone_rules("del", member))?;
+    links.mend_all()
+}
+
+fn zone_rules(verb: &str, member: usize) -> String {
+    let address = Namespaces::address(member);
+    format!(
+        "rule {verb} from {address} to {ZONE_NETWORK}/16 prio 10 blackhole\n\
+         rule {verb} from {ZONE_NETWORK}/16 to {address} prio 10 blackhole\n"
+    )
 }
 
 /// Makes the router drop the packets to and from a member that an expression of nftables matches.
@@ -103,7 +125,7 @@ fn drop_packets(links: &Namespaces, member: usize, packets: &str) -> Result<()> 
 impl Trial {
     fn power_loss(&mut self, links: &Namespaces, member: usize) -> Result<Measurement> {
         self.outage(|cluster| {
-            links.isolate(member)?;
+            unplug(links, member)?;
             cluster.kill(member)
         })
     }
@@ -113,7 +135,7 @@ impl Trial {
         for _ in 0..4 {
             let leader = self.cluster.leader()?;
             times.push(self.power_loss(links, leader)?);
-            links.mend_all()?;
+            plug_in(links, leader)?;
             self.cluster.restart(leader)?;
             self.fleet.run_for(RECOVERY_TIME)?;
         }

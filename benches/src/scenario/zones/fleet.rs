@@ -5,13 +5,13 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io::ErrorKind;
+use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use mio::{Events, Interest, Poll, Token};
 
-use super::guard;
 use super::redial::{End, PROBE_INTERVAL, Redial, Silence, Watch};
 use super::requests;
 use super::skim::Skimmer;
@@ -23,12 +23,23 @@ use crate::swarm::READ_BUFFER_SIZE;
 /// Time between two searches for silent servers.
 const WATCH_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Returns the address of a zone in the /16 network that contains `network`.
+pub fn host(network: Ipv4Addr, zone: usize) -> Ipv4Addr {
+    let [first, second, ..] = network.octets();
+    Ipv4Addr::new(
+        first,
+        second,
+        (1 + zone / 250) as u8,
+        (1 + zone % 250) as u8,
+    )
+}
+
 pub struct Fleet {
     poll: Poll,
     events: Events,
     endpoints: Vec<Endpoint>,
-    /// Whether each zone connects from an address of its own.
-    has_hosts: bool,
+    /// The network from which each zone has an address of its own, or `None` if all share one.
+    network: Option<Ipv4Addr>,
     clients: Vec<Client>,
     /// The zones without a connection, by the time of their next try.
     dials: BinaryHeap<Reverse<(Instant, usize)>>,
@@ -70,12 +81,12 @@ struct Link {
 }
 
 impl Fleet {
-    pub fn new(endpoints: Vec<Endpoint>, has_hosts: bool) -> Result<Self> {
+    pub fn new(endpoints: Vec<Endpoint>, network: Option<Ipv4Addr>) -> Result<Self> {
         Ok(Self {
             poll: Poll::new()?,
             events: Events::with_capacity(16 << 10),
             endpoints,
-            has_hosts,
+            network,
             clients: Vec::new(),
             dials: BinaryHeap::new(),
             readable: Vec::new(),
@@ -265,7 +276,7 @@ impl Fleet {
 
     fn dial(&mut self, number: usize) -> Result<()> {
         let client = &mut self.clients[number];
-        let source = self.has_hosts.then(|| guard::host(number));
+        let source = self.network.map(|network| host(network, number));
         let mut connection = match Connection::dial(&self.endpoints[client.redial.remote()], source)
         {
             Ok(connection) => connection,

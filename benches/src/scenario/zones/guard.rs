@@ -17,8 +17,8 @@ use crate::dataset::uuid;
 use crate::reply::Expect;
 
 /// Returns the address that a zone connects from.
-pub fn host(zone: usize) -> Ipv4Addr {
-    Ipv4Addr::new(127, 0, (1 + zone / 250) as u8, (1 + zone % 250) as u8)
+fn host(zone: usize) -> Ipv4Addr {
+    super::fleet::host(Ipv4Addr::LOCALHOST, zone)
 }
 
 /// Enforces a rule with a host, prefixes and a limit for each zone. `writers` has the zone of each route that will be

@@ -18,6 +18,7 @@ mod requests;
 mod skim;
 mod zone;
 
+use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -45,6 +46,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 /// Maximum time for the zones to reach the leader. The leader of ovn-ic-db moves a zone every 10 s at most.
 const SETTLE_TIME: Duration = Duration::from_secs(60);
+
+const LOOPBACK: Option<Ipv4Addr> = Some(Ipv4Addr::LOCALHOST);
 
 const MIB: f64 = (1 << 20) as f64;
 
@@ -130,7 +133,7 @@ fn synced_routes(run: &Run<'_>, zones: usize) -> Result<Measurement> {
         run.role
     };
     let cluster = Cluster::start(run.programs, role, &run.dir, 1, 1, run.unix)?;
-    let mut trial = Trial::new(cluster, zones, run.zones.deadline, false)?;
+    let mut trial = Trial::new(cluster, zones, run.zones.deadline, LOOPBACK)?;
     trial.fleet.asks_for_sync = !is_ovn_ic_db;
     if trial.gentle_start(ROUTES_PER_ZONE)? {
         trial.new_routes(run.zones.new_routes)
@@ -166,23 +169,23 @@ impl Trial {
             let in_outage = 0..zones.min(ROUTES_IN_OUTAGE);
             guard::enforce(&cluster, zones, first.chain(new).chain(in_outage))?;
         }
-        let trial = Self::new(
-            cluster,
-            zones,
-            run.zones.deadline,
-            run.programs.compares_guard,
-        )?;
+        let trial = Self::new(cluster, zones, run.zones.deadline, LOOPBACK)?;
         Ok(Self {
             is_guarded,
             ..trial
         })
     }
 
-    fn new(cluster: Cluster, zones: usize, deadline: Duration, has_hosts: bool) -> Result<Self> {
+    fn new(
+        cluster: Cluster,
+        zones: usize,
+        deadline: Duration,
+        network: Option<Ipv4Addr>,
+    ) -> Result<Self> {
         let nodes = cluster.pids().len();
         let endpoints = (0..nodes).map(|member| cluster.endpoint(member));
         Ok(Self {
-            fleet: Fleet::new(endpoints.collect(), has_hosts)?,
+            fleet: Fleet::new(endpoints.collect(), network)?,
             is_guarded: false,
             cluster,
             zones,
