@@ -13,7 +13,7 @@ use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
 use ovsdb_testkit::client::Client;
-use ovsdb_util::panics::contain;
+use ovsdb_util::panics::{contain, restart_after_panic};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use serde_json::{Value, json};
 use tokio::runtime::{Handle, Runtime};
@@ -127,5 +127,20 @@ fn panic_in_a_method_of_the_diagnostics_is_an_error_reply() {
         let error = client.call("view", json!([])).unwrap_err();
         assert!(format!("{error:#}").contains("internal error"), "{error:#}");
         assert_eq!(insert(&mut client).unwrap(), "uuid");
+    });
+}
+
+#[test]
+fn task_of_the_diagnostics_restarts_after_a_panic() {
+    check(false, || {
+        let mut starts = 0;
+        let task = restart_after_panic(|| {
+            starts += 1;
+            async move {
+                assert!(starts > 1, "broken");
+                starts
+            }
+        });
+        assert_eq!(Handle::current().block_on(task), 2);
     });
 }

@@ -8,8 +8,13 @@ use std::cell::Cell;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::Duration;
 
 use crate::blocking::spawn_blocking_work;
+
+/// Keeps a task that panics at each start from flooding the log.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 thread_local! {
     static IS_CONTAINED: Cell<bool> = const { Cell::new(false) };
@@ -69,6 +74,20 @@ pub fn contain<F: Future>(task: F) -> impl Future<Output = F::Output> {
         let _scope = PanicScope::enter(true);
         task.as_mut().poll(context)
     })
+}
+
+/// Runs a task that the databases do not depend on, and starts it again after each panic.
+pub async fn restart_after_panic<F: Future>(mut start: impl FnMut() -> F) -> F::Output {
+    loop {
+        let mut task = Box::pin(start());
+        let attempt = std::future::poll_fn(move |context| {
+            catch(|| task.as_mut().poll(context).map(Some)).unwrap_or(Poll::Ready(None))
+        });
+        if let Some(output) = attempt.await {
+            return output;
+        }
+        tokio::time::sleep(RESTART_DELAY).await;
+    }
 }
 
 /// Like [`catch`], but starts the work on a blocking thread. The error is a text for the client that asked for it.

@@ -111,10 +111,13 @@ impl HttpServer {
 
     /// Accepts connections and responds to requests, until the returned task is dropped.
     pub fn start(self, context: HttpContext) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(tokio::spawn(panics::contain(self.serve(Arc::new(context)))))
+        let context = Arc::new(context);
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            panics::restart_after_panic(|| self.serve(Arc::clone(&context))).await;
+        }))
     }
 
-    async fn serve(self, context: Arc<HttpContext>) {
+    async fn serve(&self, context: Arc<HttpContext>) {
         let state = Arc::new(HttpState {
             hosts: AllowedHosts::new(&context.names),
             tls: context.tls.clone().filter(|_| self.has_tls),

@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 use ic_schemas::IcDatabase;
 use ic_settings::PodSettings;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
-use ovsdb_util::panics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -65,7 +64,8 @@ impl PodLabels {
             logged_failures: BTreeSet::new(),
         };
         Some(PodLabels {
-            task: tokio::spawn(panics::contain(reconciler.run(stopped))),
+            // A panic is not contained, as Kube-OVN's Services find the databases by these labels.
+            task: tokio::spawn(reconciler.run(stopped)),
             stop,
         })
     }

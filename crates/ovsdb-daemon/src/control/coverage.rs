@@ -6,6 +6,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ovsdb_util::panics::restart_after_panic;
 use parking_lot::Mutex;
 use rustc_hash::FxHasher;
 
@@ -50,7 +51,8 @@ pub fn register(commands: &mut Commands, source: impl Fn() -> Totals + Send + Sy
         source,
         past: Mutex::new(past),
     });
-    tokio::spawn(watch(Arc::downgrade(&coverage)));
+    let watched = Arc::downgrade(&coverage);
+    tokio::spawn(restart_after_panic(move || watch(Weak::clone(&watched))));
     let shown = Arc::clone(&coverage);
     commands.register("coverage/show", Some(""), 0, 0, move |_| {
         let totals = (shown.source)();
