@@ -168,7 +168,12 @@ impl ViewQuery {
         servers: &[Address],
         zone: Option<&str>,
     ) -> Result<Option<ViewReply>, NoReply> {
-        let (mut views, mut failures) = (Vec::new(), Vec::new());
+        let silent = |server: &Address| ServerFailure {
+            server: server.clone(),
+            why: "timed out".to_owned(),
+        };
+        let mut failures: Vec<_> = servers.iter().map(silent).collect();
+        let mut views = Vec::new();
         let mut has_other_servers = false;
         let calls = call_all(servers, INTERCONNECTION, &json!([]), self.limit);
         let calls = calls.into_iter().enumerate();
@@ -184,9 +189,7 @@ impl ViewQuery {
                     end = end.min(Instant::now() + OTHERS_TIMEOUT);
                 }
                 ServerReply::Unsupported => has_other_servers = true,
-                ServerReply::Failure(why) => {
-                    failures.push((position, ServerFailure { server, why }))
-                }
+                ServerReply::Failure(why) => failures[position].why = why,
             }
         }
         // Of equal views, the one of the first server counts.
@@ -215,9 +218,7 @@ impl ViewQuery {
         if has_other_servers {
             return Ok(None);
         }
-        failures.sort_by_key(|(position, _)| *position);
-        let failures = failures.into_iter().map(|(_, failure)| failure);
-        Err(NoReply::Servers(failures.collect()))
+        Err(NoReply::Servers(failures))
     }
 
     /// Waits until the view contains a change that was made, so that the next command shows it.

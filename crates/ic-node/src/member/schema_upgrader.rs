@@ -45,6 +45,7 @@ impl SchemaUpgrader<'_> {
         let schema = selected_schema(policy, self.database)?;
         let mut ticks = ticks::every(CHECK_INTERVAL);
         let (mut successes, mut checks_until_retry) = (0, 0);
+        let mut is_repeated = false;
         loop {
             ticks.tick().await;
             let Some(version) = self.version() else {
@@ -54,7 +55,7 @@ impl SchemaUpgrader<'_> {
             let conversion = Conversion::of(policy, &version, &schema);
             let Some(conversion) = conversion.filter(|_| is_leader) else {
                 self.clear_issue();
-                (successes, checks_until_retry) = (0, 0);
+                (successes, checks_until_retry, is_repeated) = (0, 0, false);
                 continue;
             };
             successes = if self.all_members_agree() {
@@ -65,7 +66,8 @@ impl SchemaUpgrader<'_> {
             checks_until_retry = u32::saturating_sub(checks_until_retry, 1);
             if successes >= REQUIRED_CHECKS && checks_until_retry == 0 {
                 checks_until_retry = RETRY_CHECKS;
-                self.convert(version, &conversion).await;
+                self.convert(version, &conversion, is_repeated).await;
+                is_repeated = true;
             }
         }
     }
@@ -92,7 +94,7 @@ impl SchemaUpgrader<'_> {
         }
     }
 
-    async fn convert(&self, version: Version, conversion: &Conversion) {
+    async fn convert(&self, version: Version, conversion: &Conversion, is_repeated: bool) {
         let db = self.database.short();
         let (old, new) = conversion.ids();
         let name = self.database.database();
@@ -105,6 +107,8 @@ impl SchemaUpgrader<'_> {
                 );
                 self.clear_issue();
             }
+            // The database works as it is, so one warning is enough.
+            Err(_) if conversion.is_optional && is_repeated => {}
             Err(error) if conversion.is_optional => tracing::warn!(
                 db,
                 "{name}: keeps schema {old}, as it cannot be converted to {new}: {error:#}"
