@@ -49,7 +49,12 @@ pub async fn server_row(
 /// Returns whether a call has failed because no server answers. Another attempt without TLS is useless then, and a
 /// server that answers a moment later would report it as a client without a certificate.
 pub fn is_unreachable(error: &CallError) -> bool {
-    let kinds = [ErrorKind::ConnectionRefused, ErrorKind::TimedOut];
+    let kinds = [
+        ErrorKind::ConnectionRefused,
+        ErrorKind::HostUnreachable,
+        ErrorKind::NetworkUnreachable,
+        ErrorKind::TimedOut,
+    ];
     matches!(error, CallError::Io(error) if kinds.contains(&error.kind()))
 }
 

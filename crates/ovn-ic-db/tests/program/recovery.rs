@@ -74,6 +74,14 @@ fn recovery_is_refused_only_while_it_would_stop_a_quorum() -> Result<()> {
     fs::write(&copy, &before)?;
     let drill = format!("{RECOVER} --local-address=tcp:@3:6647 {}", copy.display());
     cluster.expect(2, &drill, 0, "outside the old cluster")?;
+    // With these settings, the same host may have joined after the file was written.
+    let as_member = cluster.addressed(&format!("NODE_IPS=@0,@1,@3 ovn-ic-db {drill}"));
+    eventually(|| {
+        fs::write(&copy, &before)?;
+        let (status, said) = cluster.node(2).container_cli().shell(&as_member)?;
+        ensure!(status == 1 && said.contains("still serves"), "{said}");
+        Ok(())
+    })?;
 
     // The northbound member takes the printed way back, and the southbound one just starts.
     let command = |position| refusal.split('`').nth(position).context("no command");

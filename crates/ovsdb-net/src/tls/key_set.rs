@@ -167,6 +167,9 @@ impl KeySet {
             .retain(|suite| parameters.allows(suite));
         let provider = Arc::new(provider);
         let key = private_key(&files.key)?;
+        // The library seeds its random generator on first use, which takes seconds on a busy host. During a handshake,
+        // that time would make a healthy peer look silent.
+        let _ = provider.secure_random.fill(&mut [0]);
         let chain = certificates(&files.certificate, PemFileRole::Certificate)?;
         let authorities = match certificates(&files.authorities, PemFileRole::Authorities) {
             Err(error) if files.bootstrap && error.is_not_found() => Vec::new(),

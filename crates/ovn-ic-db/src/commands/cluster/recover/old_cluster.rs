@@ -42,6 +42,8 @@ pub struct OldCluster {
     own: Host,
     /// The Raft addresses of all members, including the file's own.
     members: Vec<Address>,
+    /// The hosts in `NODE_IPS`.
+    listed: Vec<Host>,
     /// The nodes to ask. They include `NODE_IPS`, as an old or damaged file may lack members.
     others: BTreeSet<Host>,
     client_port: u16,
@@ -84,9 +86,6 @@ impl OldCluster {
         };
         if let Some(tls) = tls {
             keys::share_for_port(client_port, tls.into());
-            // The TLS library seeds its random generator on first use, which takes seconds on a busy host. During a
-            // handshake, that time would make healthy members look silent.
-            drop(rcgen::KeyPair::generate());
         }
         source::share(own.clone());
 
@@ -96,15 +95,17 @@ impl OldCluster {
         let listed = sources
             .variable("NODE_IPS")?
             .map(|it| hosts(&it))
-            .transpose()?;
+            .transpose()?
+            .unwrap_or_default();
         let others = members.iter().filter_map(Address::host).cloned();
-        let others = others.chain(listed.unwrap_or_default());
+        let others = others.chain(listed.iter().cloned());
         Ok(Some(OldCluster {
             database,
             id,
             others: others.filter(|it| *it != own).collect(),
             own,
             members,
+            listed,
             client_port,
         }))
     }
@@ -158,8 +159,11 @@ impl OldCluster {
             return true;
         };
         let all = self.members.iter().filter_map(Address::host).chain([host]);
-        names::resolve_all(all.collect(), RESOLVE_TIMEOUT).await;
-        if !self.has_member_on(host) {
+        names::resolve_all(all.chain(&self.listed).collect(), RESOLVE_TIMEOUT).await;
+        // A host that is listed together with members may have joined after the file was written.
+        let may_have_joined = self.listed.iter().any(|it| names::is_same_host(it, host))
+            && self.listed.iter().any(|it| self.has_member_on(it));
+        if !self.has_member_on(host) && !may_have_joined {
             return true;
         }
         // Members recognize each other by the host, so another port helps only beside that host's running member.
