@@ -47,6 +47,9 @@ struct Replies {
 impl Replies {
     /// Records the replies of both ports, and returns what is now known of the node.
     fn record(&mut self, replies: [Reply; 2]) -> StandaloneServer {
+        if replies == [Ok(None); 2] {
+            self.has_closed = [false; 2];
+        }
         let ports = self.has_data.iter_mut().zip(&mut self.has_closed);
         for ((has_data, has_closed), reply) in ports.zip(replies) {
             match reply {
@@ -185,6 +188,8 @@ mod tests {
             ([silent, silent], Has(StandaloneData::None)),
             ([closed, closed], Closed),
             ([silent, silent], Closed),
+            ([Ok(None), Ok(None)], Has(StandaloneData::None)),
+            ([closed, closed], Closed),
             ([data, data], Has(StandaloneData::Both)),
             ([closed, data], Has(StandaloneData::Both)),
             ([silent, Ok(None)], Has(StandaloneData::Both)),
