@@ -137,7 +137,7 @@ impl ClusteredDatabase {
                         database.catch_up();
                     }
                 }
-                None => self.apply_foreign(core, *eid, data)?,
+                None => self.apply_foreign(core, entry.index, *eid, data)?,
             }
             if let Some((job, results)) = core.legacy.applied(*eid) {
                 self.forwarded.remove(&job);
@@ -150,7 +150,13 @@ impl ClusteredDatabase {
     }
 
     /// Applies a transaction of another server.
-    fn apply_foreign(&self, core: &mut Core, id: Uuid, data: &bytes::Bytes) -> Result<(), Error> {
+    fn apply_foreign(
+        &self,
+        core: &mut Core,
+        index: u64,
+        id: Uuid,
+        data: &bytes::Bytes,
+    ) -> Result<(), Error> {
         let Some(database) = self.database.get() else {
             return Ok(());
         };
@@ -165,6 +171,8 @@ impl ClusteredDatabase {
                 let session = core.forwarding.session_of(id);
                 let session = session.or_else(|| core.legacy.session_of(id));
                 core.forwarding.seen(id, &committed.version, &version);
+                // The sessions that this wakes send the index along with the data.
+                self.applied.fetch_max(index, Ordering::AcqRel);
                 database.apply_remote(version, changes, session);
             }
             ApplyOutcome::Replaced(version) => {
