@@ -96,10 +96,15 @@ fn rpm_servers_are_replaced_and_their_zone_stays_connected() -> Result<()> {
         check_identity(host, "openvswitch", 0)?;
         check_zone_follows(host, "third")?;
 
+        // This is the manual's way back.
+        host.run(
+            "ovn-ic-db-node stop && cp --backup=numbered /etc/ovn/ovn_ic_?b_db.db /var/lib/ovn/",
+        )?;
         host.run(&format!(
-            "rm {UNIT}.d/override.conf && {UNINSTALL} && systemctl start ovn-ic-db"
+            "rm {UNIT}.d/override.conf && {UNINSTALL} && systemctl enable --now ovn-ic-db"
         ))?;
-        host.run("ovn-ic-nbctl ts-list | grep kept").map(drop)
+        host.run("ovn-ic-nbctl ts-list | grep kept && ovn-ic-nbctl ts-list | grep third")
+            .map(drop)
     })
 }
 
@@ -138,6 +143,8 @@ fn selinux_host_without_ovn_runs_the_server_as_its_own_user() -> Result<()> {
     with_archive(|host| {
         host.run(&format!("{ENFORCE} && {INSTALL} && {START}"))?;
         create_switch(host)?;
+        // A pod of Kube-OVN does this when it starts.
+        host.run("chown -R root: /etc/ovn /run/ovn /var/log/ovn")?;
         host.reboot()?;
         check_identity(host, "ovn-ic-db", 0)?;
         check_files_are_written(host)

@@ -24,6 +24,8 @@ const OVN_SETTINGS: &str = "/etc/sysconfig/ovn";
 const OWN_USER: &str = "ovn-ic-db";
 /// The directories that the unit creates as root.
 const DIRECTORIES: [&str; 3] = ["/etc/ovn", "/run/ovn", "/var/log/ovn"];
+/// Selects the server's files for `find`. An `ovn-ctl` that runs as root gives them to root at each start.
+const OWN_FILES: &str = "( -name *ovn_ic_* -o -name ovsdb-server-ic-* ) -links 1";
 
 /// Writes or updates the drop-in where it is needed. Fails, and leaves the service as it is, if its user lacks access.
 pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
@@ -46,8 +48,9 @@ pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
     let text = format!(
         "# Written by ovn-ic-db-node for SELinux. Never grant a capability without the unit's InaccessiblePaths.\n\
          [Service]\nUser={user}\nGroup={group}\nCapabilityBoundingSet=\nAmbientCapabilities=\nInaccessiblePaths=\n\
-         ExecStartPre=+chown --from=0 {owner} {}\n",
-        DIRECTORIES.join(" ")
+         ExecStartPre=+chown --from=0 {owner} {directories}\n\
+         ExecStartPre=-+find -H {directories} -maxdepth 1 {OWN_FILES} -exec chown -h --from=0 {owner} {{}} +\n",
+        directories = DIRECTORIES.join(" ")
     );
     if present.as_deref() != Some(text.as_bytes()) {
         fs::create_dir_all(parent_dir(drop_in))?;
