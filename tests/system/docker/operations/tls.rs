@@ -14,7 +14,7 @@ use crate::docker::operations::{prepared_hosts, three_nodes, wait_for_status_lin
 fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
     let site = three_nodes()?;
     let places = site.places("ABC");
-    let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
+    let writers = Writers::start_slower(&places, &site.remotes("ABC", Side::Northbound), 5)?;
     writers.wait_until_all_write()?;
     site.follow("tls.md#create-the-keys")?;
     site.follow("tls.md#enable-tls-on-running-nodes")?;

@@ -13,6 +13,8 @@ use test_harness::wait::eventually;
 
 /// Minimum time for which a member without a leader holds a new session: a second, less the rounding of the log's times.
 const MIN_HOLD_MS: i64 = 990;
+/// Minimum age of a session that the leader moves to its next address, less the rounding.
+const MIN_MOVE_AGE_MS: i64 = 9_990;
 const DAY_MS: i64 = 86_400_000;
 
 /// An event that costs a zone a pause or a timeout.
@@ -25,15 +27,25 @@ pub enum Setback {
 }
 
 /// The state of a zone's session with one database.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 enum SessionState {
+    #[default]
     Closed,
-    /// Waits for the rows of `_Server`, since this time of day.
-    Opening {
-        since_ms: i64,
-    },
+    /// Waits for the rows of `_Server`.
+    Opening,
     /// Has found a leader in `_Server`.
     Served,
+}
+
+/// A zone's last session with one database.
+#[derive(Debug, Default)]
+struct Session {
+    state: SessionState,
+    /// Time of day of its first request.
+    since_ms: i64,
+    /// Whether the leader may have moved the previous session. A move does not wait for the steps of a test, so its new
+    /// session can reach a leader just before that resigns, and is then turned away by any server.
+    may_follow_move: bool,
 }
 
 /// Splits a line about a network connection into its time of day in milliseconds, host, port and message.
@@ -49,27 +61,36 @@ fn parse_line(line: &str) -> Option<(i64, &str, &str, &str)> {
 fn parse_log(log: &str) -> (Vec<Setback>, bool) {
     let (mut setbacks, mut sessions) = (Vec::new(), BTreeMap::new());
     for (time_ms, host, port, message) in log.lines().filter_map(parse_line) {
-        let session = sessions.entry(port).or_insert(SessionState::Closed);
+        let session: &mut Session = sessions.entry(port).or_default();
         let host = host.to_owned();
         if message.contains("-> SERVER_SCHEMA_REQUESTED") {
-            *session = SessionState::Opening { since_ms: time_ms };
+            (session.state, session.since_ms) = (SessionState::Opening, time_ms);
         } else if message.contains("-> DATA_MONITOR") {
-            *session = SessionState::Served;
+            (session.state, session.may_follow_move) = (SessionState::Served, false);
         } else if message.contains("trying another server") || message.contains("does not have") {
-            // A leader that resigns sends its clients away too, but they reconnect without a pause.
-            if let SessionState::Opening { since_ms } = *session {
-                let held_ms = (time_ms - since_ms).rem_euclid(DAY_MS);
-                setbacks.push(Setback::TurnedAway { host, held_ms });
+            let held_ms = (time_ms - session.since_ms).rem_euclid(DAY_MS);
+            match std::mem::take(&mut session.state) {
+                SessionState::Opening if session.may_follow_move && held_ms < MIN_HOLD_MS => {
+                    session.may_follow_move = false
+                }
+                SessionState::Opening => setbacks.push(Setback::TurnedAway { host, held_ms }),
+                // A leader that resigns sends its clients away too, but they reconnect without a pause.
+                SessionState::Served => {
+                    session.may_follow_move =
+                        held_ms >= MIN_MOVE_AGE_MS && message.contains("not cluster leader");
+                }
+                SessionState::Closed => {}
             }
-            *session = SessionState::Closed;
         } else if message.starts_with("no response to inactivity probe") {
             setbacks.push(Setback::ProbeTimeout { host });
-            *session = SessionState::Closed;
+            session.state = SessionState::Closed;
         } else if message.starts_with("connect") {
-            *session = SessionState::Closed;
+            session.state = SessionState::Closed;
         }
     }
-    let served = sessions.values().filter(|it| **it == SessionState::Served);
+    let served = sessions
+        .values()
+        .filter(|it| it.state == SessionState::Served);
     (setbacks, served.count() == 2)
 }
 
@@ -140,4 +161,12 @@ fn only_early_refusals_and_probe_timeouts_fail_the_check() {
     assert!(passes(&[opening, ("01.010", refusal)], None));
     assert!(passes(&[opening, served, ("00.010", refusal)], None));
     assert!(!passes(&[opening, served, ("10.010", timeout)], None));
+    let is_next_refusal_allowed = |age, attempts| {
+        let mut lines = vec![opening, served, (age, refusal)];
+        lines.extend([(age, opening.1), (age, refusal)].repeat(attempts));
+        passes(&lines, None)
+    };
+    assert!(is_next_refusal_allowed("10.010", 1));
+    assert!(!is_next_refusal_allowed("10.010", 2));
+    assert!(!is_next_refusal_allowed("09.000", 1));
 }

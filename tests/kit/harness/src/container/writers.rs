@@ -46,6 +46,15 @@ impl Writers {
     /// # Errors
     /// If no member accepts the counters.
     pub fn start(places: &[Place], remotes: &str) -> Result<Writers> {
+        Writers::start_slower(places, remotes, 1)
+    }
+
+    /// Starts the writers with `factor` times their pauses. A test of many minutes would otherwise collect thousands of
+    /// zones, and the more the slower the machine is.
+    ///
+    /// # Errors
+    /// As [`Writers::start`].
+    pub fn start_slower(places: &[Place], remotes: &str, factor: u32) -> Result<Writers> {
         let side = Side::Southbound;
         let sockets: Vec<PathBuf> = places.iter().map(|place| place.socket(side)).collect();
         let search = || Search::new(sockets.clone(), side, Aim::Any, Duration::from_secs(2));
@@ -69,7 +78,7 @@ impl Writers {
         let raw = Writer {
             name: "raw".to_owned(),
             search: search(),
-            rest: RAW_PAUSE,
+            rest: RAW_PAUSE * factor,
             own: ADD_COUNTER.to_owned(),
             shared: STEP_COUNTER.to_owned(),
         };
@@ -77,7 +86,7 @@ impl Writers {
             name: "ctl".to_owned(),
             at: vec!["env".into()],
             remotes: remotes.to_owned(),
-            rest: CTL_PAUSE,
+            rest: CTL_PAUSE * factor,
         };
         let (first, second) = (Arc::clone(&recorder), Arc::clone(&recorder));
         let threads = vec![

@@ -24,13 +24,16 @@ pub struct Step {
 }
 
 impl Step {
-    /// Makes an attempt. Repeats a check, and a removal that was refused because another member is slow.
+    /// Makes an attempt. Repeats a check, and a removal that was refused because other members are slow.
     ///
     /// # Errors
     /// Those of the last attempt.
     pub fn perform(&self, attempt: impl Fn() -> Result<()>) -> Result<()> {
-        let is_refusal =
-            |error: &anyhow::Error| error.to_string().contains("would lose its quorum");
+        let is_refusal = |error: &anyhow::Error| {
+            ["would lose its quorum", "reaches no quorum"]
+                .iter()
+                .any(|refusal| error.to_string().contains(refusal))
+        };
         eventually(|| match attempt() {
             Err(error) if self.is_check() || is_refusal(&error) => Err(error),
             result => Ok(result),
