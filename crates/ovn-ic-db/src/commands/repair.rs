@@ -50,7 +50,16 @@ fn repair_standalone(path: &Path) -> anyhow::Result<String> {
         let location = damage.fault.location?;
         Some((damage, location))
     }) else {
-        return Ok(NOT_DAMAGED.to_owned());
+        // This server would drop an incomplete write itself. But `ovn-ctl` cannot convert such a file after a rollback,
+        // and replaces it with an empty database.
+        let Some(torn) = recovered.file.torn else {
+            return Ok(NOT_DAMAGED.to_owned());
+        };
+        let copy = cut(&lock, torn.offset)?;
+        return Ok(format!(
+            "repaired: removed an incomplete record\n  only in the copy {}: {torn}",
+            copy.display()
+        ));
     };
     let copy = cut(&lock, location.offset)?;
     Ok(format!(

@@ -89,6 +89,28 @@ fn unsynced_records_after_a_hole_are_dropped() -> Result<()> {
 }
 
 #[test]
+fn repair_removes_an_incomplete_write_and_nothing_else() -> Result<()> {
+    let mut program = Node::started()?;
+    add(&program, "first")?;
+    program.stop()?;
+    let file = program.database("nb")?;
+    let torn = fs::read_to_string(&file)? + &record("JSON", "{}")[..20];
+    fs::write(&file, &torn)?;
+    let line = format!(
+        "ovn-ic-db repair {0} && ovn-ic-db check {0}",
+        file.display()
+    );
+    for expected in ["repaired", "needs no repair"] {
+        let (status, said) = Cli::new().shell(&line)?;
+        ensure!(status == 0 && said.contains(expected), "{said}");
+    }
+    ensure!(has_copy(&program, torn.as_bytes())?);
+    program.start()?;
+    assert_eq!(program.switches()?, "first");
+    Ok(())
+}
+
+#[test]
 fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
     for (durable, at_beginning) in [("always", true), ("always", false), ("asked", true)] {
         let mut program = Node::new()?.set("OVN_IC_DB_DURABLE", durable);
