@@ -89,7 +89,8 @@ fn read_ca(directory: &Path) -> anyhow::Result<Ca> {
     Ca::parse(&key, &certificates).with_context(|| directory.display().to_string())
 }
 
-/// Creates the pairs of `--name`, and the other files too if the CA is new. Returns a text that describes them.
+/// Writes a key and a certificate for each `--name`. For a new CA, also writes the CA's files and the nodes' key and
+/// certificate. Returns the lines that tell the user what the files are for.
 fn create(
     flags: &PkiFlags,
     ca: &Ca,
