@@ -76,7 +76,7 @@ pub struct SwitchPorts {
 pub struct JoinedSwitches(BTreeMap<String, Vec<Arc<BTreeSet<String>>>>);
 
 impl JoinedSwitches {
-    /// Returns a switch and those that a router joins with it. Some come several times.
+    /// Returns `switch` and every switch that shares a router with it. The result can contain duplicates.
     pub fn with<'a>(&'a self, switch: &'a str) -> impl Iterator<Item = &'a str> {
         let sets = self.0.get(switch).into_iter().flatten();
         let others = sets.flat_map(|set| set.iter().map(String::as_str));

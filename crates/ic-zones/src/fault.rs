@@ -44,7 +44,7 @@ impl Kind {
 pub enum Scope {
     /// All that take the path.
     Path,
-    /// Those of certain pods, so that others have to be tried.
+    /// Only the packets of certain pods. Other pods must be tried before the path counts as broken.
     Pods,
     /// Those that an ACL selects: certain pods or protocols, or a private subnet.
     Acl,

@@ -22,7 +22,7 @@ impl GuardClient {
         address_of(&self.host)
     }
 
-    /// Returns what the rules grant it.
+    /// Returns the permissions that the rules give this client, or `None` if no rule matches it.
     pub fn grant<'a>(&self, rules: &'a Rules) -> Option<&'a Grant> {
         rules.identify(self.address(), self.certificate.as_deref())
     }

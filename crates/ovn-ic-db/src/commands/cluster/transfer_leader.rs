@@ -122,7 +122,8 @@ async fn transfer_one(
     let repeat = async {
         loop {
             tokio::time::sleep(REPEAT_INTERVAL).await;
-            // The request also fails during the election that an earlier one has started, which can still succeed.
+            // An earlier request may have started an election, during which this one fails although the transfer can
+            // still succeed. So an error counts only while the old leader remains.
             if let Err(error) = request().await
                 && local
                     .status(database)
