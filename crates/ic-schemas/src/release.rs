@@ -18,6 +18,7 @@ pub enum Release {
     V25_03,
     V25_09,
     V26_03,
+    V26_09,
     /// The newest schemas that this program has.
     Latest,
     /// [`Release::Latest`] with the index that `Datapath_Binding` had before 26.03, under the same version.
@@ -44,7 +45,7 @@ macro_rules! schema_file {
 
 impl Release {
     /// All releases, the oldest first.
-    pub const ALL: [Release; 14] = [
+    pub const ALL: [Release; 15] = [
         Release::V22_03,
         Release::V22_06,
         Release::V22_09,
@@ -57,6 +58,7 @@ impl Release {
         Release::V25_03,
         Release::V25_09,
         Release::V26_03,
+        Release::V26_09,
         Release::Latest,
         Release::Compatible,
     ];
@@ -76,6 +78,7 @@ impl Release {
             Release::V25_03 => "25.03",
             Release::V25_09 => "25.09",
             Release::V26_03 => "26.03",
+            Release::V26_09 => "26.09",
             Release::Latest => "latest",
             Release::Compatible => "compatible",
         }
@@ -126,7 +129,7 @@ impl Release {
             Self::V24_03 | Self::V24_09 => schema_file!("ovn-24.03/ovn-ic-nb"),
             Self::V25_03 | Self::V25_09 => schema_file!("ovn-25.03/ovn-ic-nb"),
             Self::V26_03 => schema_file!("ovn-26.03/ovn-ic-nb"),
-            Self::Latest | Self::Compatible => schema_file!("ovn-ic-nb"),
+            Self::V26_09 | Self::Latest | Self::Compatible => schema_file!("ovn-ic-nb"),
         }
     }
 
@@ -140,7 +143,7 @@ impl Release {
             Self::V25_03 => schema_file!("ovn-25.03/ovn-ic-sb"),
             Self::V25_09 => schema_file!("ovn-25.09/ovn-ic-sb"),
             Self::V26_03 => schema_file!("ovn-26.03/ovn-ic-sb"),
-            Self::Latest => schema_file!("ovn-ic-sb"),
+            Self::V26_09 | Self::Latest => schema_file!("ovn-ic-sb"),
             Self::Compatible => schema_file!("compatible/ovn-ic-sb"),
         }
     }
@@ -179,6 +182,7 @@ mod tests {
             "25.03: 1.2.0 1.3.0",
             "25.09: 1.2.0 2.2.0",
             "26.03: 1.3.0 2.4.0",
+            "26.09: 1.4.0 2.7.0",
             "latest: 1.4.0 2.7.0",
             "compatible: 1.4.0 2.7.0",
         ];
@@ -222,8 +226,11 @@ mod tests {
     fn checksums_identify_the_schemas_that_share_a_version() {
         for release in Release::ALL {
             let of = |database| Release::of_checksum(&schema(release, database).cksum);
-            let expected =
-                matches!(release, Release::Latest | Release::Compatible).then_some(release);
+            let expected = match release {
+                Release::V26_09 | Release::Latest => Some(Release::Latest),
+                Release::Compatible => Some(Release::Compatible),
+                _ => None,
+            };
             assert_eq!(IcDatabase::BOTH.map(of), [None, expected], "{release:?}");
         }
     }

@@ -60,7 +60,7 @@ pub const VARIABLES: &[Variable] = variables! {
         "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
          `asked`, a power failure can lose acknowledged writes.";
     files: "OVN_IC_DB_SCHEMA", Some("--schema"), "unset",
-        "Schema version: an OVN release from `22.03` to `26.03`, `latest`, or `compatible` (also named `incus`). If \
+        "Schema version: an OVN release from `22.03` to `26.09`, `latest`, or `compatible` (also named `incus`). If \
          unset, `compatible` is used.";
     files: "OVN_IC_DB_SCHEMA_UPGRADE", Some("--schema-upgrade"), "true",
         "Whether to convert databases to the selected schemas. If false, new databases default to `22.09`.";

@@ -10,7 +10,7 @@ use crate::zone::{Router, RouterPort, Zone};
 /// The names of the zone-wide deny list, from OVN 24.09 on and before.
 const DENY_LISTS: [&str; 2] = ["ic-route-denylist", "ic-route-blacklist"];
 
-/// The direction of a route, as the names of OVN's options end.
+/// Whether a zone learns a route or advertises it. OVN has separate options for each direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exchange {
     Learn,
@@ -65,21 +65,40 @@ pub fn obstacle(
         ));
     }
     // Tags are columns of the offered routes that are not read, so this is only a possible reason.
-    let has_tag_filter =
-        exchange == Exchange::Learn && port.options.contains_key("ic-route-filter-tag");
-    has_tag_filter.then(|| {
-        text!(
-            "port {:name} has `ic-route-filter-tag`, which may exclude it",
-            port.name
-        )
-    })
+    let key = tag_filter(zone, port).filter(|_| exchange == Exchange::Learn)?;
+    Some(text!(
+        "port {:name} has {:code}, which may exclude it",
+        port.name,
+        key
+    ))
+}
+
+/// Returns the option by which a port selects the routes to learn by their tags.
+///
+/// From OVN 26.09 on, valid rules override the older option. `ovn-ic` ignores rules without an action or a tag.
+fn tag_filter(zone: &Zone, port: &RouterPort) -> Option<&'static str> {
+    const RULES: &str = "ic-route-learn-tag-rules";
+    const FILTER: &str = "ic-route-filter-tag";
+    let rules = port.options.get(RULES).and_then(|it| it.split_once(':'));
+    let has_rules = rules.is_some_and(|(action, tags)| {
+        matches!(action, "allow" | "block") && tags.split(',').any(|tag| !tag.is_empty())
+    });
+    if has_rules && release(zone).is_none_or(|it| it >= (26, 9)) {
+        return Some(RULES);
+    }
+    port.options.contains_key(FILTER).then_some(FILTER)
+}
+
+/// Returns the year and the month of the zone's OVN release, or `None` if its `ovn-northd` has not recorded them.
+fn release(zone: &Zone) -> Option<(u32, u32)> {
+    let mut parts = zone.options.get("northd_internal_version")?.split('.');
+    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
 
 /// Returns the reason and the remedy, if the zone's release may deny an IPv6 prefix because of an unrelated entry.
 pub fn ipv6_deny_bug(zone: &Zone, prefix: IpNet) -> Option<(Text, Text)> {
-    let version = zone.options.get("northd_internal_version")?;
     // The first fix, in 24.03.0, still denies a prefix that has all the one bits of an entry.
-    let year: u32 = version.split('.').next()?.parse().ok()?;
+    let (year, _) = release(zone)?;
     if prefix.addr().is_ipv4() || year >= 25 {
         return None;
     }

@@ -122,7 +122,7 @@ fn not_created(
 ) -> Issue {
     let release = match port.router {
         Some(_) => "OVN 26.03 or later",
-        None => "a release after OVN 26.03",
+        None => "OVN 26.09 or later",
     };
     let (what, whose, commands): (Text, &str, Vec<Command>) =
         match zone.map(|id| NamedZone::new(analysis, id)) {

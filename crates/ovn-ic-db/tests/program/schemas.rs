@@ -56,6 +56,7 @@ fn new_databases_have_the_selected_schemas() -> Result<()> {
         ("23.09", ["1.0.0", "1.1.1"]),
         ("\"v25.03.1\"\r", OF_25_03),
         ("26.03", ["1.3.0", "2.4.0"]),
+        ("26.09", ["1.4.0", "2.7.0"]),
     ] {
         let mut program = Node::new()?.set(SETTING, release);
         program.start()?;
@@ -63,7 +64,7 @@ fn new_databases_have_the_selected_schemas() -> Result<()> {
     }
     let (status, said) = Node::new()?.set(SETTING, "25.06").run_to_end()?;
     ensure!(
-        status == 2 && said.contains("25.09, 26.03, latest, compatible"),
+        status == 2 && said.contains("25.09, 26.03, 26.09, latest, compatible"),
         "{status}: {said}"
     );
     Ok(())
