@@ -33,6 +33,7 @@ mod release_version;
 mod removed_files;
 mod repair;
 mod report;
+mod restore_conflicts;
 mod restore_keys;
 mod resume;
 mod roll_call;

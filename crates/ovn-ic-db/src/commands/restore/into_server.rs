@@ -268,7 +268,10 @@ pub async fn restore_one(
         })?;
     }
     match lost_connections {
-        0 => bail!("not restored: concurrent writes on every attempt"),
+        0 => bail!(
+            "not restored: concurrent writes on every attempt; run `ovn-ic-db doctor` to see whether a zone writes in a \
+             loop, correct that or stop its ovn-ic, and restore again"
+        ),
         lost => bail!(
             "{}: connection lost before the reply in {lost} of {MAX_ATTEMPTS} attempts: {OUTCOME_UNKNOWN}",
             target.leader.remote

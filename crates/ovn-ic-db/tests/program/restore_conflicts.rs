@@ -1,0 +1,51 @@
+//! Tests of `ovn-ic-db restore` while another client keeps writing.
+
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::path::Path;
+use std::thread;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use test_harness::client::Client;
+use test_harness::node::Node;
+
+/// Forwards a connection to a southbound port, and changes a row ahead of each request.
+fn forward_after_writes(mut near: TcpStream, port: u16, socket: &Path) -> Result<()> {
+    let mut far = TcpStream::connect(("127.0.0.1", port))?;
+    let (mut from, mut to) = (far.try_clone()?, near.try_clone()?);
+    thread::spawn(move || io::copy(&mut from, &mut to));
+    let mut writer = Client::unix(socket)?;
+    let replace = [
+        json!({"op": "delete", "table": "Availability_Zone", "where": []}),
+        json!({"op": "insert", "table": "Availability_Zone", "row": {"name": "az1"}}),
+    ];
+    let mut buffer = vec![0; 64 << 10];
+    while let length @ 1.. = near.read(&mut buffer)? {
+        writer.transact("OVN_IC_Southbound", &replace)?;
+        far.write_all(&buffer[..length])?;
+    }
+    Ok(far.shutdown(Shutdown::Both)?)
+}
+
+#[test]
+fn failure_names_the_restored_database_and_points_to_doctor() -> Result<()> {
+    let node = Node::started()?;
+    node.cli().expect("backup copy", 0, "")?;
+    node.add_switch("wrong")?;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let (proxy, nb) = (listener.local_addr()?, node.port("nb")?);
+    let (sb, socket) = (node.port("sb")?, node.socket("sb"));
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let socket = socket.clone();
+            thread::spawn(move || forward_after_writes(near, sb, &socket));
+        }
+    });
+    let line = format!("restore --yes --nb tcp:127.0.0.1:{nb} --sb tcp:{proxy} copy");
+    let said = node.cli().expect(&line, 1, "ovn-ic-db doctor")?;
+    let outcome = "OVN_IC_Southbound (OVN_IC_Northbound was restored): not restored";
+    ensure!(said.contains(outcome), "{said}");
+    ensure!(!node.switches()?.contains("wrong"), "{said}");
+    Ok(())
+}
