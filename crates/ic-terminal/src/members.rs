@@ -47,6 +47,17 @@ fn quorum(databases: &[Database]) -> String {
     let Some(worst) = clustered.min_by_key(rank) else {
         return "Standalone: this server is not a member of a cluster.".to_owned();
     };
+    if worst.is_size_unknown {
+        let is_served = databases.iter().all(|it| it.served);
+        let state = if is_served {
+            "The cluster has a quorum"
+        } else {
+            "No quorum"
+        };
+        return format!(
+            "{state}. Only the queried servers are shown, as ovsdb-server does not list its members."
+        );
+    }
     let members = connected_members(worst);
     match (worst.voters, has_quorum(worst)) {
         (0, _) => "This server has not joined its cluster yet.".to_owned(),

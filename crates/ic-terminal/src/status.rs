@@ -108,6 +108,7 @@ fn state(database: &Database) -> String {
     let changes = format!("{} changes/s", quantity(database.changes));
     let leader = match &database.leader {
         Some(leader) => format!("leader {}", ovsdb_util::text::line(leader)),
+        None if database.is_size_unknown && database.served => "leader unknown".to_owned(),
         None => "no leader".to_owned(),
     };
     let members = connected_members(database);
@@ -116,6 +117,7 @@ fn state(database: &Database) -> String {
         _ if !database.clustered => "standalone, not served".to_owned(),
         Database { removed: true, .. } => "not served here: not a member".to_owned(),
         Database { voters: 0, .. } => "joining its cluster".to_owned(),
+        _ if database.is_size_unknown => format!("cluster of unknown size, {leader}"),
         database if !has_quorum(database) => format!("quorum lost, {members}, {leader}"),
         Database { leader: None, .. } => format!("no leader, {members} answering"),
         _ => format!("quorum {members}, {leader}, {changes}"),

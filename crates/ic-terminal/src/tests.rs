@@ -327,6 +327,12 @@ fn databases_without_a_cluster_or_a_leader() {
     let joining = lines(|database| (database.voters, database.connected) = (0, 0));
     let cluster = "This server has not joined its cluster yet.";
     assert_eq!(joining, ["Southbound  joining its cluster", cluster]);
+    let [line, cluster] = lines(|it| (it.is_size_unknown, it.leader) = (true, None));
+    assert_eq!(line, "Southbound  cluster of unknown size, leader unknown");
+    assert!(
+        cluster.starts_with("The cluster has a quorum. Only the queried"),
+        "{cluster}"
+    );
     let election = lines(|database| database.leader = None);
     let cluster = "No leader: 3 of 3 members answering, but no changes are possible.";
     assert_eq!(

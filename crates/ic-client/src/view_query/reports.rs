@@ -85,12 +85,14 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
         // A server that has just replied is there.
         last_message: member.is_known().then_some(0).or(member.last_message),
     });
+    let lists_members = summary.servers.iter().any(|it| it.member().is_some());
     let raft = RaftReport {
         role: line.role.unwrap_or_default(),
         term: line.member().map_or(0, |member| member.term),
         leader: summary.leader.as_deref().map(host_of),
         last_index: line.log().map_or(0, |(_, last)| last),
         members: members.collect(),
+        ovsdb_has_quorum: (!lists_members).then_some(summary.served),
         ..RaftReport::default()
     };
     // Summaries have the rate in thousandths.
@@ -155,6 +157,23 @@ mod tests {
         assert_eq!(reports.others.len(), 1);
         assert_eq!(reports.failures, []);
         assert_eq!(Reports::of(&[]), Reports::default());
+    }
+
+    #[test]
+    fn follower_of_ovsdb_server_tells_its_quorum_but_not_its_size() {
+        for served in [true, false] {
+            let servers = vec![line("tcp:10.0.0.1:1", Some(Role::Follower))];
+            let summary = Summary {
+                served,
+                leader: None,
+                ..summary("S", Some(1), servers)
+            };
+            let mut observer = ic_observer::observer::Observer::new("10.0.0.1".to_owned());
+            observer.report(1, Reports::of(&[summary]).own);
+            observer.tick(1);
+            let database = &observer.view(1).databases[0];
+            assert_eq!((database.served, database.is_size_unknown), (served, true));
+        }
     }
 
     #[test]

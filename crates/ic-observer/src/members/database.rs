@@ -16,6 +16,7 @@ impl Members {
             clustered: false,
             removed: false,
             voters: 1,
+            is_size_unknown: false,
             connected: 1,
             leader: None,
             leaderless_since: None,
@@ -51,8 +52,11 @@ impl Members {
         connected = connected.max((connected + unsteady).min(all / 2 + 1));
         database.voters = all;
         database.connected = connected;
+        database.is_size_unknown = raft.ovsdb_has_quorum.is_some();
+        // An `ovsdb-server` that follows a leader does not name it.
+        let has_leader = leader.is_some() || raft.ovsdb_has_quorum == Some(true);
         // The leader of a cluster that this server has not joined may report, but it does not lead this server.
-        database.served = leader.is_some() && connected * 2 > all && own.waiting.is_none();
+        database.served = has_leader && connected * 2 > all && own.waiting.is_none();
         database.leader = leader.map(str::to_owned).filter(|_| database.served);
         if !database.served {
             let since = self.unserved_since.get(&own.name);

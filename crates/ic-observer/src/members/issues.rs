@@ -11,7 +11,6 @@ use super::commands::with_path;
 use super::differences::{clocks, versions};
 use super::phrases::{ELECTION_TIME, addresses, issue, what_is_left, with_margin};
 use super::{MAX_SILENCE, Members, RESTART_TIME, is_disk_full, membership};
-use crate::reports::member::MemberReport;
 use crate::time::Time;
 
 /// Free space in bytes below which a disk counts as almost full. Compaction needs room for a second copy of the data.
@@ -61,7 +60,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         }
         issues.extend(certificate(members, now, member));
     }
-    issues.extend(decisions(members, now));
+    issues.extend(super::decisions::issues(members, now));
     issues.extend(super::links::issues(members, now, &list));
     issues.extend(super::untrusted::issue(members, now, &list));
     issues.extend(versions(members, now));
@@ -164,7 +163,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         (
             Text::from(what),
             text!(
-                "Check on another node whether only this one is cut off. {} If ovn-ic-db is already running, check the network.",
+                "Check on another node whether only this one is cut off, and check the network. {}",
                 remedy
             ),
         )
@@ -176,9 +175,11 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
             Text::from("The node serves no zones, and does not know the state of the members.");
     } else {
         issue.effect = Text::from(WITHOUT_QUORUM);
-        issue.evidence = text!(
-            "The others may have a quorum without this node, so check with `ovn-ic-db status` on another node first. \
-             Only if most members are lost permanently, start a new cluster with `ovn-ic-db cluster recover`."
+        issue.evidence = text!("The others may have a quorum without this node.");
+        issue.remedy = text!(
+            "{} Only if `ovn-ic-db status` shows no quorum on any node, and most members are lost permanently, follow \
+             docs/user/lost-majority.md.",
+            issue.remedy
         );
     }
     issue.commands = silent
@@ -241,6 +242,14 @@ fn disk(
             text!("{} hangs", of_member("The disk")),
             "Find out what is blocking disk I/O, such as a lost storage path or a frozen file \
              system. The server resumes automatically once that is fixed.",
+        ),
+        (Some(failure), _) if failure.contains("overwritten by another program") => (
+            text!(
+                "{} was overwritten by another program",
+                of_member("A database file")
+            ),
+            "Run ovn-ic-db backup before any restart, as the data in use may exist only in memory. Then see \
+             docs/user/reference/files.md.",
         ),
         (Some(_), _) if is_disk_full(report) => (
             text!("{} is full", of_member("The disk")),
@@ -335,31 +344,4 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let since = end.minus(CERTIFICATE_WARNING).min(now);
     issue.since = Some(members.step.reversed().apply(since));
     Some(issue)
-}
-
-/// Finds members that wait for an operator's decision, as two clusters have data.
-fn decisions(members: &Members, now: Timestamp) -> Vec<Issue> {
-    let reports = members.fresh_reports(now);
-    let waiting = reports.filter_map(|report| {
-        let mut databases = report.databases.iter();
-        Some((report, databases.find_map(|it| it.decision.as_deref())?))
-    });
-    let issue = |(report, decision): (&MemberReport, &str)| {
-        let host = &report.host;
-        let what = text!("Member {:address} is waiting for a decision", host);
-        let remedy = Text::from("On that host, choose which data to keep.");
-        let (kind, severity) = (FindingKind::DecisionNeeded, Severity::Critical);
-        let mut issue = issue(kind, severity, "decision", host, what, remedy);
-        issue.effect = Text::from("The member serves no clients until you decide.");
-        issue.evidence = Text::from(decision);
-        issue.commands = vec![
-            Command::new(host, "ovn-ic-db cluster keep-this   # its own data"),
-            Command::new(
-                host,
-                "ovn-ic-db cluster join-other  # the other cluster's data",
-            ),
-        ];
-        issue
-    };
-    waiting.map(issue).collect()
 }

@@ -8,7 +8,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Database, FindingKind, Severity, Subject, Timestamp};
 
 use super::phrases::{addresses, issue, what_is_left};
-use super::{Members, RESTART_TIME};
+use super::{Members, Outsider, RESTART_TIME};
 use crate::reports::member::{MemberReport, RaftReport};
 
 impl Members {
@@ -132,17 +132,14 @@ fn outdated(
     let what = addresses(what, &outdated, "and");
     let assignment = format!("NODE_IPS={}", hosts.join(","));
     let remedy = text!(
-        "Set {:code} on each affected node. The setting takes effect at the next restart; you do not need to restart now.",
+        "Set {:code} on each affected node. The setting takes effect at the next restart; you do not need to restart now. \
+         If a node in that list is not meant to be a member, use `ovn-ic-db cluster remove` instead.",
         assignment
     );
     let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
     let mut issue = Issue::warning(kind, key, what, remedy);
     issue.effect = Text::from(
         "The cluster works, but a node that loses its disk relies on this list to find the cluster again.",
-    );
-    issue.evidence = text!(
-        "If one of these nodes is not meant to be a member, use `ovn-ic-db cluster remove` \
-         instead."
     );
     let set =
         |host: &&str| members.script_command(host, &format!("set {}", shell_argument(&assignment)));
@@ -186,8 +183,8 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
             members.advise_joining(now, host, wait, &mut issue);
             issue.evidence = super::joining::evidence(wait);
         }
-        if members.outside.contains_key(host) {
-            issue.remedy = text!("The node has the database files of another cluster, such as one that `ovn-ic-db cluster recover` has replaced. If you need its data, run `ovn-ic-db cluster keep-this` there. Otherwise stop it, move those files away, and start it again.");
+        if let Some(outsider) = members.outside.get(host) {
+            issue.remedy = outsider_remedy(outsider);
             let steps = ["set-aside", "start"].into_iter();
             issue.commands = steps.filter_map(|it| members.script_command(host, it)).collect();
         }
@@ -195,4 +192,20 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
         Some(issue)
     });
     missing.take(super::MAX_MEMBERS).collect()
+}
+
+fn outsider_remedy(outsider: &Outsider) -> Text {
+    if outsider.has_conflict {
+        text!(
+            "The node has the database files of another cluster, such as one that `ovn-ic-db cluster recover` has \
+             replaced. If you need its data, run `ovn-ic-db cluster keep-this` there. Otherwise stop it, move those \
+             files away, and start it again."
+        )
+    } else {
+        text!(
+            "The node is running, and its database files still list it as a member. If it was removed while it was \
+             down, it joins again automatically. If it has not joined after a few minutes, and you do not need its \
+             data, stop it, move those files away, and start it again."
+        )
+    }
 }

@@ -5,6 +5,7 @@ mod closed_ports;
 mod commands;
 mod damage;
 mod database;
+mod decisions;
 mod delay;
 mod differences;
 mod files;
@@ -67,8 +68,16 @@ pub struct Members {
     joining: BTreeMap<String, (Timestamp, JoinWait)>,
     /// The nodes at which a standalone server answers, and when it last did.
     standalone: BTreeMap<String, Timestamp>,
-    /// The nodes that have a member's files but are not members, and when they last reported that.
-    outside: BTreeMap<String, Timestamp>,
+    /// The nodes that have a member's files but are not members, by host.
+    outside: BTreeMap<String, Outsider>,
+}
+
+/// A node that takes itself for a member, although this server's cluster does not.
+#[derive(Debug)]
+struct Outsider {
+    reported: Timestamp,
+    /// Whether it waits for a decision between two clusters. A node that has only missed its removal does not.
+    has_conflict: bool,
 }
 
 /// What is known of a server.
@@ -104,7 +113,11 @@ impl Members {
         }
         self.standalone.remove(&report.host);
         if self.is_outside(&report) {
-            self.outside.insert(report.host.clone(), now);
+            let outsider = Outsider {
+                reported: now,
+                has_conflict: report.databases.iter().any(|it| it.decision.is_some()),
+            };
+            self.outside.insert(report.host.clone(), outsider);
         } else {
             self.outside.remove(&report.host);
         }
@@ -149,7 +162,7 @@ impl Members {
         self.standalone
             .retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
         self.outside
-            .retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
+            .retain(|_, it| now.since(it.reported) <= MAX_REPORT_AGE);
         let own = &self.own;
         self.servers.retain(|host, server| {
             host == own || members.contains(host) || (!is_clustered && server.report.is_some())
@@ -284,7 +297,9 @@ impl Members {
             Some(_) => known.iter().flatten().all(|member| member.votes),
             None => report.is_some(),
         };
-        let heard = known.iter().flatten().filter_map(|m| m.last_message);
+        let heard = names
+            .iter()
+            .filter_map(|name| self.silence(now, name, host));
         let failure = server.and_then(|server| server.failure.as_deref());
         let databases = self.own_databases();
         let impairment = databases
@@ -320,6 +335,14 @@ impl Members {
             note: note.to_owned(),
             program: report.map(|r| r.program.clone()).unwrap_or_default(),
         }
+    }
+
+    /// Returns the milliseconds since a member's last message. `None` if only another follower knows that: followers
+    /// send each other nothing, so their silence is no sign of a fault.
+    fn silence(&self, now: Timestamp, name: &str, host: &str) -> Option<u64> {
+        let age = self.seen_by_leader(now, name, host)?.last_message?;
+        let is_leader = self.role(now, name, host) == Some(Role::Leader);
+        (is_leader || !self.is_peer_follower(now, name, host)).then_some(age)
     }
 
     /// Returns a member as the leader sees it, or as this server does if there is no leader.

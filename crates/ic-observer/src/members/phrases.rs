@@ -32,9 +32,12 @@ pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
     wording::list(text, hosts, conjunction)
 }
 
-/// Describes how many members are still connected, and what that means for the quorum. Empty for a standalone server.
+/// Describes how many members are still connected, and what that means for the quorum. Empty for a standalone server,
+/// and if the number of members is unknown.
 pub(super) fn what_is_left(databases: &[Database]) -> Text {
-    let clustered = databases.iter().filter(|database| database.clustered);
+    let clustered = databases
+        .iter()
+        .filter(|it| it.clustered && !it.is_size_unknown);
     let Some(database) = clustered.min_by_key(|database| database.connected) else {
         return Text::new();
     };

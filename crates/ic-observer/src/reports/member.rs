@@ -15,6 +15,9 @@ use crate::remembered::KnownTransactions;
 /// The suffix of a Raft port's entry in [`MemberReport::unreachable`].
 pub const NOT_CONNECTED: &str = "(not connected)";
 
+/// How [`DatabaseReport::decision`] describes the contents of an empty database. Version 0.5.0 lists its rows instead.
+pub const NO_OWN_DATA: &str = "no data but what the server creates itself";
+
 /// The client that has made a commit, if it is a client of this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
@@ -238,6 +241,9 @@ pub struct RaftReport {
     pub hand_over_failure: Option<String>,
     /// The nodes that `cluster add` has allowed to join, and that are not members.
     pub not_joined: Vec<String>,
+    /// Set if `members` has only the `ovsdb-server`s that a command has queried: whether one is connected to a quorum.
+    #[serde(skip)]
+    pub ovsdb_has_quorum: Option<bool>,
 }
 
 /// A member as another one sees it.

@@ -4,6 +4,7 @@
 mod client_script;
 mod fingerprints;
 mod joining;
+mod member_advice;
 mod operator;
 mod outages;
 mod scene;

@@ -196,6 +196,7 @@ pub fn databases(leader: u8, changes: [f64; 2]) -> Vec<Database> {
             connected: 3,
             leader: Some(format!("192.168.65.{leader}")),
             leaderless_since: None,
+            is_size_unknown: false,
             changes,
             schema_version: schema_version.to_owned(),
         })

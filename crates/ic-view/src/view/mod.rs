@@ -187,6 +187,9 @@ pub struct Database {
     pub removed: bool,
     /// Members with a vote.
     pub voters: u32,
+    /// Whether `voters` counts only the servers that a command has queried, as `ovsdb-server` does not list its members.
+    #[serde(skip)]
+    pub is_size_unknown: bool,
     /// Voters that count for the quorum. See [`Impairment`].
     pub connected: u32,
     /// The address of the leader; none if there is none or it is standalone.
@@ -238,12 +241,18 @@ pub struct Member {
 impl Database {
     /// Returns whether enough members for a quorum answer, but cannot commit anything because they have no leader.
     pub fn lacks_only_leader(&self) -> bool {
-        self.clustered && self.leader.is_none() && self.connected > self.voters / 2
+        let is_leader_unknown = self.is_size_unknown && self.served;
+        self.clustered
+            && self.leader.is_none()
+            && !is_leader_unknown
+            && self.connected > self.voters / 2
     }
 
     /// Returns whether members are missing, and the quorum ends with the next one.
     pub fn has_no_margin(&self) -> bool {
-        self.connected < self.voters && self.connected == self.voters / 2 + 1
+        !self.is_size_unknown
+            && self.connected < self.voters
+            && self.connected == self.voters / 2 + 1
     }
 }
 

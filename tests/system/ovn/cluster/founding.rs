@@ -215,6 +215,12 @@ fn keep_this_includes_concurrent_writes() -> Result<()> {
             }
         }
         cluster.start(OLD)?;
+        cluster.wait_shown(OLD, "doctor", "OVN_IC_Southbound is empty")?;
+        insert(cluster, OLD, Side::Southbound, "late")?;
+        wait_for("advice that calls no database empty", || {
+            let said = cluster.wait_shown(OLD, "doctor", "Start the missing nodes first")?;
+            Ok((!said.contains("empty")).then_some(()))
+        })?;
         let divided = "both lack the majority";
         let (join, _) = command(cluster, Side::Southbound, divided, "join-other")?;
         run_command(&join)?;

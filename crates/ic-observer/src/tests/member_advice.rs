@@ -1,0 +1,145 @@
+//! What is said about members whose two databases differ, or that disagree about their cluster.
+
+use ic_view::finding::MAX_SENTENCES;
+use ic_view::view::{FindingKind, Role};
+
+use crate::members::{Members, issues::issues};
+use crate::reports::member::{DatabaseReport, MemberReport, NO_OWN_DATA, RaftMember, RaftReport};
+
+/// Returns the report of one of the nodes `a`, `b` and `c`. The leader of both databases is `a`.
+fn report(host: &str, voters: &[&str]) -> MemberReport {
+    let members = voters.iter().map(|voter| RaftMember {
+        host: (*voter).to_owned(),
+        votes: true,
+        last_message: Some(100),
+        ..RaftMember::default()
+    });
+    let raft = RaftReport {
+        role: if host == "a" {
+            Role::Leader
+        } else {
+            Role::Follower
+        },
+        leader: Some("a".to_owned()),
+        members: members.collect(),
+        ..RaftReport::default()
+    };
+    let databases = ["OVN_IC_Northbound", "OVN_IC_Southbound"].map(|name| DatabaseReport {
+        name: name.to_owned(),
+        raft: Some(raft.clone()),
+        ..DatabaseReport::default()
+    });
+    MemberReport {
+        host: host.to_owned(),
+        databases: databases.into(),
+        nodes: ["a", "b", "c"].map(str::to_owned).into(),
+        ..MemberReport::default()
+    }
+}
+
+fn members_at_a(reports: Vec<MemberReport>) -> Members {
+    let mut members = Members::new("a".to_owned());
+    for report in reports {
+        members.report(1, report);
+    }
+    members.tick(1);
+    members
+}
+
+fn remedy(reports: Vec<MemberReport>, kind: FindingKind) -> String {
+    let mut issues = issues(&members_at_a(reports), 1).into_iter();
+    let remedy = issues.find(|it| it.kind == kind).expect("an issue").remedy;
+    assert!(remedy.sentences() <= MAX_SENTENCES, "too long: {remedy}");
+    remedy.to_string()
+}
+
+#[test]
+fn silence_counts_only_towards_a_leader() {
+    for age in [100, 15_000] {
+        let mut own = report("a", &["a", "b", "c"]);
+        let northbound = own.databases[0].raft.as_mut().expect("a cluster");
+        northbound.members[2].last_message = Some(age);
+        let southbound = own.databases[1].raft.as_mut().expect("a cluster");
+        (southbound.role, southbound.leader) = (Role::Follower, Some("b".to_owned()));
+        southbound.members[1].last_message = Some(900);
+        southbound.members[2].last_message = Some(20_000);
+        let list = members_at_a(vec![own]).members(1);
+        assert_eq!(
+            [list[1].last_message, list[2].last_message],
+            [Some(900), Some(age)]
+        );
+    }
+}
+
+#[test]
+fn keep_this_is_offered_only_to_a_node_that_knows_of_two_clusters() {
+    for decision in [None, Some("DECISION NEEDED")] {
+        let mut outside = report("c", &["a", "b", "c"]);
+        outside.databases[0].decision = decision.map(str::to_owned);
+        let remedy = remedy(
+            vec![report("a", &["a", "b"]), outside],
+            FindingKind::MemberMissing,
+        );
+        assert_eq!(remedy.contains("keep-this"), decision.is_some(), "{remedy}");
+        assert_eq!(
+            remedy.contains("automatically"),
+            decision.is_none(),
+            "{remedy}"
+        );
+    }
+}
+
+#[test]
+fn remedy_of_a_decision_has_its_way_out() {
+    let data = "both lack the majority";
+    let empty = &*format!("{NO_OWN_DATA}, {data}");
+    for (decisions, expected) in [
+        (
+            &[empty, empty][..],
+            "The cluster of a is empty. Start the missing nodes first",
+        ),
+        (
+            &[data, empty],
+            "On a, OVN_IC_Northbound has data, and OVN_IC_Southbound is empty.",
+        ),
+        (&[empty], "On a, OVN_IC_Northbound is empty."),
+        (&[data, data], "Start the missing nodes first"),
+        (&["set LEADER_IP"], "The other nodes form several clusters"),
+        (
+            &["`cluster recover` has replaced"],
+            "ovn-ic-db cluster recover has replaced",
+        ),
+        (
+            &["Without NODE_IPS and LOCAL_IP"],
+            "This member has data, and the cluster with the majority may be empty",
+        ),
+    ] {
+        let mut own = report("a", &["a"]);
+        for (database, decision) in own.databases.iter_mut().zip(decisions) {
+            database.decision = Some((*decision).to_owned());
+        }
+        let remedy = remedy(vec![own], FindingKind::DecisionNeeded);
+        assert!(remedy.starts_with(expected), "{remedy}");
+        assert_eq!(
+            remedy.contains("LOCAL_IP"),
+            decisions[0].contains("LOCAL_IP")
+        );
+    }
+}
+
+#[test]
+fn outdated_list_of_nodes_offers_the_removal_of_a_member() {
+    let remedy = remedy(
+        vec![report("a", &["a", "b", "c", "d"])],
+        FindingKind::NodeListOutdated,
+    );
+    assert!(remedy.contains("cluster remove"), "{remedy}");
+}
+
+#[test]
+fn overwritten_file_calls_for_a_backup() {
+    let mut own = report("a", &["a"]);
+    own.disk_failure = Some("a.db: overwritten by another program, and left alone".to_owned());
+    let remedy = remedy(vec![own], FindingKind::DiskFull);
+    assert!(remedy.starts_with("Run ovn-ic-db backup"), "{remedy}");
+}
