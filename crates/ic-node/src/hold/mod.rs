@@ -14,7 +14,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ic_files::empty_mark;
-use ic_observer::hold::{HoldEnd, HoldReport};
+use ic_observer::hold::{FILL_TIME, HoldEnd, HoldReport};
 use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
 use ic_protocol::external_ids::mutation;
@@ -163,9 +163,12 @@ impl Hold {
     /// Starts removing the mark if this server is the leader, and the observer has ended the hold or it is disabled.
     pub(crate) fn end_if_due(self: &Arc<Self>, end: Option<HoldEnd>) {
         let why = match end {
-            _ if !self.is_enabled => "OVN_IC_DB_PROTECT_ZONES is false",
-            Some(HoldEnd::Filled) => "a client has added transit switches",
-            Some(HoldEnd::NothingMissing) => "the zones' transit switches exist",
+            _ if !self.is_enabled => "OVN_IC_DB_PROTECT_ZONES is false".to_owned(),
+            Some(HoldEnd::NothingAdded) => format!(
+                "no transit switch is known to be missing, and none was added for {} s",
+                FILL_TIME.as_secs()
+            ),
+            Some(HoldEnd::NothingMissing) => "no transit switch is known to be missing".to_owned(),
             None => return,
         };
         let name = NORTHBOUND.database();
@@ -178,7 +181,7 @@ impl Hold {
         }
     }
 
-    async fn remove_mark(self: Arc<Self>, database: Arc<Database>, why: &str) {
+    async fn remove_mark(self: Arc<Self>, database: Arc<Database>, why: String) {
         let text = format!("zones of an earlier database are served from now on: {why}");
         let removal = [(empty_mark::KEY.to_owned(), None)].into();
         let params = json!([NORTHBOUND.database(), mutation(empty_mark::TABLE, &removal),

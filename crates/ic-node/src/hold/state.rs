@@ -96,6 +96,7 @@ impl HoldState {
         HoldReport {
             held: self.held.values().cloned().collect(),
             last_addition: self.last_addition,
+            is_of_backup: empty_mark::is_of_backup(version),
         }
     }
 

@@ -8,6 +8,7 @@ pub mod decision;
 pub mod issue;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use ic_rows::contents::Contents;
 use ic_rows::row::{Row, RowChange};
@@ -15,24 +16,30 @@ use ic_view::view::Timestamp;
 
 use crate::reports::clients::HeldHost;
 
+/// The database counts as filled this long after a switch was last added.
+pub const FILL_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of held hosts that are known. Further ones are held too, but not named.
 pub const MAX_HELD_HOSTS: usize = 4_096;
 /// Maximum number of missing switches that are remembered. Further ones count only while rows still refer to them.
 const MAX_SWITCHES: usize = 1_024;
 
-/// What a server knows of a northbound database that was created empty.
+/// What a server knows of a northbound database that was created empty or from older data.
 #[derive(Debug, Clone, Default)]
 pub struct HoldReport {
     /// The hosts whose sessions it has closed.
     pub held: Vec<HeldHost>,
-    /// When a client last added a transit switch. `None` if no switch was created by a client.
+    /// When a client or a backup last added a transit switch. `None` if neither has created one.
     pub last_addition: Option<Timestamp>,
+    /// Whether the database was created from a backup or by a recovery.
+    pub is_of_backup: bool,
 }
 
 /// Why zones need not be held back any longer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HoldEnd {
-    Filled,
+    /// No switch is known to be missing, and none was added for [`FILL_TIME`].
+    NothingAdded,
+    /// The held zones have had the time to write their rows, and these show no missing switch.
     NothingMissing,
 }
 
@@ -48,6 +55,10 @@ pub(crate) struct HoldWatch {
     pub(crate) missing: BTreeSet<String>,
     /// Since when hosts have been held and all sessions have been visible.
     pub(crate) watched_since: Option<Timestamp>,
+    /// Since when a held host has kept trying to connect.
+    pub(crate) held_since: Option<Timestamp>,
+    /// Since when all registered zones have been connected, and none has been held.
+    pub(crate) all_served_since: Option<Timestamp>,
     /// Since when nothing has been missing.
     pub(crate) complete_since: Option<Timestamp>,
     /// Since when this server has had the southbound rows, which show the missing switches.

@@ -5,17 +5,15 @@ use std::time::Duration;
 
 use ic_view::finding::Issue;
 use ic_view::text::text;
-use ic_view::view::{FindingKind, Subject, Timestamp};
+use ic_view::view::{Connection, FindingKind, Subject, Timestamp};
 
 use super::Observer;
 use crate::hold::decision::{HoldEvidence, HostEvidence, RECONNECT_TIME};
-use crate::hold::{HoldEnd, HoldReport, HoldWatch, issue};
+use crate::hold::{FILL_TIME, HoldEnd, HoldReport, HoldWatch, issue};
 use crate::reports::clients::{HeldHost, Side};
 use crate::reports::member::Sighting;
+use crate::sessions::presence::Northbound;
 use crate::time::Time;
-
-/// The database counts as filled this long after a client last added a switch.
-const FILL_TIME: Duration = Duration::from_secs(60);
 
 /// How long nothing must be missing before the hold ends. A zone that has just connected needs this time to write its
 /// rows.
@@ -36,13 +34,18 @@ impl Observer {
         let has_lasted = |start: Option<Timestamp>, time| {
             start.is_some_and(|start| self.hold.last_tick.since(start) >= time)
         };
-        let last_addition: Option<Timestamp> = self.hold.own.as_ref()?.last_addition;
+        let report: &HoldReport = self.hold.own.as_ref()?;
         if self.lacks_switch() {
             return None;
         }
         let has_looked = has_lasted(self.hold.southbound_since, SETTLE_TIME);
-        if has_looked && has_lasted(last_addition, FILL_TIME) {
-            return Some(HoldEnd::Filled);
+        // A backup has switches from the start, so time alone proves nothing: the zones that know newer ones may not
+        // have reached this database yet.
+        let has_met_zones = !report.is_of_backup
+            || has_lasted(self.hold.held_since, FILL_TIME)
+            || has_lasted(self.hold.all_served_since, FILL_TIME);
+        if has_looked && has_met_zones && has_lasted(report.last_addition, FILL_TIME) {
+            return Some(HoldEnd::NothingAdded);
         }
         has_lasted(self.hold.complete_since, SETTLE_TIME).then_some(HoldEnd::NothingMissing)
     }
@@ -84,11 +87,14 @@ impl Observer {
             let present = self.contents.missing_switches().map(|it| it.0.to_owned());
             self.hold.add_missing(present);
         }
+        let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
+        let serves_all = is_visible && self.are_all_zones_connected();
+        self.hold.all_served_since = serves_all.then(|| self.hold.all_served_since.unwrap_or(now));
         if self.hold.hosts.is_empty() {
+            self.hold.held_since = None;
             (self.hold.watched_since, self.hold.complete_since) = (None, None);
             return None;
         }
-        let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
         self.hold.watched_since = is_visible.then(|| self.hold.watched_since.unwrap_or(now));
         let evidence = self.hold_evidence(now, sightings);
         let is_complete = is_visible && !self.lacks_switch() && evidence.is_complete();
@@ -98,8 +104,24 @@ impl Observer {
         let hosts = hosts
             .filter(|((it, _), known)| now.since(it.last) <= MAX_PAUSE || known.southbound > 0);
         let hosts: Vec<_> = hosts.map(|((it, _), _)| it.host.clone()).collect();
+        self.hold.held_since = (!hosts.is_empty()).then(|| self.hold.held_since.unwrap_or(now));
+        self.hold.all_served_since.take_if(|_| !hosts.is_empty());
         let issue = || issue::held(&hosts, &self.missing_switches(), &self.contents);
         (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue()))
+    }
+
+    /// Returns whether zones are registered, and each is connected to both databases. Only a northbound session shows
+    /// that a zone has no newer data.
+    fn are_all_zones_connected(&self) -> bool {
+        let is_connected = |zone: &str| {
+            self.presence.get(zone).is_some_and(|it| {
+                matches!(it.connection, Connection::Connected { .. })
+                    && it.northbound == Northbound::NotMissed
+            })
+        };
+        self.zones.iter().next().is_some()
+            && self.shortages.is_empty()
+            && self.zones.iter().all(|it| is_connected(&it.name))
     }
 
     /// Warns in the remedy of the stale data issue. The zones of a lost cluster can disconnect from a new one before

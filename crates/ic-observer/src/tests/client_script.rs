@@ -111,7 +111,8 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 .observer
                 .client_changes(now, vec![change]);
         }
-        [name, "is", "held"] => {
+        [name, "is", "held", end @ ..] => {
+            let is_of_backup = end == ["by", "a", "backup"];
             client(scene, name).northbound = None;
             let held = scene.clients.values().filter(|it| it.northbound.is_none());
             let mut held: Vec<_> = held
@@ -126,15 +127,24 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             for server in &mut scene.servers {
                 server.observer.set_hold_report(Some(HoldReport {
                     held: std::mem::take(&mut held),
-                    last_addition: None,
+                    last_addition: is_of_backup.then_some(DAY),
+                    is_of_backup,
                 }));
             }
         }
-        ["a", "client", "has", "filled", "the", "database"] => {
+        [
+            "a",
+            source @ ("client" | "backup"),
+            "has",
+            "filled",
+            "the",
+            "database",
+        ] => {
             for server in &mut scene.servers {
                 let hold_report = HoldReport {
                     held: Vec::new(),
                     last_addition: Some(now),
+                    is_of_backup: *source == "backup",
                 };
                 server.observer.set_hold_report(Some(hold_report));
             }

@@ -149,7 +149,7 @@ fn hold_ends_when_the_switches_of_the_zones_exist() -> Result<()> {
     node.start()?;
     let _zone = connect(&node)?;
     wait_until_served(&mut node, "1000")?;
-    node.wait_for_log("nb", "the zones' transit switches exist")
+    node.wait_for_log("nb", "no transit switch is known to be missing")
         .map(drop)
 }
 
@@ -219,10 +219,15 @@ fn recovered_database_holds_only_zones_with_newer_data() -> Result<()> {
         node.container_cli().expect(&line, 0, "OVN 26.03")?;
         node.start()?;
         node.cli().wait("health", 0, "healthy")?;
+        // Minutes pass before the zone with newer data arrives. Each `status` lets the observer see that.
+        for _ in 0..4 {
+            node.control("sb", &["ovn-ic-db/skip-time", "70000"])?;
+            node.cli().run("status")?;
+        }
         ensure!(resume(&node, FOREIGN)?.is_none());
         ensure!(resume(&node, &current)?.is_some());
         ensure!(!address.is_empty() || resume(&node, &earlier)?.is_some());
-        wait_until_served(&mut node, "70000")?;
+        wait_until_served(&mut node, "20000")?;
     }
     Ok(())
 }
