@@ -15,9 +15,9 @@ use ovsdb_raft::entry::Payload;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 use ovsdb_raft::file::{FileMembership, LogStart, NewClusterSpec, NewLogFile, Position, Replayed};
 
-/// Number of log indexes between the end of the old log and the start of the new one. Clients remember the highest
-/// index that they have seen, and disconnect from a server below it as outdated. The lost servers may have had more
-/// entries than the surviving one.
+/// Minimum number of log indexes between the end of the old log and the start of the new one. Clients remember the
+/// highest index that they have seen, and disconnect from a server below it as outdated. The lost servers may have had
+/// more entries than the surviving one.
 const INDEX_GAP: u64 = 1_000_000;
 
 const HOLD_WARNING: &str = "\n  Zones that have seen newer data are held back: do not restart their ovn-ic, and see `ovn-ic-db doctor`.\
@@ -55,7 +55,7 @@ impl RecoveryPlan {
             Some(member) => (
                 Position {
                     term: member.term,
-                    index: member.entries.last().index.saturating_add(INDEX_GAP),
+                    index: start_index(member.entries.last().index, date),
                 },
                 member.election_timer(),
                 Some(member.header.identity.local_address.as_str()),
@@ -123,6 +123,13 @@ impl RecoveryPlan {
     }
 }
 
+/// Returns the index after which the new log starts. The gap alone is not enough: clients may have seen a cluster that
+/// was recovered from another member's file, and only the clock orders the two recoveries.
+fn start_index(last_index: u64, date: u64) -> u64 {
+    let after_gap = last_index.saturating_add(INDEX_GAP);
+    after_gap.max(Position::by_clock(date).index)
+}
+
 /// Returns the transaction IDs of a member's snapshot and entries.
 fn transactions(member: &Replayed) -> impl Iterator<Item = Uuid> {
     let snapshot = match &member.header.origin {
@@ -176,4 +183,23 @@ fn describe_member(member: &Replayed, rows: usize, last_transaction: &Transactio
         let _ = write!(text, "\n    {server} at {address}");
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DATE: u64 = 1_800_000_000_000;
+
+    #[test]
+    fn second_recovery_starts_after_the_writes_of_the_first() {
+        let seen_by_zones = start_index(50, DATE) + 100_000;
+        assert!(start_index(40, DATE + 60_000) > seen_by_zones);
+    }
+
+    #[test]
+    fn clock_that_is_behind_does_not_lower_the_index() {
+        let last = start_index(50, DATE);
+        assert_eq!(start_index(last, DATE - 60_000), last + INDEX_GAP);
+    }
 }
