@@ -112,11 +112,9 @@ impl ClusterMember {
         features
             .features
             .extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
-        if settings.cluster.is_some() {
-            // The real list needs the database. Without any list, a removed node would mistake this member for a
-            // version before 0.4.0.
-            features = features.with_fact(LISTED_FACT, "");
-        }
+        // The real list needs the database. Without any list, a removed node would mistake this member for a version
+        // before 0.4.0.
+        let features = features.with_fact(LISTED_FACT, "");
         ClusterMember {
             features: agreement::announce(features, &settings.transit_switches),
             rejoins_with_tls: settings

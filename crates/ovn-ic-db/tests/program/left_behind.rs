@@ -88,3 +88,25 @@ fn removed_node_stays_out_until_it_is_added() -> Result<()> {
     cluster.wait(2, "cluster members", 0, "Quorum: 3 of 3")?;
     Ok(())
 }
+
+#[test]
+fn removed_node_stays_out_of_a_single_member_without_node_ips() -> Result<()> {
+    let mut cluster = start_three(None)?;
+    for node in [2, 1] {
+        cluster.wait(0, &format!("cluster remove --force @{node}"), 0, "")?;
+        cluster.node_mut(node).stop()?;
+    }
+    cluster.node_mut(0).stop()?;
+    cluster.launch_with(0, "OVN_IC_DB_LISTEN=@0")?;
+    cluster.wait(0, "health", 0, "healthy")?;
+    cluster.node_mut(1).launch()?;
+    cluster.wait(1, "health", 1, "no member lists it")?;
+    cluster.wait(0, "cluster members", 0, "Quorum: 1 of 1")?;
+
+    cluster.wait(0, "cluster add @1", 0, "")?;
+    cluster.wait_for_members(&[0, 1])?;
+    // Without its files, a removed node is a new one.
+    cluster.node_mut(2).lose_disk()?;
+    cluster.node_mut(2).launch()?;
+    cluster.wait_for_members(&[0, 1, 2])
+}

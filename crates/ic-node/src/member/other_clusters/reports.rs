@@ -66,7 +66,7 @@ impl ConflictContext {
         // Announce the hosts as spelled in the Raft addresses, which all members know whatever their settings.
         let connected = connected.iter().filter_map(|it| Host::of_address(it));
         let report = NodeReport {
-            listed: self.listed_nodes(own, added),
+            listed: Some(self.listed_nodes(own, added)),
             // Only a member that has caught up knows the current members.
             members: (leadership.connected && !reported.suspended).then(|| {
                 let members = node.members();
@@ -97,16 +97,16 @@ impl ConflictContext {
         }
     }
 
-    /// Returns the nodes that may join with a former member's file, or `None` without `NODE_IPS`. Includes both host
-    /// names and their addresses, because such a node may identify itself by either.
-    fn listed_nodes(&self, own: &ClusterSummary, added: &AddedNodes) -> Option<BTreeSet<Host>> {
+    /// Returns the nodes that may join with a former member's file. Includes both host names and their addresses,
+    /// because such a node may identify itself by either.
+    fn listed_nodes(&self, own: &ClusterSummary, added: &AddedNodes) -> BTreeSet<Host> {
         let mut nodes: BTreeSet<Host> = own.members.clone();
-        nodes.extend(self.cluster.as_ref()?.nodes.all.iter().cloned());
+        nodes.extend(self.cluster.iter().flat_map(|it| &it.nodes.all).cloned());
         let addresses = nodes
             .iter()
             .flat_map(names::addresses)
             .chain(added.addresses());
-        Some(addresses.map(Host::from).chain(nodes.clone()).collect())
+        addresses.map(Host::from).chain(nodes.clone()).collect()
     }
 
     /// Executes the part of `action` that does not stop the member, and reports the conflict if it has changed.
