@@ -8,7 +8,7 @@
 //! that cluster lose their disks meanwhile, this node may have to create a new one.
 //!
 //! Members keep reporting their state ([`NodeReport::member`]). [`conflict`] decides what a member does when the nodes
-//! belong to two clusters.
+//! belong to two clusters, and [`replacement`] what it does when a recovery has replaced its own.
 
 mod claim;
 mod cluster_choice;
@@ -22,6 +22,7 @@ mod obstacles;
 mod peer;
 mod peer_links;
 mod referrals;
+pub mod replacement;
 mod state_machine;
 #[cfg(test)]
 mod tests;

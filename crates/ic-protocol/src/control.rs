@@ -5,8 +5,11 @@
 pub const JOIN_OTHER: &str = "cluster/join-other";
 
 /// The control command that brings back a replaced cluster whose successor is gone. It replies with a text for the
-/// administrator. If there is another cluster to decide about, it changes nothing, and the reply is empty.
+/// administrator. If there is another cluster to decide about, it changes nothing, and replies [`NOTHING_TO_UNDO`].
 pub const UNDO_RECOVERY: &str = "cluster/undo-recovery";
+
+/// The reply of an [`UNDO_RECOVERY`] that does not apply. The commands of earlier releases require it to be empty.
+pub const NOTHING_TO_UNDO: &str = "";
 
 /// The control command that replies with the path of the local file and the client addresses of the other cluster,
 /// in a line each. With TLS, lines with the paths of the key, the certificate and the CA certificate follow.

@@ -1,4 +1,4 @@
-//! Runs the scripts in `testdata`.
+//! Runs the scripts in `testdata/bootstrap`.
 //!
 //! `node VARIABLES...` starts a node: `NODE_IPS=A,B LOCAL_IP=A LEADER_IP=B`, and the state of its file:
 //! `file=standalone`, `joining`, `left` or `damaged`, and `data=northbound`, `zones` or `both`.
@@ -32,19 +32,22 @@ use crate::{
 fn decisions_match_scripts() {
     let start = Instant::now();
     let mut node: Option<Bootstrap> = None;
-    ovsdb_testkit::check_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"), |line| {
-        let words = line.0.split_whitespace().skip(1);
-        if line.word(0) == "node" {
-            let started = node.insert(start_node(words, start));
-            return output(Some(started.decision()), Some(&started.report()));
-        }
-        let now = start + Duration::from_secs_f64(line.word(0).parse().expect(line.0));
-        let update = node
-            .as_mut()
-            .expect("a node first")
-            .handle(event(words), now);
-        output(update.decision.as_ref(), update.report.as_ref())
-    });
+    ovsdb_testkit::check_directory(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/bootstrap"),
+        |line| {
+            let words = line.0.split_whitespace().skip(1);
+            if line.word(0) == "node" {
+                let started = node.insert(start_node(words, start));
+                return output(Some(started.decision()), Some(&started.report()));
+            }
+            let now = start + Duration::from_secs_f64(line.word(0).parse().expect(line.0));
+            let update = node
+                .as_mut()
+                .expect("a node first")
+                .handle(event(words), now);
+            output(update.decision.as_ref(), update.report.as_ref())
+        },
+    );
 }
 
 fn output(decision: Option<&Decision>, report: Option<&NodeReport>) -> Vec<String> {

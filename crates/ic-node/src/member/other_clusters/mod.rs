@@ -31,7 +31,7 @@ use ic_protocol::membership_query::Membership;
 use ic_settings::ClusterSettings;
 use ic_settings::switches::DesiredSwitches;
 
-use self::replacement::Replacement;
+use self::replacement::ReplacementDriver;
 use self::reports::ReportedState;
 use crate::member::give_way::BackupReason;
 use crate::member::member_list::MemberList;
@@ -99,7 +99,7 @@ impl ConflictContext {
         // entries that were never committed.
         let mut file_data: Option<FileData> = None;
         let mut conflicts: Option<ConflictDetector> = None;
-        let mut replacement = Replacement::load(self, member).await;
+        let mut replacement = ReplacementDriver::load(self, member).await;
         replacement.apply(&mut reported);
         let mut queries = JoinSet::new();
         let mut next_query = Instant::now();
@@ -155,7 +155,8 @@ impl ConflictContext {
             let Some(conflicts) = self.conflicts(&mut conflicts, node) else {
                 continue;
             };
-            replacement.update(conflicts, &own).await;
+            let was_replaced = replacement.is_replaced();
+            replacement.update(node, conflicts, &own).await;
             match choice {
                 Some((Choice::JoinOther, reply)) => {
                     match replacement.check_join(conflicts, &own).await {
@@ -168,7 +169,7 @@ impl ConflictContext {
                 }
                 None => {}
             }
-            if replacement.take_undone() {
+            if was_replaced && !replacement.is_replaced() {
                 // Their replies may be from before the successor was stopped.
                 queries = JoinSet::new();
             }
@@ -187,10 +188,9 @@ impl ConflictContext {
             }
             let action = conflicts.decide(&own, now);
             // The conflict is reported only after the file has been read, and clients must not be served meanwhile.
-            replacement.set_action(action, conflicts);
-            replacement.apply(&mut reported);
-            replacement.store(id).await;
-            replacement.yield_to_majority(action).await;
+            replacement
+                .follow_decision(node, action, conflicts, &own, &mut reported)
+                .await;
             if let ConflictAction::Discard(_)
             | ConflictAction::AskAdministrator(_)
             | ConflictAction::Replaced(_)

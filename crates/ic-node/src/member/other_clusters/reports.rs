@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ic_bootstrap::conflict::{
     ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
 };
+use ic_bootstrap::replacement::RECOVERY_FACT;
 use ic_bootstrap::{ClusterData, NodeReport};
 use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
@@ -15,7 +16,6 @@ use ovsdb_server::clustered::ClusteredDatabase;
 use tokio::sync::mpsc;
 
 use super::ConflictContext;
-use super::replacement::RECOVERY_FACT;
 use crate::member::pending_decisions::{Choice, CommandReply, PendingDecision};
 
 /// Subject of the issue that `status` reports.

@@ -10,7 +10,7 @@ use ic_client::view_query::record;
 use ic_client::{ServerAddresses, call_once, exit, local_socket};
 use ic_files::backup::before_conversion;
 use ic_files::inspection::inspect;
-use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS, UNDO_RECOVERY};
+use ic_protocol::control::{JOIN_OTHER, NOTHING_TO_UNDO, OTHER_SERVERS, UNDO_RECOVERY};
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::{Environment, KeyFlags};
@@ -96,7 +96,7 @@ async fn decide_all(
                 limit
             };
             match run_control_command(directory, database, UNDO_RECOVERY, time).await {
-                Ok(report) if !report.trim().is_empty() => {
+                Ok(report) if report.trim() != NOTHING_TO_UNDO => {
                     program::print(&format!("{name}: {report}"));
                     has_undone = true;
                     continue;
