@@ -5,45 +5,33 @@
 mod queries;
 mod replacement;
 mod reports;
+mod watch;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use ic_bootstrap::conflict::{ClusterSummary, ConflictAction, ConflictDetector};
+use ic_bootstrap::conflict::ConflictDetector;
 use ic_bootstrap::{ClusterData, connected_nodes, member_nodes};
 use ic_schemas::IcDatabase;
 use ovsdb_net::address::{Address, Host};
-use ovsdb_net::names;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_util::blocking::{block_if_many_rows, spawn_blocking_work};
-use ovsdb_util::ticks;
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
+use ovsdb_util::blocking::spawn_blocking_work;
 
 pub use self::queries::{MembershipReply, NoReply, Survey};
 use ic_files::inspection::inspect_on;
-use ic_protocol::added_nodes::AddedNodes;
-use ic_protocol::membership_query::Membership;
 use ic_settings::ClusterSettings;
 use ic_settings::switches::DesiredSwitches;
 
-use self::replacement::ReplacementDriver;
-use self::reports::ReportedState;
+use self::watch::ConflictWatch;
 use crate::member::give_way::BackupReason;
-use crate::member::member_list::MemberList;
 use crate::member::own_contents::{cluster_data, describe};
-use crate::member::pending_decisions::{Choice, CommandReply, Decisions};
+use crate::member::pending_decisions::{CommandReply, Decisions};
 use crate::schemas::Schemas;
 use crate::tls_rows::TlsRows;
-
-/// Interval between two checks for other clusters.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Interval between two queries to nodes that have not announced their cluster.
-const QUERY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Configuration of the conflict check for one member.
 pub struct ConflictContext {
@@ -87,148 +75,7 @@ impl ConflictContext {
         &self,
         member: &Arc<ClusteredDatabase>,
     ) -> (BackupReason, Option<CommandReply>) {
-        let mut ticks = ticks::every(CHECK_INTERVAL);
-        let mut reported = ReportedState {
-            // `ClusterMember` has started the node with these addresses avoided.
-            avoided: self.replies.iter().map(|(node, _)| node.clone()).collect(),
-            ..ReportedState::default()
-        };
-        let mut member_list = MemberList::default();
-        let mut last_committed: Option<(u64, ClusterData)> = None;
-        // Includes entries that are not known to be committed. It stays valid during a conflict, as a log only loses
-        // entries that were never committed.
-        let mut file_data: Option<FileData> = None;
-        let mut conflicts: Option<ConflictDetector> = None;
-        let mut replacement = ReplacementDriver::load(self, member).await;
-        replacement.apply(&mut reported);
-        let mut queries = JoinSet::new();
-        let mut next_query = Instant::now();
-        let (choices, mut chosen) = mpsc::channel(1);
-        loop {
-            let choice = tokio::select! {
-                _ = ticks.tick() => None,
-                choice = chosen.recv() => choice,
-            };
-            let (Some(node), Some(database)) = (member.node(), member.database()) else {
-                continue;
-            };
-            let Some(id) = node.cluster_id() else {
-                continue;
-            };
-            if node.was_removed_offline() {
-                if self.cluster.is_some() {
-                    return (BackupReason::Left, None);
-                }
-                // Without cluster settings, this node is not meant to join the cluster again.
-                member.withdraw();
-            }
-            let version = &database.committed().version;
-            let sequence = version.sequence();
-            let data = match last_committed {
-                Some((of, data)) if of == sequence => data,
-                _ => block_if_many_rows(version.row_count(), || {
-                    cluster_data(version, &self.switches)
-                }),
-            };
-            last_committed = Some((sequence, data));
-            let members = node.members();
-            let connected = node.connected_members().unwrap_or_default();
-            let own = ClusterSummary {
-                id,
-                members: self.nodes_at(members.values()),
-                connected: self.nodes_at(&connected),
-                data: match &file_data {
-                    Some(file_data) if file_data.data == ClusterData::Other => ClusterData::Other,
-                    _ => data,
-                },
-            };
-            let now = Instant::now();
-            let added: AddedNodes = AddedNodes::of(version);
-            self.announce_cluster(node, member, &own, &connected, &added, &mut reported);
-            if let Some(cluster) = &self.cluster {
-                // A member that an operator has added is not a stale one.
-                let is_added = |it: &&Host| added.addresses().any(|ip| names::has_address(it, ip));
-                let added = own.members.iter().filter(is_added);
-                let nodes: Vec<_> = cluster.nodes.all.iter().chain(added).cloned().collect();
-                member_list.check(self.database, node, &nodes, &own.members, now);
-            }
-            let Some(conflicts) = self.conflicts(&mut conflicts, node) else {
-                continue;
-            };
-            let was_replaced = replacement.is_replaced();
-            replacement.update(node, conflicts, &own).await;
-            match choice {
-                Some((Choice::JoinOther, reply)) => {
-                    match replacement.check_join(conflicts, &own).await {
-                        Ok(()) => return (BackupReason::AdminDecision, Some(reply)),
-                        Err(refusal) => drop(reply.send(Err(refusal.to_owned()))),
-                    }
-                }
-                Some((Choice::UndoRecovery, reply)) => {
-                    replacement.undo_on_request(conflicts, &own, reply).await;
-                }
-                None => {}
-            }
-            if was_replaced && !replacement.is_replaced() {
-                // Their replies may be from before the successor was stopped.
-                queries = JoinSet::new();
-            }
-            self.record_reports(node, conflicts);
-            while let Some(reply) = queries.try_join_next() {
-                if let Ok(Some((host, membership))) = reply {
-                    let Membership { cluster, connected } = membership;
-                    conflicts.replied(host, cluster, connected, now);
-                }
-            }
-            if self.cluster.is_some() && next_query <= now {
-                next_query = now + QUERY_INTERVAL;
-                for host in conflicts.nodes_to_ask(&own, now) {
-                    queries.spawn(self.query(host, id));
-                }
-            }
-            let action = conflicts.decide(&own, now);
-            // The conflict is reported only after the file has been read, and clients must not be served meanwhile.
-            replacement
-                .follow_decision(node, action, conflicts, &own, &mut reported)
-                .await;
-            if let ConflictAction::Discard(_)
-            | ConflictAction::AskAdministrator(_)
-            | ConflictAction::Replaced(_)
-            | ConflictAction::NoMajority(_) = action
-                && file_data.is_none()
-            {
-                file_data = Some(self.read_file().await);
-                // The next check decides with this data.
-                continue;
-            }
-            if let ConflictAction::Keep | ConflictAction::Outlive(_) = action {
-                file_data = None;
-            }
-            let foreign = if reported.dials {
-                BTreeSet::new()
-            } else {
-                conflicts.foreign_nodes()
-            };
-            if reported.avoided != foreign {
-                node.avoid(self.members_at(&foreign));
-                reported.avoided = foreign;
-            }
-            let description = file_data
-                .as_ref()
-                .map_or("", |file_data| &file_data.description);
-            self.apply_action(
-                node,
-                action,
-                &own,
-                conflicts,
-                description,
-                &mut reported,
-                &choices,
-            );
-            if let ConflictAction::Discard(_) = action {
-                return (BackupReason::Discarded, None);
-            }
-        }
+        ConflictWatch::run(self, member).await
     }
 
     /// Returns a host as it is spelled in the settings.
