@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use test_harness::cluster::{Cluster, STEADY_TIMER};
 use test_harness::keys::{create_pki, tls_variables};
+use test_harness::node::Node;
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
@@ -172,6 +173,32 @@ fn member_that_missed_the_undo_does_not_stay_the_leader() -> Result<()> {
         "the recovery is undone",
     )?;
     cluster.wait(2, "health", 0, "healthy").map(drop)
+}
+
+#[test]
+fn mark_that_cannot_be_removed_is_logged_once() -> Result<()> {
+    const SIDE: Side = Side::Northbound;
+    const UNDO: &str = "cluster keep-this --only=nb";
+    let mut node = Node::new()?.single_member()?;
+    node.start()?;
+    node.cli().wait("health", 0, "healthy")?;
+    let id = node.control(SIDE, &["cluster/cid", SIDE.database()])?;
+    node.stop()?;
+    let extension = format!("replaced-{}", id.trim());
+    let mark = node.file("nb").with_added_extension(extension);
+    // Not even root can unlink a directory.
+    fs::create_dir(&mark)?;
+    node.launch()?;
+    node.cli().wait("health", 1, REPLACED)?;
+    for _ in 0..2 {
+        node.cli().expect(UNDO, 1, "cannot be removed")?;
+    }
+    fs::remove_dir(&mark)?;
+    node.cli().expect(UNDO, 0, "the recovery is undone")?;
+    node.wait_for_log("nb", "no longer replaced")?;
+    let said = node.said();
+    ensure!(said.matches("cannot be removed").count() == 1, "{said}");
+    Ok(())
 }
 
 #[test]

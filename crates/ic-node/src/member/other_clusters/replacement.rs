@@ -46,7 +46,10 @@ pub(super) struct ReplacementDriver<'a> {
 impl<'a> ReplacementDriver<'a> {
     /// Reads the mark of a member that has just been started.
     pub(super) async fn load(context: &'a ConflictContext, member: &'a ClusteredDatabase) -> Self {
-        let mark = MarkFile { context };
+        let mut mark = MarkFile {
+            context,
+            failing: None,
+        };
         let state = match member.node().and_then(|node| node.identity().cluster_id) {
             None => ReplacementState::Joining,
             Some(cluster) => match mark.exists(cluster).await {
@@ -234,23 +237,25 @@ fn announcements(node: &Node) -> Announcements {
 /// Accesses a member's mark on a blocking thread. An error is a message for the administrator.
 struct MarkFile<'a> {
     context: &'a ConflictContext,
+    /// The verb of the last access if it has failed. Each check repeats that access, which must not fill the log.
+    failing: Option<&'static str>,
 }
 
 impl MarkFile<'_> {
-    async fn exists(&self, cluster: ClusterId) -> Result<bool, String> {
+    async fn exists(&mut self, cluster: ClusterId) -> Result<bool, String> {
         self.access(cluster, "read", replaced_mark::exists).await
     }
 
-    async fn create(&self, cluster: ClusterId) -> Result<(), String> {
+    async fn create(&mut self, cluster: ClusterId) -> Result<(), String> {
         self.access(cluster, "created", replaced_mark::create).await
     }
 
-    async fn remove(&self, cluster: ClusterId) -> Result<(), String> {
+    async fn remove(&mut self, cluster: ClusterId) -> Result<(), String> {
         self.access(cluster, "removed", replaced_mark::remove).await
     }
 
     async fn access<T: Send + 'static>(
-        &self,
+        &mut self,
         cluster: ClusterId,
         verb: &'static str,
         operation: fn(&dyn FileSystem, &Path, ClusterId) -> io::Result<T>,
@@ -258,9 +263,14 @@ impl MarkFile<'_> {
         let (fs, path) = (self.context.host.file_system(), self.context.path.clone());
         let result = spawn_blocking_work(move || operation(&*fs, &path, cluster)).await;
         let result = result.unwrap_or_else(|error| Err(io::Error::other(error)));
+        let failed_before = std::mem::replace(&mut self.failing, result.is_err().then_some(verb));
         result.map_err(|error| {
             let file = self.context.path.display();
-            format!("{file}.replaced-{cluster}: cannot be {verb}: {error}")
+            let text = format!("{file}.replaced-{cluster}: cannot be {verb}: {error}");
+            if failed_before != Some(verb) {
+                tracing::warn!(db = self.context.database.short(), "{text}");
+            }
+            text
         })
     }
 }
