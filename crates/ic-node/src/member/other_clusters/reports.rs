@@ -7,6 +7,7 @@ use ic_bootstrap::conflict::{
 };
 use ic_bootstrap::replacement::RECOVERY_FACT;
 use ic_bootstrap::{ClusterData, NodeReport};
+use ic_observer::reports::member::NO_OWN_DATA;
 use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
@@ -151,9 +152,13 @@ impl ConflictContext {
             ConflictAction::Replaced(other) => (other, true),
         };
         let nodes: BTreeSet<Host> = other.map(|it| conflicts.nodes_of(it)).unwrap_or_default();
+        let contents = match own.data {
+            ClusterData::GeneratedSwitches => NO_OWN_DATA,
+            ClusterData::Other => description,
+        };
         let reported_conflict = reported.conflict.as_ref();
         // A changed list of nodes alone is not reported again.
-        if reported_conflict.is_some_and(|reported_conflict| reported_conflict.action == action) {
+        if reported_conflict.is_some_and(|it| it.action == action && it.contents == contents) {
             return;
         }
         self.decisions.set_undone(self.database, false);
@@ -161,7 +166,7 @@ impl ConflictContext {
             action,
             own: own.id,
             nodes: nodes.clone(),
-            contents: description.to_owned(),
+            contents: contents.to_owned(),
             commands: self.decisions.commands(self.database, &self.run_directory),
             can_join: self.cluster.is_some(),
         };

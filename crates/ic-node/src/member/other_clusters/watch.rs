@@ -138,7 +138,11 @@ impl<'a> ConflictWatch<'a> {
             Some((of, data)) if of == sequence => data,
             _ => block_if_many_rows(version.row_count(), || cluster_data(version, switches)),
         };
-        self.last_committed = Some((sequence, data));
+        let before = self.last_committed.replace((sequence, data));
+        if data == ClusterData::Other && before.is_some_and(|(_, it)| it != data) {
+            // A cluster that serves during the conflict has got its first data, so the description is outdated.
+            self.file_data = None;
+        }
         match &self.file_data {
             Some(file_data) if file_data.data == ClusterData::Other => ClusterData::Other,
             _ => data,
