@@ -251,10 +251,11 @@ impl OldCluster {
             return rivals;
         }
         format!(
-            "  WARNING: these members will stop serving if they are still running, or when they return:\n{stopping}  \
+            "  WARNING: these members will stop serving once they learn of the new cluster:\n{stopping}  \
              Run `ovn-ic-db status` on them before you start this server. They keep serving if they have removed this \
-             node, or run ovsdb-server or a version before 0.4.0. To let them join the new cluster, move their database \
-             files away.\n{rivals}"
+             node, or run ovsdb-server or a version before 0.4.0. They also do if the guard is enforcing and they are \
+             no longer in this node's NODE_IPS. To let them join the new cluster, move their database files \
+             away.\n{rivals}"
         )
     }
 }
