@@ -53,4 +53,5 @@ for table in $tables; do
 done
 operations+="{\"op\":\"delete\",\"table\":\"Availability_Zone\",\"where\":[[\"_uuid\",\"==\",[\"uuid\",\"$zones\"]]]}"
 counts=$(transact "$operations" | grep -Eo '"count":[0-9]+')
+# shellcheck disable=SC2086 # Each table is an argument.
 paste -d ' ' <(printf 'deleted from %s:\n' $tables Availability_Zone) <(cut -d : -f 2 <<<"$counts")

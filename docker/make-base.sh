@@ -24,6 +24,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 {
     printf '#!/bin/sh\nset -eu\n'
+    # shellcheck disable=SC2016 # The written script expands its argument.
     printf 'cp "%s" "$1/slim.sh"; chroot "$1" sh /slim.sh; rm "$1/slim.sh"\n' "$here/slim.sh"
 } >"$work/slim"
 chmod +x "$work/slim"

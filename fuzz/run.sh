@@ -16,7 +16,8 @@ if ! [ -x "$tools/bin/cargo-fuzz" ]; then
 fi
 # libFuzzer's instrumentation is not stable; there is no unsafe code here for a sanitizer to watch.
 export RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR="$here/fuzz"
-[ $# -gt 0 ] || set -- $(ls fuzz_targets | sed 's/\.rs$//')
+# shellcheck disable=SC2046 # Each name is an argument.
+[ $# -gt 0 ] || set -- $(basename -s .rs fuzz_targets/*.rs)
 for fuzzer in "$@"; do
     found=$here/fuzz/corpus/$fuzzer
     mkdir -p "$found"

@@ -129,32 +129,15 @@ fn each_need_names_existing_tests() -> Result<()> {
 
 #[test]
 fn scripts_pass_shellcheck() -> Result<()> {
+    // Each script names its shell, and many have no extension. A copy of the sources may have no Git repository.
+    let mut search = Command::new("grep");
+    search.current_dir(repository());
+    search.args(["-rlIzP", r"\A#(!.*sh\b| shellcheck shell=)"]);
+    search.args([".git", "dist", "target"].map(|it| format!("--exclude-dir={it}")));
+    let scripts = output_of(&mut search)?;
+    ensure!(scripts.contains("packaging/deb/postinst"), "{scripts}");
     let mut command = Command::new(require("shellcheck", "shellcheck")?);
     command.current_dir(repository());
-    command.args(["--external-sources", ".ci/run", "packaging/ovn-ic-db-node"]);
-    command.args(["packaging/archive/install", "packaging/archive/uninstall"]);
-    let of_harness = [
-        "manual/stand-ins/docker",
-        "manual/stand-ins/ssh",
-        "packets/on.sh",
-    ];
-    command.args(of_harness.map(|it| format!("tests/kit/harness/src/{it}")));
-    command.arg("tests/system/namespaces/daemons/no-time-limits.sh");
-    for directory in [
-        ".github",
-        "benches",
-        "packaging",
-        "tests/kit/setup",
-        "tests/soak",
-        "tests/soak/archive",
-        "tests/system/ovn",
-    ] {
-        for entry in fs::read_dir(repository().join(directory))? {
-            let path = entry?.path();
-            if path.extension().is_some_and(|extension| extension == "sh") {
-                command.arg(path);
-            }
-        }
-    }
+    command.arg("--external-sources").args(scripts.lines());
     output_of(&mut command).map(drop)
 }
