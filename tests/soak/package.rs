@@ -105,8 +105,8 @@ fn upgrade_and_way_back(host: &DebianHost, settings: &str) -> Result<()> {
     host.wait_for("test -s /etc/ovn/ovn_ic_zones.json")?;
     let before = rows(host)?;
 
-    // ovn-ctl leaves the directories like this.
-    host.run("chown -R root:root /etc/ovn /run/ovn /var/log/ovn")?;
+    // ovn-ctl leaves the directories like this. The command fails if the server renames a file meanwhile.
+    host.wait_for("chown -R root:root /etc/ovn /run/ovn /var/log/ovn")?;
     change_to(host, "/mnt/0.0.2.deb", &before)?;
     check_files_are_written(host)?;
     host.run(&format!("systemctl enable --now {TIMER}"))?;

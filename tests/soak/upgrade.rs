@@ -4,10 +4,12 @@ use anyhow::Result;
 use serde_json::json;
 use test_harness::cluster::{Kind, Options};
 use test_harness::node::Node;
+use test_harness::programs::{Program, earlier_ovn_ic_db, executable};
 
 use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
 use crate::ovn::cluster::hand_over::moves::only_an_answered_ovn_ic_at_a_follower_moves;
+use crate::ovn::cluster::old_follower::check_seeds;
 use crate::ovn::cluster::takeover::migrate_both_ways;
 use crate::ovn::cluster::world::zones_stay_current_in_an_upgrade_from;
 
@@ -30,6 +32,13 @@ fn ovn_ic_moves_away_from_a_follower_of_the_earlier_version() -> Result<()> {
         kinds: vec![Kind::OvnIcDb, Kind::EarlierOvnIcDb, Kind::EarlierOvnIcDb],
         ..Options::steady()
     })
+}
+
+#[test]
+#[ignore = "needs the program of an earlier version: make upgrade-test"]
+fn earlier_release_reads_entries_without_changes() -> Result<()> {
+    let earlier = earlier_ovn_ic_db()?;
+    check_seeds(&executable(Program::OvsdbServer)?, Some(&earlier), 0..1)
 }
 
 #[test]

@@ -15,8 +15,8 @@ use test_harness::world::zone::Zone;
 
 use crate::docker::package::{check_files_are_written, check_served, create_switch};
 
-const INSTALL: &str = "/opt/ovn-ic-db-*/install";
-const UNINSTALL: &str = "/usr/share/ovn-ic-db/uninstall";
+pub const INSTALL: &str = "/opt/ovn-ic-db-*/install";
+pub const UNINSTALL: &str = "/usr/share/ovn-ic-db/uninstall";
 const LIST_FILES: &str =
     "find /usr /etc/systemd /etc/logrotate.d /etc/default -name '*ic-db*' ! -type d";
 
@@ -37,7 +37,7 @@ fn unpack(host: &DebianHost, archive: &str) -> Result<()> {
 }
 
 /// Runs a test on a host with the unpacked archive.
-fn with_archive(test: impl FnOnce(&DebianHost) -> Result<()>) -> Result<()> {
+pub fn with_archive(test: impl FnOnce(&DebianHost) -> Result<()>) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let archive = make_archive(directory.path())?;
     DebianHost::test("bookworm-ovn", |host| {

@@ -96,13 +96,12 @@ fn rpm_servers_are_replaced_and_their_zone_stays_connected() -> Result<()> {
         check_identity(host, "openvswitch", 0)?;
         check_zone_follows(host, "third")?;
 
-        // This is the manual's way back.
-        host.run(
-            "ovn-ic-db-node stop && cp --backup=numbered /etc/ovn/ovn_ic_?b_db.db /var/lib/ovn/",
-        )?;
-        host.run(&format!(
-            "rm {UNIT}.d/override.conf && {UNINSTALL} && systemctl enable --now ovn-ic-db"
-        ))?;
+        // RHEL has no directory for backups.
+        host.run(&format!("rm -r {UNIT}.d/override.conf /var/backups"))?;
+        host.follow_edited("A", "upgrade.md#roll-back-to-debians-package", |it| {
+            let instead = format!("{UNINSTALL} && systemctl enable --now");
+            it.replace("apt-get install --yes", &instead)
+        })?;
         host.run("ovn-ic-nbctl ts-list | grep kept && ovn-ic-nbctl ts-list | grep third")
             .map(drop)
     })
@@ -143,11 +142,25 @@ fn selinux_host_without_ovn_runs_the_server_as_its_own_user() -> Result<()> {
     with_archive(|host| {
         host.run(&format!("{ENFORCE} && {INSTALL} && {START}"))?;
         create_switch(host)?;
-        // A pod of Kube-OVN does this when it starts.
-        host.run("chown -R root: /etc/ovn /run/ovn /var/log/ovn")?;
+        // A pod of Kube-OVN does this when it starts. It fails if the server renames a file meanwhile.
+        host.wait_for("chown -R root: /etc/ovn /run/ovn /var/log/ovn")?;
         host.reboot()?;
         check_identity(host, "ovn-ic-db", 0)?;
-        check_files_are_written(host)
+        check_files_are_written(host)?;
+
+        // That user must also be able to read the keys after each of the manual's changes.
+        host.follow_as("A", "tls.md#create-the-keys")?;
+        follow_advice(host, START, "/etc/ovn/tls/")?;
+        host.run(START)?;
+        for link in [
+            "tls.md#renew-the-certificates",
+            "tls.md#replace-the-ca",
+            "tls.md#remove-the-old-ca",
+        ] {
+            host.follow_edited("A", link, |it| it.replace("ovn-ic-db-node copy-to", ":"))?;
+            host.run(START)?;
+        }
+        Ok(())
     })
 }
 

@@ -52,6 +52,11 @@ impl Daemon {
         self.executable = executable;
     }
 
+    /// Appends arguments for the next start.
+    pub fn add_arguments(&mut self, arguments: &[String]) {
+        self.arguments.extend(arguments.iter().map(OsString::from));
+    }
+
     /// Starts the program, also again after it was stopped.
     ///
     /// # Errors

@@ -37,11 +37,11 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     );
     host.run("test ! -e /etc/logrotate.d/ic-db")?;
 
-    // There and back once more: this package does not choose between the two databases.
+    // There and back once more: this package leaves the copy to the administrator.
     host.run("ovn-ic-nbctl ts-add later")?;
     let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(output.contains("are newer than those"), "{output}");
-    host.run("! systemctl is-active ovn-ic-db")?;
+    host.run("! systemctl is-active ovn-ic-db && ! systemctl is-enabled ovn-ic-db")?;
     host.apt("install ovn-ic-db")?;
     host.apt("purge ovn-ic-db-server")?;
     host.run("systemctl is-enabled ovn-ic-db")?;

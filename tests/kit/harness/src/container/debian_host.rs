@@ -141,9 +141,17 @@ impl DebianHost {
     /// # Errors
     /// If one fails, or does not print what the manual says.
     pub fn follow_as(&self, name: &str, link: &str) -> Result<()> {
+        self.follow_edited(name, link, str::to_owned)
+    }
+
+    /// Does the same with the changes to the commands that the section's text asks for.
+    ///
+    /// # Errors
+    /// See [`DebianHost::follow_as`].
+    pub fn follow_edited(&self, name: &str, link: &str, edit: fn(&str) -> String) -> Result<()> {
         for step in steps(link)?.iter().filter(|it| it.host == name) {
             step.perform(|| {
-                let said = self.run(&step.command)?;
+                let said = self.run(&edit(&step.command))?;
                 ensure!(
                     missing(&step.printed, &said).is_none(),
                     "{}: {said}",

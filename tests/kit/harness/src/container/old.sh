@@ -7,6 +7,8 @@
 set -e
 ctl=/usr/share/ovn/scripts/ovn-ctl
 trap '$ctl stop_ic_ovsdb; exit 0' EXIT
+# The newer scripts begin with this command, which kills the processes that the pid files name.
+$ctl stop_ic_ovsdb
 options=()
 for db in --db-ic-nb --db-ic-sb; do
     options+=("$db-create-insecure-remote=yes")

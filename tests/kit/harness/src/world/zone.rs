@@ -243,6 +243,16 @@ impl Zone {
         self.daemons[1].kill9();
     }
 
+    /// Restarts `ovn-ic` with further options, which override the earlier ones.
+    ///
+    /// # Errors
+    /// If it does not start.
+    pub fn restart_ovn_ic(&mut self, options: &[String]) -> Result<()> {
+        self.kill_ovn_ic();
+        self.daemons[1].add_arguments(options);
+        self.daemons[1].start()
+    }
+
     /// Kills all programs of the zone.
     pub fn kill(&mut self) {
         self.daemons.iter_mut().rev().for_each(Daemon::kill9);
