@@ -131,6 +131,20 @@ pub fn grow_from_one_node(guard: Guard) -> Result<()> {
     })
 }
 
+pub fn shrink_to_one_node(guard: Guard) -> Result<()> {
+    start(3, 3)?.with_logs(|world| {
+        let traffic = &mut Traffic::start(world, guard)?;
+        for zone in ZONES {
+            connect_zone(world, zone, &nodes(&[1]))?;
+        }
+        world.follow("nodes.md#shrink-to-one-node")?;
+        // The zones have no server during the restart.
+        traffic.learn_subnet()?;
+        traffic.check("the restart of the last node")?;
+        wait_for_doctor(world, "db1", "not grep NODE_IPS")
+    })
+}
+
 #[test]
 fn dead_node_is_replaced_under_the_guard() -> Result<()> {
     replace_dead_node(Guard::Enforcing)
