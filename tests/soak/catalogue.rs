@@ -53,7 +53,7 @@ fn whole() -> Result<()> {
     let chosen = choose(&entries)?;
     let mut rounds = Vec::new();
     for nodes in setting("CATALOGUE_NODES", "1,3") {
-        for release in setting("CATALOGUE_OVN", "23.03,25.03,26.03") {
+        for release in setting("CATALOGUE_OVN", "23.03,25.03,26.03,26.09") {
             let options = Options {
                 ovn: Ovn::parse(&release)?,
                 nodes: nodes.parse().context("CATALOGUE_NODES")?,

@@ -22,10 +22,10 @@ fn actions(variable: &str) -> Result<Vec<Action>> {
 #[test]
 #[ignore = "takes long: make chaos"]
 fn many_seeds() -> Result<()> {
-    let (first, count) = (number("DAYS_SEED", 1)?, number("DAYS_SETUPS", 30)?);
-    let steps = number("DAYS_STEPS", 34)?.try_into()?;
-    let (only, without) = (actions("DAYS_ONLY")?, actions("DAYS_WITHOUT")?);
-    let release = setting("DAYS_OVN", "").pop();
+    let (first, count) = (number("CHAOS_SEED", 1)?, number("CHAOS_SETUPS", 30)?);
+    let steps = number("CHAOS_STEPS", 34)?.try_into()?;
+    let (only, without) = (actions("CHAOS_ONLY")?, actions("CHAOS_WITHOUT")?);
+    let release = setting("CHAOS_OVN", "").pop();
     let ovn = release.as_deref().map(Ovn::parse).transpose()?;
     let draw = |seed| {
         let mut plan = Plan::draw(seed, steps);
@@ -52,7 +52,7 @@ fn many_seeds() -> Result<()> {
         }
         Ok(failed)
     };
-    let jobs = number("DAYS_JOBS", 10)?.max(1).try_into()?;
+    let jobs = number("CHAOS_JOBS", 10)?.max(1).try_into()?;
     let failed = in_parallel(&vec![(); jobs], work)?.concat();
     ensure!(failed.is_empty(), "these seeds failed: {failed:?}");
     let steps: usize = plans.iter().map(Plan::step_count).sum();

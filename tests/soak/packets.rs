@@ -3,14 +3,16 @@
 use anyhow::{Context, Result};
 use test_harness::packets::Ovn;
 
-use crate::root::packets::hosts::{grow_from_one_node, move_to_new_hosts, replace_dead_node};
+use crate::root::packets::hosts::{
+    grow_from_one_node, move_to_new_hosts, replace_dead_node, shrink_to_one_node,
+};
 use crate::root::packets::traffic::Guard;
 use crate::root::packets::{guard, hand_over, zones};
 
 #[test]
 #[ignore = "takes minutes: make soak"]
 fn accidents_cost_no_ping_with_any_release_and_number_of_nodes() -> Result<()> {
-    for ovn in [Ovn::Installed, Ovn::Newer, Ovn::Current] {
+    for ovn in [Ovn::Installed, Ovn::Newer, Ovn::V26_03, Ovn::V26_09] {
         for nodes in [1, 3] {
             guard::play(ovn, nodes, nodes > 1)
                 .with_context(|| format!("{ovn:?} on {nodes} nodes"))?;
@@ -22,7 +24,13 @@ fn accidents_cost_no_ping_with_any_release_and_number_of_nodes() -> Result<()> {
 #[test]
 #[ignore = "needs Debian's unstable suite: make soak"]
 fn losses_are_named_with_ovn_26_03() -> Result<()> {
-    zones::play(Ovn::Current)
+    zones::play(Ovn::V26_03)
+}
+
+#[test]
+#[ignore = "needs Debian's experimental suite: make soak"]
+fn losses_are_named_with_ovn_26_09() -> Result<()> {
+    zones::play(Ovn::V26_09)
 }
 
 #[test]
@@ -37,6 +45,12 @@ fn hosts_change_without_the_guard() -> Result<()> {
     replace_dead_node(Guard::Off).context("replace")?;
     move_to_new_hosts(Guard::Off, true).context("move")?;
     grow_from_one_node(Guard::Off).context("grow")
+}
+
+#[test]
+#[ignore = "takes minutes: make soak"]
+fn three_nodes_become_one_under_the_guard() -> Result<()> {
+    shrink_to_one_node(Guard::Enforcing)
 }
 
 #[test]

@@ -181,7 +181,7 @@ pub fn play(ovn: Ovn) -> Result<()> {
         match ovn {
             Ovn::Installed => {}
             Ovn::Newer => zone_has_its_own_ovn_trace(world, Ovn::Installed)?,
-            Ovn::Current => zone_has_its_own_ovn_trace(world, Ovn::Newer)?,
+            Ovn::V26_03 | Ovn::V26_09 => zone_has_its_own_ovn_trace(world, Ovn::Newer)?,
         }
         zone_is_read_over_the_network(world)?;
         ping_uses_ipv6(world)

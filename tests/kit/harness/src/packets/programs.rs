@@ -34,7 +34,9 @@ pub enum Ovn {
     /// OVN 25.03, which `tests/kit/setup/unpack-newer-ovsdb.sh` unpacks.
     Newer,
     /// OVN 26.03, which `tests/kit/setup/unpack-current-ovn.sh` unpacks. `make test` must not use it.
-    Current,
+    V26_03,
+    /// OVN 26.09, which the same script unpacks. `make test` must not use it either.
+    V26_09,
 }
 
 impl fmt::Display for Ovn {
@@ -42,7 +44,8 @@ impl fmt::Display for Ovn {
         f.write_str(match self {
             Self::Installed => "23.03",
             Self::Newer => "25.03",
-            Self::Current => "26.03",
+            Self::V26_03 => "26.03",
+            Self::V26_09 => "26.09",
         })
     }
 }
@@ -56,8 +59,9 @@ impl Ovn {
         match release {
             "23.03" => Ok(Self::Installed),
             "25.03" => Ok(Self::Newer),
-            "26.03" => Ok(Self::Current),
-            _ => bail!("the release of OVN must be 23.03, 25.03 or 26.03, not {release:?}"),
+            "26.03" => Ok(Self::V26_03),
+            "26.09" => Ok(Self::V26_09),
+            _ => bail!("the release of OVN must be 23.03, 25.03, 26.03 or 26.09, not {release:?}"),
         }
     }
 
@@ -69,7 +73,9 @@ impl Ovn {
         match self {
             Self::Installed => require(name, package),
             Self::Newer => newer_ovn::path(name),
-            Self::Current => unpacked(&format!("ovn-26.03/{name}"), "unpack-current-ovn.sh"),
+            Self::V26_03 | Self::V26_09 => {
+                unpacked(&format!("ovn-{self}/{name}"), "unpack-current-ovn.sh")
+            }
         }
     }
 
