@@ -37,7 +37,8 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     );
     host.run("test ! -e /etc/logrotate.d/ic-db")?;
 
-    // There and back once more: this package leaves the copy to the administrator.
+    // Another rollback may leave the files in place. This package does not choose between the two databases.
+    host.run("cp -p /var/backups/ovn-*/ovn_ic_?b_db.db /etc/ovn/")?;
     host.run("ovn-ic-nbctl ts-add later")?;
     let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(output.contains("are newer than those"), "{output}");
