@@ -12,15 +12,17 @@ export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
 .PHONY: run demo build release image dist clean help check test doctests soak soak-round lint advisories packages current-ovn base-images test-runner \
-	simulate catalogue chaos days endurance upgrade-test package-test kubernetes-test arm64-test from-nothing-test \
+	simulate catalogue chaos endurance upgrade-test package-test kubernetes-test arm64-test from-nothing-test \
 	fuzz bench faults world instructions
 
 ## Build and run
 
-# With `--workspace`, the dependencies have the features of `make test`, which then does not compile them again.
+# With these flags, all crates have the features of `cargo test` and `make test`, which then do not compile them again.
+AS_FOR_TESTS = --workspace --features ic-view/examples,ic-rows/testing,ic-client/examples
+
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run: ## build the program and serve
-	$(CARGO) build $(LOCKED) --workspace --bin ovn-ic-db
+	$(CARGO) build $(LOCKED) $(AS_FOR_TESTS) --bin ovn-ic-db
 	@if [ -d /etc/ovn ] && ! [ -w /etc/ovn ]; then \
 		state=$${XDG_STATE_HOME:-$$HOME/.local/state}/ovn-ic-db; \
 		export OVN_DBDIR=$${OVN_DBDIR:-$$state/db} OVN_RUNDIR=$${OVN_RUNDIR:-$$state/run} OVN_LOGDIR=$${OVN_LOGDIR:-$$state/log}; \
@@ -30,7 +32,7 @@ run: ## build the program and serve
 # The program says which package is missing.
 demo: ## three zones whose pods ping each other, until Ctrl-C; as root (OVN=25.03, NODES=3)
 	@[ "$$(id -u)" = 0 ] || { echo "make demo needs root, to create namespaces and network devices" >&2; exit 1; }
-	$(CARGO) build --workspace --bin ovn-ic-db --bin demo
+	$(CARGO) build $(AS_FOR_TESTS) --bin ovn-ic-db --bin demo
 	@exec $(TARGET)/debug/demo
 
 # With `--workspace` and a test, dependencies have the features of `make test`, and are not compiled again.
@@ -100,7 +102,8 @@ soak: kubernetes-test upgrade-test package-test arm64-test current-ovn release #
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) chaos
-	$(MAKE) chaos DAYS_OVN=26.03 DAYS_SETUPS=10
+	$(MAKE) chaos CHAOS_OVN=26.03 CHAOS_SETUPS=10
+	$(MAKE) chaos CHAOS_OVN=26.09 CHAOS_SETUPS=3
 	MAKE="$(MAKE)" tests/soak/rounds.sh $(SOAK_SECONDS) $(SOAK_SEED)
 
 # From the seed FROM on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults in a cluster
@@ -113,7 +116,7 @@ soak-round: packages test-runner release
 		$(call system_tests,\w+::cluster::random_faults::) --no-capture
 	$(WITH_RELEASE_BUILD) CLUSTER_SNAPSHOT_MB=400 $(call system_tests,\w+::cluster::snapshot::) --no-capture
 	CATALOGUE_ONLY=pairs CATALOGUE_SEED=$(FROM) $(MAKE) catalogue
-	$(MAKE) chaos DAYS_SEED=$(FROM) DAYS_SETUPS=10
+	$(MAKE) chaos CHAOS_SEED=$(FROM) CHAOS_SETUPS=10
 
 # Naming the examples gives the documentation the features of clippy's line, so that no dependency is compiled twice.
 lint: $(MACHETE) $(DENY) ## format, unused dependencies, licences, clippy and rustdoc
@@ -132,8 +135,8 @@ packages: ## install the programs that the system tests need
 	$(SETUP)/install-python.sh
 	$(SETUP)/unpack-newer-ovsdb.sh
 
-# Debian's unstable suite changes over time, so `make test` does without it.
-current-ovn: ## unpack OVN 26.03, for the slow tests
+# Debian's unstable and experimental suites change over time, so `make test` does without them.
+current-ovn: ## unpack OVN 26.03 and 26.09, for the slow tests
 	$(SETUP)/unpack-current-ovn.sh
 
 base-images: packages
@@ -158,10 +161,8 @@ endif
 catalogue: packages current-ovn test-runner release ## mistakes and unusual set-ups with real packets, against doctor and trace
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::catalogue::) --no-capture
 
-chaos: packages current-ovn test-runner release ## random set-ups, faults and tasks under real zones (DAYS_SEED, DAYS_SETUPS, DAYS_STEPS, DAYS_OVN, DAYS_JOBS)
+chaos: packages current-ovn test-runner release ## random set-ups, faults and tasks under real zones (CHAOS_SEED, CHAOS_SETUPS, CHAOS_STEPS, CHAOS_OVN, CHAOS_JOBS)
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::chaos::) --no-capture
-
-days: chaos
 
 ENDURANCE_SECONDS ?= 3600
 
@@ -169,7 +170,7 @@ endurance: packages release ## an hour of steady load, in which memory, descript
 	$(CARGO) run --release -p ovn-ic-db-bench -- --endurance $(ENDURANCE_SECONDS)
 
 # The commit or tag of the last release.
-EARLIER_RELEASE ?= 63482f87
+EARLIER_RELEASE ?= 792d6ec1
 EARLIER ?= $(EARLIER_RELEASE)
 EARLIER_SOURCE = $(TARGET)/earlier/$(EARLIER)/source
 # Its program. Name one that is built already to save the build.
@@ -202,12 +203,12 @@ package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) 
 		EARLIER_PACKAGE="$$package" EARLIER_ARCHIVE="$$archive" $(call system_tests,soak::(package|archive)::)
 
 # A part of the names of the scenarios to run.
-STORIES ?=
+SCENARIOS ?=
 
 # Each scenario starts a control plane of its own.
-kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Helm chart on a real control plane, whose programs are in PATH; as root (STORIES)
+kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Helm chart on a real control plane, whose programs are in PATH; as root (SCENARIOS)
 	$(WITH_EARLIER) EARLIER_CHART="$(abspath $(EARLIER_SOURCE))/packaging/chart" \
-		$(call system_tests,soak::kubernetes::) --test-threads 1 $(STORIES)
+		$(call system_tests,soak::kubernetes::) --test-threads 1 $(SCENARIOS)
 
 # Further flags of the cross build.
 ARM64_FLAGS ?=

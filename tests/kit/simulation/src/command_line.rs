@@ -7,7 +7,8 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 
 use crate::mixtures::{MIXTURES, Mixture};
 use crate::run::{play, play_here};
@@ -157,10 +158,13 @@ fn play_many(
 
 /// Plays a scenario for [`play`], which started this process.
 fn play_input(whole_trace: bool) -> anyhow::Result<bool> {
-    if std::env::var_os("RUST_LOG").is_some() {
-        let subscriber = tracing_subscriber::fmt().with_writer(std::io::stderr);
-        let filter = EnvFilter::from_default_env();
-        subscriber.without_time().with_env_filter(filter).init();
+    if let Ok(filter) = std::env::var("RUST_LOG") {
+        let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+        let filter: Targets = filter.parse()?;
+        tracing_subscriber::registry()
+            .with(lines.without_time())
+            .with(filter)
+            .init();
     }
     let mut text = String::new();
     std::io::stdin().read_to_string(&mut text)?;
