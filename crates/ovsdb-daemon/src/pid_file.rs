@@ -86,6 +86,10 @@ impl PidFile {
             let path = temporary.clone();
             move |error: io::Error| PidFileError::Io { path, what, error }
         };
+        // A regular file stays, as another starting server may hold its lock. No server leaves a symbolic link.
+        if temporary.is_symlink() {
+            let _ = std::fs::remove_file(&temporary);
+        }
         let mut file = File::options()
             .read(true)
             .append(true)
@@ -263,5 +267,14 @@ mod tests {
         std::fs::write(&path, "1\n").unwrap();
         drop(first);
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "1\n");
+    }
+
+    #[test]
+    fn leftover_link_is_not_followed() {
+        let folder = tempfile::tempdir().unwrap();
+        let target = folder.path().join("target");
+        std::os::unix::fs::symlink(&target, folder.path().join("a.pid.tmp")).unwrap();
+        PidFile::create(&folder.path().join("a.pid")).expect("no obstacle");
+        assert!(!target.exists());
     }
 }

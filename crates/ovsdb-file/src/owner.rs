@@ -1,17 +1,18 @@
 //! Ownership of new files. A process that runs as root gives them to the owner of their directory, as the programs that
 //! share the directory may run as that user. Kube-OVN's `ovn-central` even exits unless it can `chmod` each file there.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use rustix::fs::{AtFlags, CWD, FileType, Gid, Mode, OFlags, Uid, chownat, fstat, openat};
+use rustix::fs::{AtFlags, CWD, FileType, Gid, Mode, OFlags, Stat, Uid, chownat, fstat, openat};
 use rustix::process::{getegid, geteuid};
 
 use crate::parent_dir;
 
-/// Creates a directory and its parents. Each new one gets the owner of its parent; existing ones are left as they are.
+/// Creates a directory and its parents. Each new one gets the owner of its parent, where `chown` is permitted. Existing
+/// ones are left as they are.
 pub fn create_directory(directory: &Path) -> io::Result<()> {
     if directory.as_os_str().is_empty() || directory.is_dir() {
         return Ok(());
@@ -20,23 +21,49 @@ pub fn create_directory(directory: &Path) -> io::Result<()> {
         create_directory(parent)?;
     }
     match fs::create_dir(directory) {
-        Ok(()) => chown_to_directory_owner(directory),
+        Ok(()) => chown_to_directory_owner(directory).or(Ok(())),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && directory.is_dir() => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// Gives a new file to the owner of its directory, if that is not root. A failure is ignored, as the file is usable all
-/// the same, and root may lack `CAP_CHOWN` in a container.
+/// Creates an empty file in place of any leftover with that name, and lets it [`inherit`] its owner. The leftover may
+/// be a link, so it is never opened.
+pub fn create_replacing(path: &Path, mode: u32) -> io::Result<File> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)?;
+    inherit(path);
+    Ok(file)
+}
+
+/// Gives an empty file to the owner of its directory, if that is not root. A failure is ignored, as the file is usable
+/// all the same, and root may lack `CAP_CHOWN` in a container.
 pub fn inherit(path: &Path) {
     if fs::metadata(parent_dir(path)).is_ok_and(|directory| directory.uid() != 0) {
-        let _ = chown_to_directory_owner(path);
+        let _ = chown_if_empty(path);
     }
+}
+
+/// Like [`chown_to_directory_owner`], for a file that may have existed before. If it has contents, it may be a private
+/// file of root that the directory's owner has renamed, so it keeps its owner.
+pub fn chown_if_empty(path: &Path) -> io::Result<()> {
+    chown_if(path, |stat| stat.st_size == 0)
 }
 
 /// Gives a file or directory that this process has just created to the owner of its directory. Does nothing unless
 /// this process is root.
 pub fn chown_to_directory_owner(path: &Path) -> io::Result<()> {
+    chown_if(path, |_| true)
+}
+
+fn chown_if(path: &Path, is_new: fn(&Stat) -> bool) -> io::Result<()> {
     if !geteuid().is_root() {
         return Ok(());
     }
@@ -49,12 +76,13 @@ pub fn chown_to_directory_owner(path: &Path) -> io::Result<()> {
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let created = openat(CWD, path, flags, Mode::empty())?;
     let stat = fstat(&created)?;
-    let is_own = (stat.st_uid, stat.st_gid) == (geteuid().as_raw(), getegid().as_raw());
+    // In a directory with the set-group-ID bit, a new file has the directory's group.
+    let is_own = stat.st_uid == 0 && [getegid().as_raw(), directory.gid()].contains(&stat.st_gid);
     let has_one_link = match FileType::from_raw_mode(stat.st_mode) {
         FileType::RegularFile => stat.st_nlink == 1,
         kind => kind == FileType::Directory,
     };
-    if is_own && has_one_link {
+    if is_own && has_one_link && is_new(&stat) {
         let (user, group) = (
             Uid::from_raw(directory.uid()),
             Gid::from_raw(directory.gid()),

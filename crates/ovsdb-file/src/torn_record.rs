@@ -44,8 +44,7 @@ impl TornRecord {
     fn copy(&self, file: &Path, to: &Path) -> io::Result<()> {
         let mut from = File::open(file)?;
         from.seek(SeekFrom::Start(self.offset))?;
-        let mut copy = File::create(to)?;
-        crate::owner::inherit(to);
+        let mut copy = crate::owner::create_replacing(to, 0o666)?;
         io::copy(&mut from.take(self.length), &mut copy)?;
         copy.sync_all()
     }

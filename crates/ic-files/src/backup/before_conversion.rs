@@ -70,15 +70,14 @@ fn base_name(file: &Path, version: &str, cksum: &str) -> PathBuf {
 /// Writes to a temporary file first, so that a crash does not leave an incomplete copy under the final name.
 fn copy_to(file: &Path, target: &Path) -> io::Result<()> {
     let temporary = target.with_added_extension("tmp");
-    let written = fs::remove_file(&temporary)
-        .or_else(|error| match error.kind() {
-            io::ErrorKind::NotFound => Ok(()),
-            _ => Err(error),
-        })
-        .and_then(|()| fs::copy(file, &temporary))
-        .inspect(|_| ovsdb_file::owner::inherit(&temporary))
-        .and_then(|_| File::open(&temporary)?.sync_all())
-        .and_then(|()| fs::rename(&temporary, target));
+    let written = ovsdb_file::owner::create_replacing(&temporary, 0o600).and_then(|mut copy| {
+        let mut original = File::open(file)?;
+        // Root may lack `CAP_FOWNER` for a file that it has given away. The copy then stays private.
+        let _ = copy.set_permissions(original.metadata()?.permissions());
+        io::copy(&mut original, &mut copy)?;
+        copy.sync_all()?;
+        fs::rename(&temporary, target)
+    });
     if written.is_err() {
         // The first error is the one to report.
         let _ = fs::remove_file(&temporary);

@@ -86,7 +86,9 @@ impl EventsFile {
 
     /// Appends a line, or rewrites the file if it is too large or was changed externally.
     fn append(&mut self, line: &[u8]) -> io::Result<()> {
-        let found = fs::metadata(&self.path).ok().filter(fs::Metadata::is_file);
+        let found = fs::symlink_metadata(&self.path)
+            .ok()
+            .filter(fs::Metadata::is_file);
         let size = found.map(|found| found.len());
         let size = size.filter(|size| Some(*size) == self.size && *size <= self.max_size);
         let Some(size) = size else {

@@ -1,9 +1,8 @@
 //! The file in which the observer remembers across restarts which hosts wrote which zones. The server works without it,
 //! so a failure is only a warning.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -133,10 +132,7 @@ fn write(path: &Path, remembered: &Remembered) -> anyhow::Result<()> {
 pub fn replace(path: &Path, text: &[u8], sync: bool) -> std::io::Result<()> {
     let new = path.with_added_extension("new");
     let written = (|| {
-        let mut options = OpenOptions::new();
-        let options = options.write(true).create(true).truncate(true).mode(0o640);
-        let mut file = options.open(&new)?;
-        ovsdb_file::owner::inherit(&new);
+        let mut file = ovsdb_file::owner::create_replacing(&new, 0o640)?;
         file.write_all(text)?;
         if sync {
             file.sync_data()?;
@@ -202,5 +198,20 @@ mod tests {
         file.write(2, some());
         assert!(!file.is_failing);
         assert_eq!(file.read(), Some(some()));
+    }
+
+    #[test]
+    fn leftover_link_is_not_written_through() -> std::io::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let (path, other) = (directory.path().join(NAME), directory.path().join("other"));
+        let new = path.with_added_extension("new");
+        fs::write(&other, "original")?;
+        for link in [std::os::unix::fs::symlink, fs::hard_link] {
+            link(&other, &new)?;
+            replace(&path, b"new", false)?;
+            assert_eq!(fs::read(&path)?, b"new");
+            assert_eq!(fs::read(&other)?, b"original");
+        }
+        Ok(())
     }
 }

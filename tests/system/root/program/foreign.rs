@@ -227,6 +227,8 @@ fn server_that_runs_as_root_leaves_no_file_to_root() -> Result<()> {
         fs::create_dir_all(program.path(directory))?;
         give(&program.path(directory))?;
     }
+    // With the set-group-ID bit, new files do not have root's group.
+    fs::set_permissions(program.path("db"), fs::Permissions::from_mode(0o2775))?;
     program.start()?;
     program.add_switch("kept")?;
     for name in ["run/ovn_ic_nb_db.sock", "run/ovn_ic_nb_db.pid"] {
@@ -236,5 +238,46 @@ fn server_that_runs_as_root_leaves_no_file_to_root() -> Result<()> {
     for (path, owner, ..) in shape(&program)? {
         ensure!(owner == NOBODY, "{}", path.display());
     }
+    Ok(())
+}
+
+/// The owner of a directory can rename root's files in it.
+#[test]
+fn files_of_root_that_have_contents_are_not_given_away() -> Result<()> {
+    let mut program = Node::new()?;
+    for directory in ["db", "run", "log", "copies"] {
+        fs::create_dir_all(program.path(directory))?;
+        give(&program.path(directory))?;
+    }
+    let private = [
+        "db/.ovn_ic_nb_db.db.~lock~",
+        "copies/.ovn_ic_nb_db.db.~lock~",
+        "log/ovsdb-server-ic-nb.log",
+    ];
+    for name in private.into_iter().chain(["run/ovn_ic_nb_db.pid.tmp"]) {
+        fs::write(program.path(name), "private\n")?;
+    }
+    program.start()?;
+    program.cli().expect("backup copies", 0, "")?;
+    for name in private.into_iter().chain(["run/ovn_ic_nb_db.pid"]) {
+        ensure!(fs::metadata(program.path(name))?.uid() == 0, "{name}");
+        let new = name.replace("nb", "sb");
+        ensure!(fs::metadata(program.path(&new))?.uid() == NOBODY, "{new}");
+    }
+    program.stop()
+}
+
+#[test]
+fn backup_succeeds_where_chown_is_refused() -> Result<()> {
+    let program = Node::started()?;
+    fs::create_dir(program.path("copies"))?;
+    give(&program.path("copies"))?;
+    let without_chown = ["setpriv", "--bounding-set=-chown", "--inh-caps=-chown"].map(Into::into);
+    program
+        .cli()
+        .within(&without_chown)
+        .expect("backup copies/today", 0, "")?;
+    let copy = fs::metadata(program.path("copies/today/ovn_ic_nb_db.db"))?;
+    ensure!(copy.uid() == 0 && copy.len() > 0);
     Ok(())
 }

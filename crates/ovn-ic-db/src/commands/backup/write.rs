@@ -8,7 +8,7 @@ use ic_files::backup::write::{OverwritePolicy, write};
 use ic_files::empty_mark;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
-use ovsdb_file::owner::chown_to_directory_owner;
+use ovsdb_file::owner::{chown_if_empty, chown_to_directory_owner};
 
 use crate::lock_file;
 use crate::progress::Progress;
@@ -31,9 +31,13 @@ pub fn write_for_user(
     let written = write(path, version, &copied::comment(source), policy);
     progress.clear();
     let size = written?;
-    let new_file = is_new.then(|| path.to_owned()).into_iter();
-    for created in new_file.chain([lock_file::lock_path(path)]) {
-        if let Err(error) = chown_to_directory_owner(&created) {
+    let lock = lock_file::lock_path(path);
+    let new_file = is_new.then(|| (path, chown_to_directory_owner(path)));
+    for (created, result) in new_file
+        .into_iter()
+        .chain([(&*lock, chown_if_empty(&lock))])
+    {
+        if let Err(error) = result {
             let name = created.display();
             let message = format!("{name}: cannot be given to the owner of its directory: {error}");
             program::fail(&message, ExitCode::SUCCESS);
