@@ -10,10 +10,12 @@ use std::{env, fs};
 ///
 /// All threads share one arena behind their own caches. Tasks move between threads, so with an arena for each thread,
 /// long-lived rows spread over partly used pages in all of them, and resident memory creeps up under a steady load.
-/// Buffers from 256 KiB on have a second arena. `src/allocator.rs` can have them returned at once.
+/// Buffers from 256 KiB on have a second arena. `src/allocator.rs` can have them returned at once. One
+/// background thread serves both, because jemalloc retries in a busy loop if it cannot start a second one.
 ///
 /// The settings are linked in, as `cargo install --git` does not read the Cargo configuration of the sources.
-const JEMALLOC_SETTINGS: &str = "dirty_decay_ms:100,narenas:1,oversize_threshold:262144";
+const JEMALLOC_SETTINGS: &str =
+    "dirty_decay_ms:100,narenas:1,oversize_threshold:262144,max_background_threads:1";
 
 /// Number of characters of the commit in the version.
 const COMMIT_LENGTH: usize = 12;

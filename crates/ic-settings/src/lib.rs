@@ -14,6 +14,7 @@ use ovsdb_daemon::logging::Shape;
 use ovsdb_daemon::settings::{
     Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
 };
+use ovsdb_daemon::threads::worker_threads;
 use ovsdb_file::SyncPolicy;
 use ovsdb_net::address::{Host, Transport};
 use tracing::level_filters::LevelFilter;
@@ -83,6 +84,8 @@ pub struct Settings {
     pub probe_interval: Option<Duration>,
     /// The limit on the memory of all clients in bytes, or `None` for the default.
     pub client_memory: Option<usize>,
+    /// The number of threads for sessions, or `None` for the default.
+    pub worker_threads: Option<usize>,
     /// The address of the HTTP server for metrics and probes, or `None` if it is disabled.
     pub http: Option<SocketAddr>,
     /// Host names under which browsers may use the HTTP server, besides the machine's own.
@@ -202,6 +205,7 @@ impl Settings {
             },
             probe_interval: (probe_interval > 0).then(|| Duration::from_secs(probe_interval)),
             client_memory: client_memory_limit(&sources, &flags.client_memory)?,
+            worker_threads: worker_threads(&sources)?,
             http,
             http_names: http_names(&sources)?,
             log_level: log_level.as_ref().map_or(Ok(LevelFilter::INFO), level)?,

@@ -27,6 +27,7 @@ use ovsdb_daemon::pid_file::PidFile;
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Environment, Sources, client_memory, client_memory_limit, log_shape};
 use ovsdb_daemon::shutdown::{ShutdownSignal, Signals};
+use ovsdb_daemon::threads::worker_threads;
 use ovsdb_net::tls::SharedTls;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
@@ -112,6 +113,7 @@ fn start(
         environment: &environment,
     };
     let memory_limit = client_memory_limit(&sources, &options.client_memory)?;
+    let workers = worker_threads(&sources)?;
     let logging = start_log(options, &environment, databases)?;
     if !open_log(&logging, &paths) && matches!(options.log_file, Some(Some(_))) {
         // As in `ovsdb-server`, only the failure of a file that the command line names is fatal.
@@ -144,6 +146,7 @@ fn start(
     }
     Ok(program::serve_as(
         "ovsdb-server",
+        workers,
         run(options, paths, logging, memory_limit),
     ))
 }

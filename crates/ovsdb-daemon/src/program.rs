@@ -90,8 +90,12 @@ pub fn block_on<T>(requests: impl Future<Output = T>) -> std::io::Result<T> {
 
 /// Runs a server under the name of the program that this one replaces. The reason for a failure goes to standard error
 /// only.
-pub fn serve_as(name: &str, server: impl Future<Output = anyhow::Result<()>>) -> ExitCode {
-    let outcome = match Threads::of_server() {
+pub fn serve_as(
+    name: &str,
+    workers: Option<usize>,
+    server: impl Future<Output = anyhow::Result<()>>,
+) -> ExitCode {
+    let outcome = match Threads::of_server(workers) {
         Ok(threads) => run(threads, server),
         Err(error) => Err(error.into()),
     };

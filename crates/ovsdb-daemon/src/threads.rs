@@ -1,49 +1,99 @@
 //! The tokio runtimes of a server.
 
 use std::io;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use ovsdb_util::{panics, ticks};
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// Time after which an idle blocking thread ends. Until then, its allocator cache keeps pages of its last work in use.
-const KEEP_ALIVE: Duration = Duration::from_millis(500);
+use crate::settings::{SettingError, Sources};
 
-fn builder() -> Builder {
-    let mut builder = Builder::new_multi_thread();
-    builder.enable_all().thread_keep_alive(KEEP_ALIVE);
-    builder
+/// Time after which an idle blocking thread ends. Until then, its allocator cache keeps pages of its last work in use.
+const KEEP_ALIVE: Duration = Duration::from_secs(12);
+/// Time between the empty jobs that keep a blocking thread from ending. The thread thus outlasts a stall of 10 s.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// Maximum of `TOKIO_WORKER_THREADS`. tokio allocates the queues of all threads before it starts the first one.
+const MAX_WORKER_THREADS: usize = 4096;
+
+/// Reads `TOKIO_WORKER_THREADS`, or returns `None` if it is unset. tokio would panic on an invalid or empty value, so it
+/// never gets to read the variable itself.
+///
+/// # Errors
+/// If the value is not a valid number of threads.
+pub fn worker_threads(sources: &Sources<'_>) -> Result<Option<usize>, SettingError> {
+    let Some(given) = sources.variable("TOKIO_WORKER_THREADS")? else {
+        return Ok(None);
+    };
+    match given.value.parse() {
+        Ok(count @ 1..=MAX_WORKER_THREADS) => Ok(Some(count)),
+        _ => Err(given.reject(format!("must be a number from 1 to {MAX_WORKER_THREADS}"))),
+    }
+}
+
+fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// A runtime that keeps working while the host or the container has no free process ID.
+///
+/// If tokio cannot start a thread for a blocking job, it queues the job for the runtime's other blocking threads, and
+/// panics if there are none. So one blocking job, the keeper, lasts as long as the runtime. Its empty jobs keep a second
+/// thread alive to do the queued work. That thread can still end, as when the process is frozen for a while. Work then
+/// waits until one of the empty jobs can start a thread again.
+#[derive(Debug)]
+struct ServerRuntime {
+    /// Ends the keeper when it is dropped. It comes first, because dropping a runtime waits for its blocking jobs.
+    _stop_keeper: mpsc::Sender<()>,
+    runtime: Runtime,
+}
+
+impl ServerRuntime {
+    fn start(builder: &mut Builder) -> io::Result<ServerRuntime> {
+        let runtime = builder.enable_all().thread_keep_alive(KEEP_ALIVE).build()?;
+        let (stop, stopped) = mpsc::channel();
+        let keeper = move || {
+            loop {
+                drop(tokio::task::spawn_blocking(|| ()));
+                if stopped.recv_timeout(KEEP_ALIVE_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+                    return;
+                }
+            }
+        };
+        panics::catch(|| drop(runtime.spawn_blocking(keeper)))
+            .ok_or_else(|| io::Error::other("cannot start a thread"))?;
+        Ok(ServerRuntime {
+            _stop_keeper: stop,
+            runtime,
+        })
+    }
 }
 
 /// The runtimes of a server.
 #[derive(Debug)]
 pub struct Threads {
-    main: Runtime,
+    main: ServerRuntime,
     /// The runtime for the sessions of many clients; `None` if they run on the main one.
-    overflow: Option<Runtime>,
+    overflow: Option<ServerRuntime>,
 }
 
 impl Threads {
     /// Creates one runtime with a thread for each processor but one, which is left to the threads that write files.
     /// Otherwise these would interrupt a thread while other sessions wait for it, which more than doubles the longest
-    /// wait on two CPUs. `TOKIO_WORKER_THREADS` sets another number.
+    /// wait on two CPUs. `workers` sets another number.
     ///
     /// # Errors
     /// If the system cannot create the threads.
-    pub fn of_server() -> io::Result<Threads> {
-        let mut main = builder();
-        if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-            let processors = std::thread::available_parallelism().map_or(1, usize::from);
-            main.worker_threads(1.max(processors - 1));
-        }
+    pub fn of_server(workers: Option<usize>) -> io::Result<Threads> {
+        let workers = workers.unwrap_or_else(|| 1.max(processors() - 1));
         Ok(Threads {
-            main: main.build()?,
+            main: ServerRuntime::start(Builder::new_multi_thread().worker_threads(workers))?,
             overflow: None,
         })
     }
 
     /// Creates the runtimes of a cluster member: a main one with a single thread, and one for the sessions of many
-    /// clients with a thread for each processor.
+    /// clients with `workers` threads, or else one for each processor.
     ///
     /// A clustered transaction passes through many short tasks, one after the other. To wake another thread for the
     /// next task costs more than most of these tasks. With one runtime for all, a lone client of a cluster is a few
@@ -52,31 +102,31 @@ impl Threads {
     ///
     /// # Errors
     /// If the system cannot create the threads.
-    pub fn of_member() -> io::Result<Threads> {
+    pub fn of_member(workers: Option<usize>) -> io::Result<Threads> {
+        let mut overflow = Builder::new_multi_thread();
+        overflow.worker_threads(workers.unwrap_or_else(processors));
         Ok(Threads {
-            main: builder().worker_threads(1).build()?,
-            overflow: Some(builder().thread_name("overflow").build()?),
+            main: ServerRuntime::start(Builder::new_multi_thread().worker_threads(1))?,
+            overflow: Some(ServerRuntime::start(overflow.thread_name("overflow"))?),
         })
     }
 
     /// Returns the runtime for the sessions of many clients, or `None` if they run on the main one.
     pub fn overflow_runtime(&self) -> Option<Handle> {
-        self.overflow
-            .as_ref()
-            .map(|runtime| runtime.handle().clone())
+        self.overflow.as_ref().map(|it| it.runtime.handle().clone())
     }
 
     /// Runs a server until it has ended.
     pub fn run<T>(self, server: impl Future<Output = T>) -> T {
         ticks::align();
-        let outcome = self.main.block_on(server);
+        let outcome = self.main.runtime.block_on(server);
         panics::set_stopped();
         // Its sessions cannot go on without the main runtime.
         if let Some(overflow) = self.overflow {
-            overflow.shutdown_background();
+            overflow.runtime.shutdown_background();
         }
         // A blocking thread may still load a file. Its result is not needed any more.
-        self.main.shutdown_background();
+        self.main.runtime.shutdown_background();
         outcome
     }
 }
@@ -84,16 +134,37 @@ impl Threads {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::Environment;
 
     #[test]
     fn member_has_single_main_thread_and_overflow_runtime() {
         let workers = |handle: &Handle| handle.metrics().num_workers();
-        let member = Threads::of_member().expect("runtimes");
+        let member = Threads::of_member(None).expect("runtimes");
         let overflow = member.overflow_runtime().expect("a runtime");
         assert_eq!(member.run(async { workers(&Handle::current()) }), 1);
-        let server = Threads::of_server().expect("runtime");
+        let server = Threads::of_server(None).expect("runtime");
         assert!(server.overflow_runtime().is_none());
         let all = server.run(async { workers(&Handle::current()) });
         assert_eq!(1.max(workers(&overflow) - 1), all);
+    }
+
+    #[test]
+    fn number_of_threads_is_read_like_other_settings() {
+        let read = |value: &str| {
+            let lookup = |_: &str| Some(value.into());
+            let environment = &Environment::new(&lookup);
+            worker_threads(&Sources { environment }).ok()
+        };
+        for (value, count) in [
+            ("", None),
+            (" ", None),
+            ("1", Some(1)),
+            ("\"3\"\r", Some(3)),
+        ] {
+            assert_eq!(read(value), Some(count), "{value:?}");
+        }
+        for value in ["0", "auto", "-1", "1.5", "4097"] {
+            assert_eq!(read(value), None, "{value:?}");
+        }
     }
 }

@@ -91,6 +91,18 @@ fn panic_in_a_thread_is_fatal() {
 }
 
 #[test]
+fn panic_is_logged_although_no_thread_can_be_started() {
+    check(true, || {
+        // The limit does not apply to root. Other users cannot change their ID, and need not.
+        let _ = nix::unistd::setuid(65534.into());
+        let (current, maximum) = (Some(0), Some(0));
+        setrlimit(Resource::Nproc, Rlimit { current, maximum }).unwrap();
+        assert!(std::thread::Builder::new().spawn(|| ()).is_err());
+        panic!("broken");
+    });
+}
+
+#[test]
 fn panic_in_a_commit_is_fatal_although_a_session_runs_it() {
     struct BrokenLog;
     impl CommitLog for BrokenLog {

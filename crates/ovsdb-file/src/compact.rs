@@ -45,6 +45,7 @@ impl Compactor {
 }
 
 /// Starts a thread that writes the snapshot. The snapshot covers all records that are in the file so far.
+/// Returns `None` if no thread is available, and the calling one has written the snapshot.
 pub(crate) fn start<C: Committing + Send + 'static>(
     compaction: Compaction,
     appender: &Appender,
@@ -60,16 +61,9 @@ pub(crate) fn start<C: Committing + Send + 'static>(
     let (queue, is_compacting) = (queue.clone(), is_compacting.clone());
     let span = appender.span().clone();
     let Compaction { snapshot, done } = compaction;
-    let done_slot = Arc::new(std::sync::Mutex::new(Some(done)));
-    let for_thread = done_slot.clone();
-    let file = path.clone();
-    let flag = is_compacting.clone();
     let scheduler = fs.scheduler();
     let work = move || {
         let _span = span.entered();
-        let Some(done) = for_thread.lock().ok().and_then(|mut slot| slot.take()) else {
-            return;
-        };
         let temporary = temporary_path(&path);
         let build = || -> Result<(RecordWriter, Arc<dyn LogFile>), LogError> {
             crate::append::remove_stale(&*fs, &path)?;
@@ -98,9 +92,9 @@ pub(crate) fn start<C: Committing + Send + 'static>(
             (compacted.done)(Err(Arc::new(LogError::CompactionCancelled { file: path })));
         }
     };
+    let work = DeferredTask::new(Box::new(work));
+    let scheduled = work.clone();
     if let Some(scheduler) = scheduler {
-        let work = DeferredTask::new(Box::new(work));
-        let scheduled = work.clone();
         // On a simulated disk, a stall delays the task, so the delay counts as a disk wait.
         let wait = appender.counters.waits.begin();
         scheduler.spawn(Box::new(move || {
@@ -111,17 +105,12 @@ pub(crate) fn start<C: Committing + Send + 'static>(
     }
     let spawned = std::thread::Builder::new()
         .name("ovsdb-compact".to_owned())
-        .spawn(work);
-    spawned
-        .inspect_err(|error| {
-            flag.store(false, Ordering::Release);
-            if let Some(done) = done_slot.lock().ok().and_then(|mut slot| slot.take()) {
-                let error = std::io::Error::new(error.kind(), error.to_string());
-                done(Err(Arc::new(LogError::Thread { file, error })));
-            }
-        })
-        .ok()
-        .map(Compactor::Thread)
+        .spawn(move || scheduled.run());
+    if spawned.is_err() {
+        // Commits wait meanwhile. A failure would cost more: a member that cannot install a snapshot stops serving.
+        work.run();
+    }
+    spawned.ok().map(Compactor::Thread)
 }
 
 /// A compaction whose directory is not synced yet: a power cut could bring the old file back. The

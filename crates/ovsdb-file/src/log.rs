@@ -2,9 +2,10 @@
 //! sync.
 
 use std::collections::VecDeque;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,9 @@ use crate::queue::Queue;
 use crate::queue_item::{Batch, Compaction, CompactionStats, QueueItem, SubmitError};
 use crate::unthreaded;
 use crate::{Appender, Counters, FileSystem, LogError, RecordWriter, STALL_TIME};
+
+/// Time between two attempts to start the log's thread.
+const THREAD_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The event that a batch's `done` callback waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +100,35 @@ impl std::fmt::Debug for Log {
     }
 }
 
+/// Starts the log's thread, and waits while the system has none left. A running server opens a file when it joins a
+/// cluster, and a failure would end the whole process.
+fn spawn_thread(
+    committer: Box<Committer>,
+    queue: &Arc<Queue<Committer>>,
+    path: &Path,
+) -> io::Result<JoinHandle<Result<(), LogError>>> {
+    let mut has_warned = false;
+    loop {
+        // A failed attempt drops its closure, so the thread gets the committer only when it runs.
+        let ((sender, receiver), queue) = (mpsc::channel(), queue.clone());
+        let spawned = std::thread::Builder::new()
+            .name("ovsdb-log".to_owned())
+            .spawn(move || receiver.recv().map_or(Ok(()), |it| run(it, &queue)));
+        match spawned {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!(
+                        "{}: cannot start a thread: {error}; waiting for a free process ID",
+                        path.display()
+                    );
+                }
+                std::thread::sleep(THREAD_RETRY_INTERVAL);
+            }
+            spawned => return spawned.inspect(|_| drop(sender.send(committer))),
+        }
+    }
+}
+
 impl Log {
     /// Starts the log's thread. Its log lines belong to the current [`Span`].
     pub fn start(mut appender: Appender, options: Options) -> Result<Log, LogError> {
@@ -133,10 +166,7 @@ impl Log {
                 None
             }
             None => {
-                let for_thread = queue.clone();
-                let spawned = std::thread::Builder::new()
-                    .name("ovsdb-log".to_owned())
-                    .spawn(move || run(committer, &for_thread));
+                let spawned = spawn_thread(committer, &queue, &path);
                 let failed = |error| LogError::Thread {
                     file: path.clone(),
                     error,

@@ -19,6 +19,7 @@ use ovsdb::Error;
 use ovsdb_engine::{Changes, Commit, History, RowFilter, Version};
 use ovsdb_util::blocking::block_if_many_rows;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 
 use self::blocked::Blocked;
 use self::old_versions::OldVersions;
@@ -86,6 +87,8 @@ pub struct Database {
     /// Rate of the commits with changes.
     changes: Rate,
     table_log: TableLog,
+    /// The runtime in which the database was created, or `None` if there was none. The log's thread has no runtime.
+    runtime: Option<Handle>,
     weak_self: Weak<Database>,
 }
 
@@ -167,6 +170,7 @@ impl Database {
             counters: TransactionCounters::default(),
             changes: Rate::new(),
             table_log: TableLog::default(),
+            runtime: Handle::try_current().ok(),
             weak_self: weak_self.clone(),
         })
     }
@@ -299,7 +303,7 @@ impl Database {
             return;
         };
         // The calling thread may hold the writer's lock, so take the lock on another thread.
-        std::thread::spawn(move || {
+        self.spawn_blocking(move || {
             let mut writer = database.writer();
             if writer.epoch == epoch {
                 writer.epoch += 1;
@@ -308,6 +312,14 @@ impl Database {
                 database.try_blocked(&mut writer);
             }
         });
+    }
+
+    /// Starts work on another thread. A server's runtime has one even if the system cannot create any.
+    fn spawn_blocking(&self, work: impl FnOnce() + Send + 'static) {
+        match &self.runtime {
+            Some(runtime) => drop(runtime.spawn_blocking(work)),
+            None => drop(std::thread::spawn(work)),
+        }
     }
 
     /// Applies an internal change that clients are not allowed to make, as to rows of `_Server`.

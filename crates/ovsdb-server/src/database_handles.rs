@@ -169,7 +169,7 @@ impl Databases {
         let mut ticks = ticks::every(MAINTENANCE_INTERVAL);
         loop {
             ticks.tick().await;
-            // An idle member would otherwise start a thread each second for nothing.
+            // An idle member would otherwise wake a thread each second for nothing.
             if self.all_standalone().is_empty() {
                 continue;
             }

@@ -129,9 +129,9 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
         files.any(|file| is_clustered(&file))
     };
     let threads = if settings.cluster.is_some() || has_member() {
-        Threads::of_member()
+        Threads::of_member(settings.worker_threads)
     } else {
-        Threads::of_server()
+        Threads::of_server(settings.worker_threads)
     };
     let threads = threads.map_err(|error| program::fail_logged(&logging, &error.into()))?;
     let overflow_runtime = threads.overflow_runtime();

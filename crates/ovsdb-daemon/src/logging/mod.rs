@@ -130,6 +130,7 @@ impl Logging {
         tracing::subscriber::set_global_default(subscriber)?;
         // It is not set yet: the line above fails for a second log.
         let _ = GLOBAL.set(logging.clone());
+        logging.sinks.console.queue.start();
         crate::panic_hook::install();
         Ok(logging)
     }

@@ -31,14 +31,22 @@ impl Logging {
         let (logging, path) = (self.clone(), path.to_owned());
         let (done, result) = mpsc::channel();
         let subscriber = tracing::dispatcher::get_default(Clone::clone);
-        let thread = std::thread::Builder::new().name("log".to_owned());
-        thread.spawn(move || {
+        let open = move || {
             let open = || logging.open_blocking(database, &path);
             // The caller may have given up.
             let _ = done.send(tracing::dispatcher::with_default(&subscriber, open));
+        };
+        let open_here = open.clone();
+        let thread = std::thread::Builder::new().name("log".to_owned());
+        let spawned = thread.spawn(move || {
+            open();
             drop(opener);
-        })?;
+        });
         run_blocking(|| {
+            // Log rotation does not ask again, so the file is opened even if no thread is available.
+            if spawned.is_err() {
+                open_here();
+            }
             let result = result.recv_timeout(OPEN_TIMEOUT);
             // Log rotation compresses the former file as soon as it has the reply.
             self.flush();
@@ -55,6 +63,7 @@ impl Logging {
             Some(_) => tracing::info!(db, "closing log file"),
             None => {}
         }
+        sink.queue.start();
         sink.replace(Some(opened));
         tracing::info!(db, "opened log file {}", path.display());
         Ok(())

@@ -118,6 +118,11 @@ impl LineQueue {
         self.put(LineOutput::File(file), String::new(), true);
     }
 
+    /// Starts the writing thread before the first line, for which the system may have no thread left.
+    pub(crate) fn start(&self) {
+        self.start_thread(&mut self.queue.state.lock());
+    }
+
     /// Starts the writing thread if there is none. Returns whether there is one.
     fn start_thread(&self, state: &mut State) -> bool {
         if !state.has_thread {

@@ -50,7 +50,7 @@ impl LineFormat {
 pub(crate) struct Console {
     pub(crate) levels: Levels,
     pub(crate) format: RwLock<LineFormat>,
-    queue: LineQueue,
+    pub(super) queue: LineQueue,
 }
 
 /// The destination of one log file.
@@ -60,7 +60,7 @@ pub(crate) struct FileSink {
     pub(crate) levels: Levels,
     pub(crate) format: RwLock<LineFormat>,
     pub(crate) state: Mutex<LogFile>,
-    queue: LineQueue,
+    pub(super) queue: LineQueue,
 }
 
 impl FileSink {

@@ -131,7 +131,7 @@ impl Database {
                 tokio::task::yield_now().await;
                 continue_queue();
             })),
-            Err(_) => drop(std::thread::spawn(continue_queue)),
+            Err(_) => self.spawn_blocking(continue_queue),
         }
     }
 

@@ -1,3 +1,4 @@
-//! Tests of the program with files of other users.
+//! Tests of the program that need other users.
 
 mod foreign;
+mod no_threads;
