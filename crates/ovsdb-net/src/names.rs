@@ -165,6 +165,12 @@ pub fn is_same_host(a: &Host, b: &Host) -> bool {
     a == b || (a.is_name() || b.is_name()) && share_address()
 }
 
+/// Returns whether two hosts are different names. Such hosts must not count as one when a member is removed, even if
+/// they share an address: one may have got the other's former address, which the name server still returns for both.
+pub fn are_different_names(a: &Host, b: &Host) -> bool {
+    a.is_name() && b.is_name() && a != b
+}
+
 /// Returns the one of `known` that is the same host, preferably in the same spelling, or `None` if there is none.
 pub fn find_host<'a>(
     host: &Host,

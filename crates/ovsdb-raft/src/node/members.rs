@@ -26,7 +26,8 @@ use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use ovsdb_net::address::Address;
-use ovsdb_net::names::is_same_socket;
+use ovsdb_net::address::Host;
+use ovsdb_net::names::{are_different_names, is_same_socket};
 
 use super::core::membership::{
     AddDecision, ReconfigureError, check_quorum, decide_add_request, members_without, predecessor,
@@ -416,11 +417,19 @@ impl Node {
 
 /// Returns another member's spelling of `address` if both refer to the same socket, and `address` otherwise. A node
 /// that has lost its disk may come back under its IP address instead of its name, or the reverse, or with another
-/// transport.
+/// transport. The caller removes that member, so another name never matches.
 fn known_spelling<'a>(address: &'a str, members: &'a Servers, server: ServerId) -> &'a str {
-    let is_same = |known: &&String| lead_to_same_socket(known, address);
+    let Some(host) = Host::of_address(address) else {
+        return address;
+    };
+    let is_same = |known: &&String| {
+        Host::of_address(known).is_some_and(|it| !are_different_names(&it, &host))
+            && lead_to_same_socket(known, address)
+    };
     let others = members.iter().filter(|(id, _)| **id != server);
-    let found = others.map(|(_, known)| known).find(is_same);
+    let same = others.map(|(_, known)| known).filter(is_same);
+    // An equal host comes first, as that match does not depend on the name server.
+    let found = same.min_by_key(|known| Host::of_address(known).as_ref() != Some(&host));
     found.map_or(address, String::as_str)
 }
 

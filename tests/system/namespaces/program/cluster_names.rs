@@ -207,3 +207,38 @@ fn new_cluster_with_names_follows_a_new_address_under_tls_and_the_guard() -> Res
         .wait(1, "cluster transfer-leader @5", 0, "the leader is db3.test")
         .map(drop)
 }
+
+/// A name server that lags returns one address for the name that had it, and for the name that has it now.
+#[test]
+fn member_is_not_removed_for_another_name_with_its_address() -> Result<()> {
+    let hosts = Hosts::new()?;
+    let mut nodes = hosts.cluster(Vec::new())?;
+    hosts.resolve(&nodes, "@1 db1.test;@2 db2.test;@3 db3.test db4.test")?;
+    for number in 1..=3 {
+        restart(
+            &mut nodes,
+            number,
+            &format!("{NAMES} LEADER_IP=db1.test LOCAL_IP=db{number}.test"),
+        )?;
+    }
+    nodes.wait_for_members(&[1, 2, 3])?;
+    nodes.wait(1, "cluster add db3.test", 0, "")?;
+    nodes.expect(
+        1,
+        "cluster remove --force db4.test",
+        1,
+        "db4.test is not a member",
+    )?;
+
+    nodes.node_mut(3).kill9();
+    nodes.node_mut(3).lose_disk()?;
+    restart(
+        &mut nodes,
+        3,
+        "NODE_IPS=db1.test,db2.test,db4.test LEADER_IP=db1.test LOCAL_IP=db4.test",
+    )?;
+    nodes.wait_for_servers_at(1, 4)?;
+    nodes.expect(1, "cluster remove --force @3", 1, "give the name")?;
+    nodes.wait(1, "cluster remove DB3.test.", 0, "is not a member any more")?;
+    nodes.wait_for_members(&[1, 2, 3])
+}

@@ -231,14 +231,33 @@ pub fn check_has_leader(status: &MemberStatus) -> anyhow::Result<()> {
 /// # Errors
 /// If there is none. The text contains the hosts of all members.
 pub fn find_member<'a>(status: &'a MemberStatus, host: &str) -> anyhow::Result<&'a ServerStatus> {
+    find_member_by(status, host, names::is_same_host)
+}
+
+/// Like [`find_member`], but a name never finds a member with [another name](names::are_different_names).
+///
+/// # Errors
+/// As [`find_member`].
+pub fn find_member_to_remove<'a>(
+    status: &'a MemberStatus,
+    host: &str,
+) -> anyhow::Result<&'a ServerStatus> {
+    find_member_by(status, host, |a, b| {
+        !names::are_different_names(a, b) && names::is_same_host(a, b)
+    })
+}
+
+fn find_member_by<'a>(
+    status: &'a MemberStatus,
+    host: &str,
+    is_same: fn(&Host, &Host) -> bool,
+) -> anyhow::Result<&'a ServerStatus> {
     let wanted = canonical(host);
     let mut servers = status.servers.iter();
     let found = servers.find(|server| client_host(&server.address) == wanted);
     let found = found.or_else(|| {
         let (wanted, mut servers) = (Host::parse(&wanted)?, status.servers.iter());
-        servers.find(|it| {
-            Host::of_address(&it.address).is_some_and(|at| names::is_same_host(&at, &wanted))
-        })
+        servers.find(|it| Host::of_address(&it.address).is_some_and(|at| is_same(&at, &wanted)))
     });
     found.ok_or_else(|| {
         let hosts: Vec<String> = status

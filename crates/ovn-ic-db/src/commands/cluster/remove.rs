@@ -8,11 +8,13 @@ use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
 use ic_view::view::{Writer, Zone};
 use ovsdb_daemon::program;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
 
-use super::local_members::{LocalMembers, canonical, check_has_leader, find_member};
+use super::local_members::{LocalMembers, canonical, check_has_leader, find_member_to_remove};
 use super::permissions;
 use super::{print_step, quorum};
 use crate::command_line::RemoveMemberFlags;
@@ -148,7 +150,7 @@ async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> any
             if status.servers.is_empty() || status.state == MemberState::Left {
                 check_has_leader(status).context(database.database())?;
             }
-            find_member(status, &flags.host)?;
+            find_member_to_remove(status, &flags.host)?;
         }
         bail!("{host} has joined just now; repeat the command");
     }
@@ -172,9 +174,10 @@ async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result
     let members = local.all(flags.local.only).await?;
     local.resolve(&flags.host, &members).await;
     for (database, status) in members {
-        let Ok(member) = find_member(&status, &flags.host) else {
+        let Ok(member) = find_member_to_remove(&status, &flags.host) else {
             continue;
         };
+        check_is_only_match(&status, &flags.host, &member.address)?;
         check(&status).context(database.database())?;
         if !flags.force {
             quorum::check_without(&status, &reports, member.id).with_context(|| {
@@ -190,6 +193,22 @@ async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result
         });
     }
     Ok(found)
+}
+
+/// Checks that an IP address, for which the member at `found` was selected, does not belong to another name too.
+fn check_is_only_match(status: &MemberStatus, host: &str, found: &str) -> anyhow::Result<()> {
+    let ip = Host::parse(&canonical(host)).and_then(|it| it.ip());
+    let mut members = status
+        .servers
+        .iter()
+        .filter_map(|it| Host::of_address(&it.address));
+    if let (Some(ip), Some(found)) = (ip, Host::of_address(found))
+        && let Some(other) =
+            members.find(|it| names::are_different_names(it, &found) && names::has_address(it, ip))
+    {
+        bail!("both {found} and {other} resolve to {ip}; give the name of the member to remove");
+    }
+    Ok(())
 }
 
 /// Checks that the cluster can be changed.
