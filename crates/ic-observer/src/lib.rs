@@ -29,3 +29,5 @@ mod tests;
 mod time;
 mod verdict;
 mod wording;
+
+pub use sessions::location::MIN_QUIET_SESSION;

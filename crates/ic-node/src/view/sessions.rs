@@ -10,7 +10,6 @@ use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_net::failed_hosts;
 use ovsdb_net::peer::LOCAL_SOCKET;
-use ovsdb_server::hand_over::MOVE_TIME;
 use ovsdb_server::report::behavior::Behavior;
 use ovsdb_server::server_database;
 use ovsdb_server::service::ClientSession;
@@ -18,7 +17,7 @@ use ovsdb_server::service::ClientSession;
 use super::follow::session_number;
 use super::host_aliases::HostAliases;
 use super::milliseconds;
-use super::moving_sessions::under_way;
+use super::moving_sessions::{MAX_COUNTED_TIME, under_way};
 use crate::observed_server::ObservedServer;
 
 /// The tables that each release of `ovn-ic` monitors.
@@ -57,7 +56,7 @@ impl SessionReader {
             let mut open = server.service.open_sessions();
             open.retain(|session| is_ovn_ic(*database, &session.behavior));
             let instant = Instant::now();
-            let recently = instant.checked_sub(MOVE_TIME).unwrap_or(instant);
+            let recently = instant.checked_sub(MAX_COUNTED_TIME).unwrap_or(instant);
             let ended = server.service.sessions_ended_after(recently).into_iter();
             open.extend(under_way(&open, ended.map(|(_, it)| it), instant));
             // Only an enforced rule is evidence of a session's zone. Until then the rule may be wrong, which

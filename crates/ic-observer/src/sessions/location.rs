@@ -15,7 +15,7 @@ use crate::time::Time;
 
 /// A session without a write counts after this time. Members of the first 0.1.0 release also report
 /// commands such as `ovn-ic-sbctl show`.
-const MIN_QUIET_SESSION: Duration = Duration::from_secs(2);
+pub const MIN_QUIET_SESSION: Duration = Duration::from_secs(2);
 
 /// Writes that are at most this far apart count as simultaneous.
 const SAME_TIME: Duration = Duration::from_secs(10);

@@ -16,11 +16,18 @@ pub(super) enum MoveState {
 }
 
 impl Session {
+    /// Returns whether the session's requests so far allow a move. A move would pass the session's lock to the next
+    /// client in the queue, which can be a standby that does not do the lock's work.
+    fn is_movable(&self) -> bool {
+        let behavior = self.registration.behavior();
+        !behavior.has_requested_lock && self.service.is_movable(&behavior)
+    }
+
     /// Schedules a move if the session's last request has shown that it qualifies.
     pub(super) fn schedule_move(&mut self) {
         if !matches!(self.move_state, MoveState::Unrecognized)
             || self.is_local
-            || !self.service.is_movable(&self.registration.behavior())
+            || !self.is_movable()
         {
             return;
         }
@@ -52,8 +59,12 @@ impl Session {
             return;
         }
         let member = self.service.hand_over.lock().clone();
+        // The client may have requested a lock since the move was scheduled.
+        let is_movable = self.is_movable();
         let decision = match (member, &mut self.move_state) {
-            (Some(member), MoveState::Pending(session)) => member.decide_move(session),
+            (Some(member), MoveState::Pending(session)) if is_movable => {
+                member.decide_move(session)
+            }
             _ => MoveDecision::Stay,
         };
         if decision != MoveDecision::Wait {

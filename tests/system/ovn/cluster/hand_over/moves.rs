@@ -50,9 +50,17 @@ pub fn only_an_answered_ovn_ic_at_a_follower_moves(options: &Options) -> Result<
             "columns": ["name"], "until": "!=", "rows": []});
         let request = waiting.request("transact", json!([DATABASE, wait]))?;
         monitor(&mut waiting, SIDE)?;
+        // One client gets the lock before it is recognized as an `ovn-ic`, and one queues for it afterwards.
+        let mut owner = as_command(connect(cluster, host(5), follower)?)?;
+        owner.call("lock", json!(["ovn_ic_sb"]))?;
+        monitor(&mut owner, SIDE)?;
+        let mut standby = as_ovn_ic(connect(cluster, host(6), follower)?)?;
+        standby.call("lock", json!(["ovn_ic_sb"]))?;
         // These sessions are older than the one that moves, so they would have had their turns before it.
         let mut others = [
             waiting,
+            owner,
+            standby,
             as_command(connect(cluster, host(2), follower)?)?,
             as_ovn_ic(connect(cluster, host(3), leader)?)?,
             as_ovn_ic(unix(cluster, follower)?)?,
