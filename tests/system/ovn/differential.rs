@@ -47,7 +47,7 @@ fn restarted_server_keeps_rows() -> Result<()> {
     Ok(())
 }
 
-fn setting(name: &str, default: u64) -> u64 {
+pub fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name)
         .ok()
         .and_then(|text| text.parse().ok())

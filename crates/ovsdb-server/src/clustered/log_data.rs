@@ -43,7 +43,8 @@ impl ProposalContent {
 pub(super) fn log_data(changes: &Changes, comment: Option<&str>) -> Bytes {
     let mut data = b"[null,".to_vec();
     if !write_changes(&mut data, changes, now(), comment) {
-        data.extend_from_slice(b"null");
+        // `ovsdb-server` fails an assertion on an entry that has neither a schema nor a record, also at each start.
+        data.extend_from_slice(b"{}");
     }
     data.push(b']');
     // Drop spare capacity: the entry stays in memory until a compaction, which accounts only for its length.

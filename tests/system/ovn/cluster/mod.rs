@@ -18,6 +18,7 @@ pub mod guard_upgrade;
 pub mod hand_over;
 mod lost_reply;
 mod membership;
+pub mod old_follower;
 mod pod_labels;
 mod rejoin;
 mod schema;
