@@ -14,6 +14,8 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
 
 /// Number of seeds for most mixtures. `make simulate` plays others.
 const SEEDS: u64 = 30;
+/// Number of seeds that each test plays without `TEST_ALL_SEEDS`.
+const FEW_SEEDS: u64 = 2;
 /// The duration of the scenarios, in milliseconds. Later steps are removed, unless fewer than [`MIN_STEPS`] would
 /// remain.
 const LENGTH: u64 = 6_000;
@@ -37,12 +39,13 @@ fn cluster_recovers_from_partitions() {
 #[test]
 fn connected_majority_accepts_writes_while_a_partition_lasts() {
     let tally = check_range("lasting-partitions", 0..3);
-    for event in [
-        "partitions in which the leader has a quorum",
-        "partitions in which the leader has to step down",
-    ] {
-        assert!(tally.contains_key(event), "no {event}: {tally:?}");
-    }
+    check_coverage(
+        &tally,
+        &[
+            "partitions in which the leader has a quorum",
+            "partitions in which the leader has to step down",
+        ],
+    );
 }
 
 #[test]
@@ -58,27 +61,26 @@ fn cluster_recovers_from_replaced_connections() {
 #[test]
 fn transactions_of_closed_connections_do_not_return() {
     let tally = check_range("clients", 0..16);
-    for event in [
-        "transactions that a tool gave up",
-        "connections closed at a paused member",
-        "sessions handed over",
-    ] {
-        assert!(tally.contains_key(event), "no {event}: {tally:?}");
-    }
+    check_coverage(
+        &tally,
+        &[
+            "transactions that a tool gave up",
+            "connections closed at a paused member",
+            "sessions handed over",
+        ],
+    );
 }
 
 #[test]
 fn handed_over_transactions_do_not_return_after_an_outage() {
     let tally = check_range("hand-over", 0..12);
-    let event = "handed-over writes that arrive after an outage";
-    assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    check_coverage(&tally, &["handed-over writes that arrive after an outage"]);
 }
 
 #[test]
 fn cluster_recovers_without_new_writes() {
     let tally = check_range("quiet", 0..24);
-    let event = "leaders replaced while their disk hangs";
-    assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    check_coverage(&tally, &["leaders replaced while their disk hangs"]);
 }
 
 #[test]
@@ -94,13 +96,14 @@ fn cluster_recovers_from_schema_conversions() {
 #[test]
 fn guard_keeps_changing_rules_under_faults() {
     let tally = check_range("guard", 0..20);
-    for event in [
-        "transactions that the guard has refused",
-        "transactions that the guard has allowed",
-        "monitors of zones that have resumed",
-    ] {
-        assert!(tally.contains_key(event), "no {event}: {tally:?}");
-    }
+    check_coverage(
+        &tally,
+        &[
+            "transactions that the guard has refused",
+            "transactions that the guard has allowed",
+            "monitors of zones that have resumed",
+        ],
+    );
 }
 
 #[test]
@@ -111,31 +114,33 @@ fn new_cluster_recovers_from_faults() {
 #[test]
 fn second_cluster_gives_way_or_waits_for_an_administrator() {
     let tally = check_range("two-clusters", 46..64);
-    for event in [
-        "files renamed to .gave-way",
-        "files renamed to .gave-way by an administrator",
-        "crashes during or after a rename",
-        "recovered clusters",
-        "removed nodes that stay out",
-        "old copies that are put back",
-        "scenarios that end as one cluster",
-        "scenarios that end as one cluster after cluster/join-other",
-    ] {
-        assert!(tally.contains_key(event), "no {event}: {tally:?}");
-    }
+    check_coverage(
+        &tally,
+        &[
+            "files renamed to .gave-way",
+            "files renamed to .gave-way by an administrator",
+            "crashes during or after a rename",
+            "recovered clusters",
+            "removed nodes that stay out",
+            "old copies that are put back",
+            "scenarios that end as one cluster",
+            "scenarios that end as one cluster after cluster/join-other",
+        ],
+    );
 }
 
 #[test]
 fn no_minority_stops_a_majority_that_serves() {
     let tally = check_range("minority", 0..4);
-    for event in [
-        "majorities that must keep serving",
-        "recoveries on removed nodes",
-        "saved files that are put back",
-        "standalone files",
-    ] {
-        assert!(tally.contains_key(event), "no {event}: {tally:?}");
-    }
+    check_coverage(
+        &tally,
+        &[
+            "majorities that must keep serving",
+            "recoveries on removed nodes",
+            "saved files that are put back",
+            "standalone files",
+        ],
+    );
 }
 
 #[test]
@@ -205,7 +210,10 @@ fn returning_member_does_not_depose_an_ovsdb_server() {
         ..Mixture::find("floods").unwrap().scenario(seed)
     };
     let tally = check_scenarios(scenario_of, 0..3);
-    assert_eq!(tally["partitions in which the leader has a quorum"], 6);
+    assert_eq!(
+        tally["partitions in which the leader has a quorum"],
+        2 * selected(0..3).end
+    );
 }
 
 #[test]
@@ -216,8 +224,7 @@ fn cluster_with_slow_links_keeps_its_leader_and_repeats_nothing() {
 #[test]
 fn cluster_with_slow_disks_keeps_its_leader_and_commits() {
     let tally = check_range("slow", 0..16);
-    let event = "writes while disks are slow";
-    assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    check_coverage(&tally, &["writes while disks are slow"]);
 }
 
 fn scenario(mixture: &Mixture, seed: u64) -> Scenario {
@@ -225,6 +232,28 @@ fn scenario(mixture: &Mixture, seed: u64) -> Scenario {
     let early = scenario.steps.partition_point(|step| step.at < LENGTH);
     scenario.steps.truncate(early.max(MIN_STEPS));
     scenario
+}
+
+/// Returns whether all seeds are played, as in `make test`. A plain `cargo test` is meant to be short.
+fn plays_all_seeds() -> bool {
+    std::env::var_os("TEST_ALL_SEEDS").is_some()
+}
+
+fn selected(seeds: Range<u64>) -> Range<u64> {
+    if plays_all_seeds() {
+        seeds
+    } else {
+        seeds.start..seeds.end.min(seeds.start + FEW_SEEDS)
+    }
+}
+
+/// Checks that the scenarios have caused these events. A few seeds need not cause them all.
+fn check_coverage(tally: &BTreeMap<String, u64>, events: &[&str]) {
+    if plays_all_seeds() {
+        for event in events {
+            assert!(tally.contains_key(*event), "no {event}: {tally:?}");
+        }
+    }
 }
 
 fn check_seeds(name: &str) {
@@ -242,7 +271,7 @@ fn check_scenarios(
     seeds: Range<u64>,
 ) -> BTreeMap<String, u64> {
     let program = Path::new(PROGRAM);
-    let results = play_seeds(program, scenario_of, seeds, 1, 1).unwrap();
+    let results = play_seeds(program, scenario_of, selected(seeds), 1, 1).unwrap();
     if let Some(failure) = results.failures.first() {
         panic!("{}", describe(program, failure));
     }
@@ -251,7 +280,8 @@ fn check_scenarios(
 
 #[test]
 fn same_seed_has_same_trace() {
-    for mixture in MIXTURES {
+    let step = if plays_all_seeds() { 1 } else { 6 };
+    for mixture in MIXTURES.iter().step_by(step) {
         let scenario = scenario(mixture, 1);
         let hashes: Vec<u64> = (0..2)
             .map(|_| play(Path::new(PROGRAM), &scenario, false).unwrap().hash)

@@ -89,6 +89,8 @@ if [ -z "${TMPDIR:-}" ] && has_memory_for_files; then
 fi
 # The tests of clustered files then let ovsdb-tool check each file that they write.
 if runs ovn; then export TEST_WITH_OVSDB_TOOL=1; fi
+# A plain `cargo test` plays only the first seeds of each simulation.
+export TEST_ALL_SEEDS=1
 # Most system tests wait for timers of real programs, so several share a CPU. The limit bounds their memory.
 threads=$(($(nproc) * 4))
 [ $threads -le 24 ] || threads=24
