@@ -4,7 +4,8 @@
 #   docker build -t ovn-ic-db:latest-minimal --target minimal .    without a shell and OVN's client programs
 
 # A Debian with Rust. The program needs a C library as new as this one's, so a copy from the image also runs on Debian 12.
-ARG BUILD_BASE=rust:1.95-slim-bookworm
+# The name is qualified, because the Podman of Debian 12 has an alias for `debian`, but none for `rust`.
+ARG BUILD_BASE=docker.io/library/rust:1.95-slim-bookworm
 # The Debian that the images are made of.
 ARG BASE=debian:trixie-slim
 

@@ -10,8 +10,8 @@ cd "$(dirname "$0")/.."
 if [ -z "${IN_DEBIAN:-}" ]; then
     rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
     # Tests wait until killed processes are gone, which needs an init. Overlay file systems cannot be nested, so the
-    # images are in volumes. The tests keep their files in /dev/shm only if it has 6 GiB free.
-    exec docker run --rm --privileged --cgroupns=private --init --shm-size=8g \
+    # images are in volumes. The tests keep their files in /dev/shm only if it has 6 GiB free and permits execution.
+    exec docker run --rm --privileged --cgroupns=private --init --tmpfs=/dev/shm:exec,size=8g \
         --volume /var/lib/docker --volume /var/lib/containerd --volume "$PWD:/source" \
         --env IN_DEBIAN=1 --env MAINTAINER --env RELEASE_TAG \
         "rust:$rust-bookworm" /source/.github/in-debian.sh "$@"
