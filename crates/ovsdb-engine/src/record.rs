@@ -149,14 +149,15 @@ enum ColumnEncoding {
     Values,
 }
 
-/// Returns whether no difference has more elements than its column allows. `ovsdb-server` 3.1 writes such differences,
-/// but cannot read them.
+/// Returns whether `ovsdb-server` 3.1 would read all differences correctly. It writes two kinds that it cannot read:
+/// it rejects a difference with more elements than its column allows, and it takes the difference from a default value
+/// for the new value, even if that default is not empty.
 fn is_readable_as_difference(changes: &Changes, columns: Columns) -> bool {
     changes.tables.iter().all(|table| {
         let schema = changes.schema.table(table.table);
         let bounded = columns.of(schema).filter(|(_, column)| {
-            let max = column.column_type.max;
-            max != u32::MAX && (max > 1 || column.column_type.is_map())
+            let (min, max) = (column.column_type.min, column.column_type.max);
+            (min > 0 || max != u32::MAX) && (max > 1 || column.column_type.is_map())
         });
         let bounded: Vec<_> = bounded.collect();
         bounded.is_empty()
@@ -165,7 +166,8 @@ fn is_readable_as_difference(changes: &Changes, columns: Columns) -> bool {
                     let (old, new) = (old.get(*id), new.get(*id));
                     let column_type = &column.column_type;
                     old == new
-                        || Datum::diff(old, new, column_type).len() <= column_type.max as usize
+                        || (old.is_empty() || *old != column_type.default_datum())
+                            && Datum::diff(old, new, column_type).len() <= column_type.max as usize
                 }),
                 _ => true,
             })

@@ -37,6 +37,12 @@ fn ovsdb_server_3_5_reads_what_it_forwards() -> Result<()> {
     check_seeds(&newer_ovsdb_server()?, None, SCHEMAS..2 * SCHEMAS)
 }
 
+/// This seed changes a set that has its default value of one element.
+#[test]
+fn ovsdb_server_3_1_reads_a_change_of_a_default_set() -> Result<()> {
+    check_seeds(&executable(Program::OvsdbServer)?, None, 22..23)
+}
+
 /// Runs a cluster for each seed. Its third member is the ovn-ic-db in `third`, or else this version.
 pub fn check_seeds(ovsdb_server: &Path, third: Option<&Path>, mut seeds: Range<u64>) -> Result<()> {
     let options = |program: Option<&Path>| Options {
