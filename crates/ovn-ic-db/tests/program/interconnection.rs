@@ -67,14 +67,27 @@ fn zones_are_connected_from_where_their_rows_are_written() -> Result<()> {
     program.stop()
 }
 
-/// Opening a FIFO that nothing reads blocks, as writing to a disk that hangs does.
+/// A preloaded library with which replacing one of the view's files never ends, as on a disk that hangs.
+const HANGING_RENAME: &str = r#"
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+int rename(const char *from, const char *to) {
+    while (strstr(to, ".json"))
+        pause();
+    return renameat(AT_FDCWD, from, AT_FDCWD, to);
+}
+"#;
+
 #[test]
 fn view_continues_while_its_files_block() -> Result<()> {
     let mut program = Node::new()?;
     let directory = program.database("sb")?.with_file_name("");
-    for name in ["ovn_ic_zones.json.new", "ovn_ic_events.jsonl.new"] {
-        tool("mkfifo", [directory.join(name)])?;
-    }
+    let [source, library] = ["hang.c", "hang.so"].map(|it| program.path(it).display().to_string());
+    std::fs::write(&source, HANGING_RENAME)?;
+    tool("cc", ["-shared", "-fPIC", "-o", &library, &source])?;
+    program.set_variable("LD_PRELOAD", &library);
     program.start()?;
     for number in [2, 3] {
         let mut ovn_ic = ovn_ic_from(&format!("127.0.0.{number}"), &program)?;
