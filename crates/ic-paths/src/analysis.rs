@@ -74,7 +74,7 @@ impl Analysis {
     }
 
     /// Forgets the deleted routes that [`Analysis::issues`] still counts, as they are expected back at once.
-    pub fn forget_fleeting_routes(&mut self) {
+    pub fn forget_deleted_routes(&mut self) {
         if !std::mem::take(&mut self.fleeting).is_empty() {
             (self.link_issues, self.issues) = (None, None);
         }

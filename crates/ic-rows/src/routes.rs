@@ -96,7 +96,7 @@ pub struct Routes {
     by_id: HashMap<RowId, Route>,
     /// The routes that are offered. In this order, each prefix is directly followed by those within it.
     by_prefix: BTreeSet<(IpNet, Origin, RowId)>,
-    /// The number of offered routes by whether they are for IPv6, and by the length of their prefix.
+    /// The number of offered routes for each address family and prefix length. The key's flag is true for IPv6.
     lengths: BTreeMap<(bool, u8), usize>,
 }
 

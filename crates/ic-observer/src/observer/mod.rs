@@ -342,7 +342,7 @@ impl Observer {
         }
         issues.extend(self.contents.issues().iter().cloned());
         self.former_subnets.fill_in(&self.contents, &mut issues);
-        self.contents.forget_fleeting_routes();
+        self.contents.forget_deleted_routes();
         issues.extend(self.client_issues(now, sightings));
         issues.extend(self.guard.issues(now));
         let failures: failures::Failures = self.all_failures(now);
