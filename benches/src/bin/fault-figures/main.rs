@@ -20,6 +20,7 @@ use crate::slow_disks::measure_slow_disks;
 use crate::slow_figures::{SlowFigures, slow_table};
 
 fn main() -> Result<()> {
+    test_harness::programs::use_default_workers();
     let (mut rounds, mut only_slow_disks) = (10, false);
     let mut second = (Kind::OvnIcDb, "ovn-ic-db");
     for argument in std::env::args().skip(1) {

@@ -26,6 +26,7 @@ const STREAMS: usize = 1000;
 const SAMPLES: usize = 7;
 
 fn main() -> Result<()> {
+    test_harness::programs::use_default_workers();
     let argument = |place, default: u16| {
         std::env::args()
             .nth(place)

@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, ensure};
 
@@ -13,6 +14,22 @@ pub enum Program {
     OvsdbServer,
     /// `ovn-ic-db ovsdb-server`, from `OVN_IC_DB_BIN` or the target directory.
     OvnIcDb,
+}
+
+/// The variable that sets the number of a server's worker threads.
+pub const WORKER_THREADS: &str = "TOKIO_WORKER_THREADS";
+
+static HAS_DEFAULT_WORKERS: AtomicBool = AtomicBool::new(false);
+
+/// Lets all servers that start from now on choose their number of workers, as a benchmark needs.
+pub fn use_default_workers() {
+    HAS_DEFAULT_WORKERS.store(true, Ordering::Relaxed);
+}
+
+/// Returns the variable that gives a server the workers that it has on a large host. A small test machine would
+/// otherwise run all sessions on one thread, and hide their races.
+pub(crate) fn workers() -> Option<(&'static str, &'static str)> {
+    (!HAS_DEFAULT_WORKERS.load(Ordering::Relaxed)).then_some((WORKER_THREADS, "4"))
 }
 
 /// Finds an executable in `PATH` or in the directories of system programs.

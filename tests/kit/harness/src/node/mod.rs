@@ -22,7 +22,7 @@ use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::process::{self, Process};
-use crate::programs::{Program, executable};
+use crate::programs::{Program, executable, workers};
 use crate::wait::wait_for;
 use crate::world::interconnect::Side;
 
@@ -96,7 +96,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Leaves only the variables that name the directories and turn off the default transit switch.
+    /// Leaves only the variables that name the directories, turn off the default transit switch and set the workers.
     pub(crate) fn reset_environment(&mut self) {
         self.environment.clear();
         for (name, part) in [
@@ -108,6 +108,9 @@ impl Node {
             self.set_variable(name, &path.to_string_lossy());
         }
         self.set_variable("TS_NAME", "");
+        if let Some((name, value)) = workers() {
+            self.set_variable(name, value);
+        }
     }
 
     /// Sets an environment variable.

@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::ports::free_port;
 use crate::process::{self, Process};
-use crate::programs::{Program, executable};
+use crate::programs::{Program, executable, workers};
 use crate::wait::wait_for;
 
 pub use members::{Members, create_cluster, join_cluster};
@@ -151,7 +151,7 @@ impl Server {
             }
         };
         if self.program == Program::OvnIcDb {
-            command.arg("ovsdb-server");
+            command.arg("ovsdb-server").envs(workers());
         }
         command
             .arg("--no-chdir")
