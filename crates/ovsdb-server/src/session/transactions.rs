@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ovsdb::json::Json;
 use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Schema, Tag, Uuid};
-use ovsdb_engine::{ExecutionContext, Meter, Outcome, Supervision, Transaction, convert};
+use ovsdb_engine::{ExecutionContext, Meter, Outcome, Supervision, Transaction, Version, convert};
 use ovsdb_util::blocking::{block_if_large, block_if_many_rows, run_blocking};
 use ovsdb_util::panics::PanicScope;
 
@@ -21,6 +21,14 @@ use crate::mailbox::MailboxCallbacks;
 use crate::memory::{ExecutedFor, JobMemory};
 use crate::policy::{Oversight, Privilege, filter_for};
 use crate::service::ServedDatabase;
+
+/// A client's transaction before its execution.
+struct ParsedTransaction {
+    transaction: Transaction,
+    memory: JobMemory,
+    /// Time when the request arrived.
+    arrived: Instant,
+}
 
 /// A job for a database.
 pub(super) struct Submission {
@@ -78,42 +86,74 @@ impl Session {
         };
         let (transaction, memory) =
             JobMemory::parse(request.params, schema, Uuid::new_v4, self.account(), site);
-        if transaction.is_read_only() {
-            // A read must see the changes of earlier transactions.
-            if self.transactions.is_blocking_reads_of(&served) {
-                return Handled::Later;
-            }
-            served.transactions.count();
-            let rows = transaction.rows_scanned(&commit.version);
-            let read = || self.read_only(transaction, memory, &served, &commit.version);
-            let (results, failure) = block_if_many_rows(rows, read);
-            // A write ends up here if its first operation does not parse, as with a column of a newer schema.
-            if failure.is_some() && self.change_aware {
-                self.record_comment(request.params);
-                self.record_results(&results, true);
-            }
-            self.flush_monitors();
-            envelope::reply(&mut self.outbox, request.id.source(), |out| {
-                out.give(results)
-            });
-            let end = match failure.map(ErrorKind::Ovsdb) {
-                None => TransactionEnd::Read,
-                error => self.end_of(error),
-            };
-            count(&served, Some((end, Executed::Here)));
-            let counters = served.database.counters();
-            counters.latency.observe(arrived.elapsed());
+        let parsed = ParsedTransaction {
+            transaction,
+            memory,
+            arrived,
+        };
+        if !parsed.transaction.is_read_only() {
+            self.submit_write(request, served, &commit.version, parsed);
             return Handled::Yes;
         }
+        // A read must see the changes of earlier transactions.
+        if self.transactions.is_blocking_reads_of(&served) {
+            return Handled::Later;
+        }
+        self.answer_read(request, &served, &commit.version, parsed);
+        Handled::Yes
+    }
+
+    /// Executes a read-only transaction on `version`, and replies.
+    fn answer_read(
+        &mut self,
+        request: &Request<'_>,
+        served: &ServedDatabase,
+        version: &Version,
+        parsed: ParsedTransaction,
+    ) {
+        served.transactions.count();
+        let rows = parsed.transaction.rows_scanned(version);
+        let read = || self.read_only(parsed.transaction, parsed.memory, served, version);
+        let (results, failure) = block_if_many_rows(rows, read);
+        // A write ends up here if its first operation does not parse, as with a column of a newer schema.
+        if failure.is_some() && self.change_aware {
+            self.record_comment(request.params);
+            self.record_results(&results, true);
+        }
+        self.flush_monitors();
+        envelope::reply(&mut self.outbox, request.id.source(), |out| {
+            out.give(results)
+        });
+        let end = match failure.map(ErrorKind::Ovsdb) {
+            None => TransactionEnd::Read,
+            error => self.end_of(error),
+        };
+        count(served, Some((end, Executed::Here)));
+        let counters = served.database.counters();
+        counters.latency.observe(parsed.arrived.elapsed());
+    }
+
+    /// Passes a transaction to the database's writer. Its result arrives in the mailbox.
+    fn submit_write(
+        &mut self,
+        request: &Request<'_>,
+        served: Arc<ServedDatabase>,
+        version: &Version,
+        parsed: ParsedTransaction,
+    ) {
+        let ParsedTransaction {
+            transaction,
+            memory,
+            arrived,
+        } = parsed;
         served.transactions.count();
         self.record_comment(request.params);
-        self.record_commit_comment(&transaction, commit.version.sequence());
+        self.record_commit_comment(&transaction, version.sequence());
         let number = self.transactions.begin(request, &served, arrived, true);
         if self.transactions.has_max_blocked() {
             let details = format!("a session may have at most {MAX_BLOCKED} waiting transactions");
             let error = Error::new(Tag::ResourcesExhausted, details);
-            self.finish_with_error(number, error, true);
-            return Handled::Yes;
+            return self.finish_with_error(number, error, true);
         }
         let text = if served.database.is_replicated() {
             text_to_forward(request.params.source(), &transaction)
@@ -156,7 +196,6 @@ impl Session {
                 commits_inline,
             });
         }
-        Handled::Yes
     }
 
     fn abandonment_check(&self, served: &ServedDatabase) -> Option<AbandonmentCheck> {
@@ -172,7 +211,7 @@ impl Session {
         transaction: Transaction,
         memory: JobMemory,
         served: &ServedDatabase,
-        version: &ovsdb_engine::Version,
+        version: &Version,
     ) -> (Vec<u8>, Option<Tag>) {
         let mut context = ExecutionContext {
             read_only: true,
