@@ -1,5 +1,5 @@
-//! Marks a northbound database that was created empty, from a backup or by a recovery, and may therefore lack transit
-//! switches that the zones have.
+//! Marks a northbound database that was created empty, from a backup, or by a recovery or repair, and may therefore
+//! lack transit switches that the zones have.
 //!
 //! The mark is a key in the global row, so that all members agree on it and it survives restarts. Its value is random,
 //! and distinguishes this database from an earlier one in the same directory.
@@ -10,14 +10,14 @@ use ovsdb::json::Document;
 use ovsdb::{Datum, Schema, Uuid};
 use ovsdb_engine::record::{self, Strictness};
 use ovsdb_engine::{Placeholder, Version};
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub const TABLE: &str = "IC_NB_Global";
 const COLUMN: &str = "external_ids";
 pub const KEY: &str = "ovn-ic-db-created-empty";
 /// How the value begins if the database was created from a backup.
 const BACKUP_PREFIX: &str = "backup-";
-/// The row of [`new_database`].
+/// The global row of a database that had none when it got the mark.
 pub const PLACEHOLDER: Placeholder = Placeholder {
     table: TABLE,
     column: COLUMN,
@@ -28,25 +28,66 @@ pub const PLACEHOLDER: Placeholder = Placeholder {
 pub fn new_database(schema: Arc<Schema>, protects_zones: bool) -> anyhow::Result<Version> {
     let empty = Version::empty(schema);
     if protects_zones {
-        added_to(&empty, None)
+        added_to(&empty, Some(&new_empty_value(&empty)))
     } else {
         Ok(empty)
     }
 }
 
-/// Returns the same contents with a mark that has `value`, or else a new one. A southbound database gets none.
-pub fn added_to(version: &Version, value: Option<&str>) -> anyhow::Result<Version> {
-    if version.schema().find(TABLE).is_none() {
-        return Ok(version.clone());
-    }
+/// Returns a new value for the mark of a database that has yet to be filled.
+pub fn new_empty_value(version: &Version) -> String {
     let id: Uuid = Uuid::new_v4();
-    // A new row is a placeholder, whose value must be its UUID.
-    let (new, (row, mut pairs)) = match other_pairs(version) {
-        Some(existing) => (format!("{BACKUP_PREFIX}{id}"), existing),
-        None => (id.to_string(), (id, Vec::new())),
-    };
-    pairs.push((KEY, value.unwrap_or(&new)));
-    with_pairs(version.clone(), row, &pairs)
+    match global_row(version).zip(value(version)) {
+        // The row remains a placeholder as long as the value ends with its UUID.
+        Some(((row, _), old)) if named_row(old) == Some(row) => format!("{id}-{row}"),
+        _ => id.to_string(),
+    }
+}
+
+/// Returns a new value for the mark of a database that counts as created from a backup.
+pub fn new_backup_value(version: &Version) -> String {
+    format!("{BACKUP_PREFIX}{}", new_empty_value(version))
+}
+
+/// Returns a new value if `version`, which remains after an incomplete write was dropped, has no rows.
+///
+/// Damage can look like an incomplete write, and the dropped record may have had all rows.
+pub fn new_value_after_torn_write(version: &Version) -> Option<String> {
+    (version.row_count() == 0).then(|| new_empty_value(version))
+}
+
+/// Returns the same contents with a mark that has `value`, or else a new one of a backup. A southbound database gets
+/// none.
+pub fn added_to(version: &Version, value: Option<&str>) -> anyhow::Result<Version> {
+    let value = value.map_or_else(|| new_backup_value(version), str::to_owned);
+    match record_with(version, &value) {
+        Some(record) => applied(version, &record),
+        None => Ok(version.clone()),
+    }
+}
+
+/// Returns the record of a standalone file that sets the mark to `value`, or `None` if the database is not a northbound
+/// one.
+pub(crate) fn record_with(version: &Version, value: &str) -> Option<Value> {
+    let schema = version.schema();
+    schema.table(schema.find(TABLE)?).find(COLUMN)?;
+    let (row, mut pairs) = other_pairs(version).unwrap_or_else(|| (new_row(value), Vec::new()));
+    pairs.push((KEY, value));
+    Some(record_of(row, &pairs))
+}
+
+/// Returns the operations of a transaction that gives a served database a new mark of a backup.
+pub fn operations(version: &Version) -> Vec<Value> {
+    let value = new_backup_value(version);
+    let pair = json!(["map", [[KEY, value]]]);
+    if global_row(version).is_some() {
+        let mutations = json!([[COLUMN, "delete", ["set", [KEY]]], [COLUMN, "insert", pair]]);
+        return vec![json!({"op": "mutate", "table": TABLE, "where": [], "mutations": mutations})];
+    }
+    vec![
+        json!({"op": "wait", "table": TABLE, "where": [], "columns": ["_uuid"], "until": "==", "rows": [], "timeout": 0}),
+        json!({"op": "insert", "table": TABLE, "uuid": new_row(&value).to_string(), "row": {COLUMN: pair}}),
+    ]
 }
 
 /// Returns the contents for a recovered cluster, which counts as created from a backup.
@@ -55,8 +96,15 @@ pub fn added_to(version: &Version, value: Option<&str>) -> anyhow::Result<Versio
 /// has yet to be filled stays one, because the hold of a backup would end by itself.
 pub fn added_after_recovery(version: &Version) -> anyhow::Result<Version> {
     let was_created_empty = value(version).is_some() && !is_of_backup(version);
-    let value = was_created_empty.then(|| Uuid::new_v4().to_string());
+    let is_unfilled = was_created_empty || version.row_count() == 0;
+    let value = is_unfilled.then(|| new_empty_value(version));
     added_to(version, value.as_deref())
+}
+
+/// Returns whether the database has no row but the one that was created for the mark.
+pub fn is_only_row(version: &Version) -> bool {
+    let row = global_row(version).map(|(row, _)| row);
+    version.row_count() == 1 && value(version).is_some_and(|value| named_row(value) == row)
 }
 
 /// Returns the value of the mark, or `None` if the database has none.
@@ -72,7 +120,7 @@ pub fn is_of_backup(version: &Version) -> bool {
 /// Returns the same contents without the mark.
 pub fn removed_from(version: &Version) -> anyhow::Result<Version> {
     match other_pairs(version).filter(|_| value(version).is_some()) {
-        Some((row, others)) => with_pairs(version.clone(), row, &others),
+        Some((row, others)) => applied(version, &record_of(row, &others)),
         None => Ok(version.clone()),
     }
 }
@@ -92,8 +140,80 @@ fn global_row(version: &Version) -> Option<(Uuid, &Datum)> {
     Some((row.uuid(), row.get(column)))
 }
 
-fn with_pairs(version: Version, row: Uuid, pairs: &[(&str, &str)]) -> anyhow::Result<Version> {
-    let record = json!({TABLE: {row.to_string(): {COLUMN: ["map", pairs]}}});
+/// Returns the UUID with which a value ends.
+fn named_row(value: &str) -> Option<Uuid> {
+    const UUID_LENGTH: usize = 36;
+    Uuid::try_parse(value.get(value.len().checked_sub(UUID_LENGTH)?..)?).ok()
+}
+
+/// Returns the UUID that makes a new global row with this value a placeholder.
+fn new_row(value: &str) -> Uuid {
+    named_row(value).unwrap_or_else(Uuid::new_v4)
+}
+
+fn record_of(row: Uuid, pairs: &[(&str, &str)]) -> Value {
+    json!({TABLE: {row.to_string(): {COLUMN: ["map", pairs]}}})
+}
+
+fn applied(version: &Version, record: &Value) -> anyhow::Result<Version> {
     let record = Document::parse(record.to_string())?;
-    Ok(record::replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
+    Ok(record::replay(
+        version.clone(),
+        record.root(),
+        Strictness::Exact,
+        &mut Uuid::new_v4,
+    )?
+    .0)
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_schemas::IcDatabase;
+    use ovsdb_engine::{ExecutionContext, Outcome, Transaction};
+
+    use super::*;
+
+    fn empty(database: IcDatabase) -> anyhow::Result<Version> {
+        let schema = Schema::from_text(database.schema().as_bytes())?;
+        Ok(Version::empty(Arc::new(schema)))
+    }
+
+    fn after_operations(version: &Version) -> anyhow::Result<Version> {
+        let mut params = vec![json!(IcDatabase::Northbound.database())];
+        params.extend(operations(version));
+        let params = Document::parse(Value::from(params).to_string())?;
+        let transaction = Transaction::parse(params.root(), version.schema(), Uuid::new_v4);
+        match transaction.execute(version, &mut ExecutionContext::new(&mut Uuid::new_v4)) {
+            Outcome::Done { version, .. } => Ok(version),
+            other => anyhow::bail!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn each_mark_is_new_and_keeps_the_placeholder() -> anyhow::Result<()> {
+        let add = |version: &Version| added_to(version, None);
+        for mark in [add, after_operations] {
+            let first = mark(&empty(IcDatabase::Northbound)?)?;
+            let second = mark(&first)?;
+            let recovered = added_after_recovery(&second)?;
+            assert!(value(&first) != value(&second) && value(&second) != value(&recovered));
+            for version in [&first, &second, &recovered] {
+                assert!(is_of_backup(version) && is_only_row(version));
+            }
+            let of_client = mark(&removed_from(&first)?)?;
+            assert!(is_of_backup(&of_client) && !is_only_row(&of_client));
+        }
+        assert_eq!(add(&empty(IcDatabase::Southbound)?)?.row_count(), 0);
+        Ok(())
+    }
+
+    #[test]
+    fn recovery_does_not_turn_an_unfilled_database_into_a_backup() -> anyhow::Result<()> {
+        let empty = empty(IcDatabase::Northbound)?;
+        for version in [new_database(empty.schema().clone(), true)?, empty] {
+            let recovered = added_after_recovery(&version)?;
+            assert!(is_only_row(&recovered) && !is_of_backup(&recovered));
+        }
+        Ok(())
+    }
 }

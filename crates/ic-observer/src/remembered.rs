@@ -1,5 +1,7 @@
 //! The state that is persisted across a restart.
 
+use std::collections::BTreeSet;
+
 use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +48,9 @@ pub struct KnownTransactions {
     pub mark: String,
     /// The last 64 bits of each ID, oldest first.
     pub ids: Vec<u64>,
+    /// The transit switches and routers that these transactions have deleted.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub deleted_switches: BTreeSet<String>,
 }
 
 impl Default for Remembered {

@@ -6,7 +6,7 @@ use ovsdb::{ColumnId, Datum};
 use crate::draft::Draft;
 use crate::row::Row;
 
-/// Describes a row that has nothing but one key in a map of strings, whose value is the row's own UUID.
+/// Describes a row that has nothing but one key in a map of strings, whose value ends with the row's own UUID.
 ///
 /// Clients expect a new database to be empty, so they may insert a row without looking. That row inherits the key.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +33,8 @@ impl Placeholder {
         let mut bare = Row::with_defaults(table, uuid);
         bare.set(ColumnId::VERSION, old.get(ColumnId::VERSION).clone());
         bare.set(column, keys.clone());
-        if bare != **old || keys.len() != 1 || keys.map_value(self.key)? != uuid.to_string() {
+        let names_row = keys.map_value(self.key)?.ends_with(&uuid.to_string());
+        if bare != **old || keys.len() != 1 || !names_row {
             return None;
         }
         let pairs = new.get(column).pairs().iter().chain(keys.pairs());

@@ -2,8 +2,8 @@
 //!
 //! A log file is a series of records. Each has a header line (`OVSDB JSON <length> <sha1>` or
 //! `OVSDB CLUSTER ...`) and a JSON text. This crate parses, locks, appends to and compacts such
-//! files, and commits records in groups. To this crate a record is an opaque text: JSON, schemas,
-//! transactions and Raft belong to its callers.
+//! files, and commits records in groups. To this crate a record is an opaque text, except for the
+//! comment of a snapshot: JSON, schemas, transactions and Raft belong to its callers.
 //!
 //! The crate needs no async runtime. Callbacks run on the log's threads, or on a thread that uses a
 //! [`CommitPermit`], and must be short.
@@ -47,6 +47,7 @@ mod queue_item;
 mod reader;
 mod record;
 mod scheduler;
+mod snapshot;
 mod stall;
 mod symlink;
 mod tail_scan;

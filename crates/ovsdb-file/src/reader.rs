@@ -1,5 +1,5 @@
 //! Reads a log file record by record, and tells an incomplete last record from damage (see
-//! `tail_scan.rs`).
+//! `tail_scan.rs` and `snapshot.rs`).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::file_system::read_full_at;
 use crate::hole::{self, MARK};
 use crate::record::{HEADER_PREFIX, MAX_HEADER_LENGTH, describe_foreign_file, parse_header, sha1};
+use crate::snapshot;
 use crate::tail_scan::{TailScan, find_intact_record};
 use crate::{Access, FileSystem, Lock, LogError, LogFile, Magic, TornRecord};
 
@@ -53,6 +54,8 @@ pub struct Reader {
     window_at: u64,
     /// The values of `end.offset` and `end.base` before the last record was read.
     previous: (u64, u64),
+    /// Whether a damaged snapshot at the end of the file counts as an incomplete write.
+    drops_damaged_snapshot: bool,
 }
 
 /// The minimum number of bytes that are read at a time, unless the file ends.
@@ -118,6 +121,7 @@ impl Reader {
             window: Bytes::new(),
             window_at: 0,
             previous: (0, 0),
+            drops_damaged_snapshot: false,
         };
         reader.end.magic = reader.read_magic()?;
         match expected {
@@ -128,6 +132,11 @@ impl Reader {
             }),
             _ => Ok(reader),
         }
+    }
+
+    /// Treats a last record with a wrong hash as an incomplete write even if it is a snapshot, as `ovsdb-server` does.
+    pub fn drop_damaged_snapshot(&mut self) {
+        self.drops_damaged_snapshot = true;
     }
 
     /// Returns the kind of file.
@@ -181,19 +190,15 @@ impl Reader {
     }
 
     /// Continues with the next intact record after a [`LogError::Damaged`], and returns the number
-    /// of skipped bytes. If no intact record follows, returns 0 and treats the rest of the file as
-    /// incomplete. Do not pass the resulting [`LogEnd`] to an [`Appender`](crate::Appender).
+    /// of skipped bytes. If no intact record follows, skips the rest of the file. Do not pass the
+    /// resulting [`LogEnd`] to an [`Appender`](crate::Appender).
     pub fn skip_damage(&mut self) -> Result<u64, LogError> {
         let (at, end) = (self.end.offset, self.end.file_len);
         let next = find_intact_record(&*self.file, at + 1, end)
             .map_err(|e| LogError::io(&self.path, format!("cannot read after offset {at}"), e))?;
-        let TailScan::Intact(next) = next else {
-            self.end.torn = Some(TornRecord {
-                offset: at,
-                length: end - at,
-                reason: "no valid record follows".to_owned(),
-            });
-            return Ok(0);
+        let next = match next {
+            TailScan::Intact(next) => next,
+            TailScan::NoRecord | TailScan::Undecided => end,
         };
         self.end.offset = next;
         self.window.clear();
@@ -291,6 +296,15 @@ impl Reader {
         Ok(())
     }
 
+    /// Returns whether the invalid record at `at`, which has just been read into the window, is a damaged snapshot.
+    fn is_damaged_snapshot(&self, at: u64) -> bool {
+        let start = usize::try_from(at - self.window_at).unwrap_or(usize::MAX);
+        !self.drops_damaged_snapshot
+            && self.end.magic == Magic::Json
+            && self.end.records == 1
+            && snapshot::is_complete(&self.window[start..])
+    }
+
     /// Classifies the invalid record at `at`: notes it as a torn write, or returns an error if the file is damaged.
     fn classify_invalid(&mut self, at: u64, reason: String) -> Result<(), LogError> {
         if at == 0 {
@@ -306,6 +320,12 @@ impl Reader {
             reason,
         };
         match rest {
+            TailScan::NoRecord if self.is_damaged_snapshot(at) => {
+                let reason = format!(
+                    "{reason}; it has all rows of a compaction, conversion or backup, so it is not an incomplete write"
+                );
+                Err(LogError::damaged(&self.path, at, reason))
+            }
             TailScan::NoRecord => {
                 self.end.torn = Some(torn(reason));
                 Ok(())

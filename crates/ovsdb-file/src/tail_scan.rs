@@ -3,7 +3,7 @@
 //! A crash can leave the last write cut short, replaced by zeros, or incomplete at a page boundary.
 //! A group commit writes several records at once, so several of them can be affected; none of them
 //! was acknowledged. So an invalid record without an intact one after it is an incomplete write,
-//! and can be removed.
+//! and can be removed. `snapshot.rs` has the one exception.
 //!
 //! An intact record after an invalid one is damage, as removing it could lose an acknowledged
 //! transaction. `hole.rs` has the one exception.

@@ -5,6 +5,7 @@
 
 mod cut;
 mod failed_start;
+pub mod pending_hold;
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +14,7 @@ use ovsdb_util::text::shell_word;
 use crate::inspection::{Recovered, readable_log};
 use crate::local_file::is_clustered;
 
-pub use cut::{cut, cut_member_file};
+pub use cut::{Repaired, cut, cut_member_file, cut_standalone_file};
 pub use failed_start::{describe_failed_start, note_start};
 
 /// What a repair does, for messages.

@@ -6,6 +6,7 @@
 //!
 //! [`empty_mark`] is the stored state. The observer decides when the hold ends.
 
+mod after_repair;
 mod state;
 
 use std::path::Path;
@@ -28,6 +29,7 @@ use ovsdb_server::resume_check::ResumeRequest;
 use parking_lot::Mutex;
 use serde_json::json;
 
+pub(crate) use self::after_repair::mark_after_repair;
 use self::state::{HoldState, MAX_TRANSACTIONS, short_id};
 use crate::observed_server::ObservedServer;
 use crate::view::{remembered, timestamp};
@@ -50,6 +52,7 @@ pub fn store_known_transactions(
     let known = KnownTransactions {
         mark: mark.to_owned(),
         ids: newest.iter().copied().map(short_id).collect(),
+        ..KnownTransactions::default()
     };
     remembered::set_transactions(file, known)
 }
@@ -105,7 +108,7 @@ impl Hold {
         if state.known.mark != mark.unwrap_or_default() {
             *state = HoldState::new(KnownTransactions {
                 mark: mark.unwrap_or_default().to_owned(),
-                ids: Vec::new(),
+                ..KnownTransactions::default()
             });
         }
         mark?;

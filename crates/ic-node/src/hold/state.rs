@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use ic_files::empty_mark;
-use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS};
+use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS, MAX_SWITCHES};
 use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
 use ic_view::view::Timestamp;
-use ovsdb::Uuid;
+use ovsdb::{ColumnId, Uuid};
 use ovsdb_engine::{History, Row, Version};
 
 use crate::transit_switches::plan::generated_uuid;
@@ -31,6 +31,10 @@ pub(super) struct HoldState {
 /// Returns the part of a transaction's ID that is kept.
 pub(super) fn short_id(id: Uuid) -> u64 {
     id.as_u64_pair().1
+}
+
+fn name_of(row: &Row, column: Option<ColumnId>) -> Option<&str> {
+    row.get(column?).atoms().first()?.as_str()
 }
 
 impl HoldState {
@@ -97,11 +101,12 @@ impl HoldState {
             held: self.held.values().cloned().collect(),
             last_addition: self.last_addition,
             is_of_backup: empty_mark::is_of_backup(version),
+            deleted_switches: self.known.deleted_switches.clone(),
         }
     }
 
     /// Records when a client last added a switch or router. Rows that exist at startup count as added at startup. So
-    /// does a restored backup, even if it has only generated switches.
+    /// does a restored backup, even if it has only generated switches. Also records the names of deleted ones.
     fn follow_switches(&mut self, now: Timestamp, version: &Version) {
         let schema = version.schema();
         let before = self.reported.replace(version.clone());
@@ -113,13 +118,18 @@ impl HoldState {
             };
             let column = schema.table(id).find("name");
             let is_of_client = |row: &Arc<Row>| {
-                let name = column.and_then(|it| row.get(it).atoms().first()?.as_str());
-                name.is_none_or(|name| generated_uuid(name) != row.uuid())
+                name_of(row, column).is_none_or(|name| generated_uuid(name) != row.uuid())
             };
             let table = version.table(id);
             has_any |= table.rows().any(is_of_client);
-            let mut changes = before.iter().flat_map(|it| it.table(id).changes_to(table));
-            has_new |= changes.any(|it| it.old.is_none() && it.new.iter().any(is_of_client));
+            for change in before.iter().flat_map(|it| it.table(id).changes_to(table)) {
+                has_new |= change.old.is_none() && change.new.iter().any(is_of_client);
+                let deleted = &mut self.known.deleted_switches;
+                if change.new.is_none() && deleted.len() < MAX_SWITCHES {
+                    let names = change.old.iter().filter_map(|row| name_of(row, column));
+                    deleted.extend(names.map(str::to_owned));
+                }
+            }
         }
         let unchanged = self.last_addition.filter(|_| !has_new);
         self.last_addition = has_any.then(|| unchanged.unwrap_or(now));
@@ -159,6 +169,9 @@ mod tests {
             version = replayed.expect("a record").0;
             assert_eq!(state.report(now, &version).last_addition, expected);
         }
+        let mut restarted = HoldState::new(state.known);
+        let deleted = restarted.report(7, &version).deleted_switches;
+        assert_eq!(Vec::from_iter(deleted), ["blue", "red"]);
     }
 
     #[test]
@@ -166,6 +179,7 @@ mod tests {
         let known = |mark: &str, ids: &[u64]| KnownTransactions {
             mark: mark.to_owned(),
             ids: ids.to_vec(),
+            ..KnownTransactions::default()
         };
         let mut state = HoldState::new(known("a", &[3, 4]));
         state.learn_from(&known("b", &[9]));

@@ -23,7 +23,7 @@ use crate::member::{ClusterMember, Host, ThisHost};
 use crate::schemas::Schemas;
 use crate::tls_rows::TlsRows;
 use crate::transit_switches::reconciler::SwitchReconciler;
-use crate::{hints, standalone};
+use crate::{hints, hold, standalone};
 
 /// How long clients are kept waiting by a server that has not joined a cluster yet. Joining can take arbitrarily long,
 /// so they are then told that the database is unavailable, and try other servers.
@@ -119,6 +119,15 @@ pub(super) async fn load(
                         tokio::time::sleep(MAX_JOIN_WAIT).await;
                         service.set_starting(false);
                     });
+                }
+                if database == IcDatabase::Northbound {
+                    let path = directories.database(database);
+                    let is_damaged = local_file.state() == LocalFileState::Damaged;
+                    server.spawn(hold::mark_after_repair(
+                        Arc::clone(&context),
+                        path,
+                        is_damaged,
+                    ));
                 }
                 // Clients are accepted before the server has joined a cluster.
                 server.accept();

@@ -20,8 +20,9 @@ use crate::reports::clients::HeldHost;
 pub const FILL_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of held hosts that are known. Further ones are held too, but not named.
 pub const MAX_HELD_HOSTS: usize = 4_096;
-/// Maximum number of missing switches that are remembered. Further ones count only while rows still refer to them.
-const MAX_SWITCHES: usize = 1_024;
+/// Maximum number of missing switches that are remembered, and of deleted ones. Further missing ones count only while
+/// rows still refer to them.
+pub const MAX_SWITCHES: usize = 1_024;
 
 /// What a server knows of a northbound database that was created empty or from older data.
 #[derive(Debug, Clone, Default)]
@@ -30,8 +31,10 @@ pub struct HoldReport {
     pub held: Vec<HeldHost>,
     /// When a client or a backup last added a transit switch. `None` if neither has created one.
     pub last_addition: Option<Timestamp>,
-    /// Whether the database was created from a backup or by a recovery.
+    /// Whether the database was created from a backup, or by a recovery or repair.
     pub is_of_backup: bool,
+    /// The switches that were deleted from this database, also before a restart.
+    pub deleted_switches: BTreeSet<String>,
 }
 
 /// Why zones need not be held back any longer.

@@ -19,7 +19,7 @@ use crate::time::Time;
 /// rows.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
-/// Time without an attempt after which a host without a southbound session is no longer shown.
+/// Time without an attempt after which a host counts as held only if it has a southbound session that is not served.
 const MAX_PAUSE: Duration = Duration::from_secs(45);
 
 impl Observer {
@@ -71,7 +71,7 @@ impl Observer {
         if self.hold.own.is_none() {
             return self.after_hold(now);
         }
-        self.hold.hosts = self.held_hosts(now);
+        self.hold.hosts = self.held_hosts(now, sightings);
         let is_served = self
             .members
             .databases(now)
@@ -83,9 +83,16 @@ impl Observer {
         self.hold.add_missing(reported.cloned());
         self.hold.missing.retain(|it| !self.contents.has_switch(it));
         // After the first tick, and without held zones, such rows belong to a switch that a client has just deleted.
-        if std::mem::replace(&mut self.hold.last_tick, now) == 0 || !self.hold.hosts.is_empty() {
-            let present = self.contents.missing_switches().map(|it| it.0.to_owned());
-            self.hold.add_missing(present);
+        let is_first_tick = std::mem::replace(&mut self.hold.last_tick, now) == 0;
+        let is_holding = !self.hold.hosts.is_empty();
+        if is_first_tick || is_holding {
+            // An absent zone keeps its rows for a deleted switch, so a restart can find them too.
+            let own = self.hold.own.as_ref();
+            let was_deleted = |name: &str| own.is_some_and(|it| it.deleted_switches.contains(name));
+            let present = self.contents.missing_switches().map(|it| it.0);
+            let lost = present.filter(|name| is_holding || !was_deleted(name));
+            self.hold
+                .add_missing(Vec::from_iter(lost.map(str::to_owned)));
         }
         let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
         let serves_all = is_visible && self.are_all_zones_connected();
@@ -161,7 +168,11 @@ impl Observer {
     }
 
     /// Returns the hosts that any member holds back.
-    fn held_hosts(&self, now: Timestamp) -> BTreeMap<String, (HeldHost, usize)> {
+    fn held_hosts(
+        &self,
+        now: Timestamp,
+        sightings: &[Sighting],
+    ) -> BTreeMap<String, (HeldHost, usize)> {
         let own = self.hold.own.iter().flat_map(|it| &it.held);
         let others = self.peers.clients().flat_map(|it| &it.held);
         let mut hosts = BTreeMap::new();
@@ -170,22 +181,34 @@ impl Observer {
             entry.or_insert_with(|| (held.clone(), 0)).0.merge(held);
         }
         let sessions = std::cell::LazyCell::new(|| self.northbound_sessions());
+        let southbound = std::cell::LazyCell::new(|| self.southbound_sessions(sightings));
         hosts.retain(|host, (held, served)| {
             let present = sessions.get(host.as_str()).copied().unwrap_or(0);
             *served = present.max(self.hold.hosts.get(host).map_or(0, |it| it.1));
-            // A host that has a session and was not held recently has restarted its `ovn-ic`.
-            present == 0 || now.since(held.last) <= RECONNECT_TIME
+            // A host that has a session and was not held recently has restarted its `ovn-ic`, unless another one runs
+            // behind the same address. That one can take any time to return, as it first tries each lost member.
+            present == 0
+                || now.since(held.last) <= MAX_PAUSE
+                || southbound
+                    .get(host.as_str())
+                    .is_some_and(|it| *it > present)
         });
         hosts
     }
 
-    fn hold_evidence(&self, now: Timestamp, sightings: &[Sighting]) -> HoldEvidence {
-        let zones = count(self.zones.iter().filter_map(|it| self.host_of(&it.name)));
+    /// Returns [`HostEvidence::southbound`] for each host that has such sessions.
+    fn southbound_sessions<'a>(&self, sightings: &'a [Sighting]) -> HashMap<&'a str, usize> {
         let open = sightings.iter().filter(|it| it.connected_since.is_some());
         let mut southbound = count(open.map(|it| it.host.as_str()));
         for session in self.rejected_sessions() {
             southbound.remove(session.host.as_str());
         }
+        southbound
+    }
+
+    fn hold_evidence(&self, now: Timestamp, sightings: &[Sighting]) -> HoldEvidence {
+        let zones = count(self.zones.iter().filter_map(|it| self.host_of(&it.name)));
+        let southbound = self.southbound_sessions(sightings);
         let hosts = self.hold.hosts.values().map(|(held, served)| HostEvidence {
             transaction: held.transaction,
             is_silent: held.is_silent,

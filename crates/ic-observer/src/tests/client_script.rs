@@ -129,6 +129,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                     held: std::mem::take(&mut held),
                     last_addition: is_of_backup.then_some(DAY),
                     is_of_backup,
+                    ..HoldReport::default()
                 }));
             }
         }
@@ -142,9 +143,9 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         ] => {
             for server in &mut scene.servers {
                 let hold_report = HoldReport {
-                    held: Vec::new(),
                     last_addition: Some(now),
                     is_of_backup: *source == "backup",
+                    ..HoldReport::default()
                 };
                 server.observer.set_hold_report(Some(hold_report));
             }
@@ -170,6 +171,14 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             for server in &mut scene.servers {
                 let hold_report = (*verb == "begins").then(HoldReport::default);
                 server.observer.set_hold_report(hold_report);
+            }
+        }
+        ["hold", "resumes", "after", "deleting", switch] => {
+            for server in &mut scene.servers {
+                server.observer.set_hold_report(Some(HoldReport {
+                    deleted_switches: [(*switch).to_owned()].into(),
+                    ..HoldReport::default()
+                }));
             }
         }
         ["show", "hold"] => {

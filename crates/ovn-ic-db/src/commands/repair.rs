@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail};
 use ic_client::exit;
-use ic_files::inspection::{Problem, readable_log, recover};
+use ic_files::inspection::{Problem, latest_version, readable_log, recover};
 use ic_files::local_file::is_clustered;
-use ic_files::repair::{advice, cut, dropped_entries, request_path};
+use ic_files::repair::{advice, cut_standalone_file, dropped_entries, request_path};
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_file::Lock;
@@ -29,6 +29,8 @@ pub fn main(flags: &RepairFlags) -> ExitCode {
 }
 
 const NOT_DAMAGED: &str = "needs no repair; nothing was changed";
+const HOLD_NOTE: &str = "\n  Zones that have seen newer data are held back. Start the server, and restore a backup or add the \
+                         missing transit switches. Do not restart any ovn-ic before that, or its zone loses its ports on them.";
 
 fn repair(path: &Path) -> anyhow::Result<String> {
     let found = std::fs::metadata(path).context("cannot be accessed")?;
@@ -46,40 +48,41 @@ fn repair(path: &Path) -> anyhow::Result<String> {
 fn repair_standalone(path: &Path) -> anyhow::Result<String> {
     let lock = Lock::acquire(path).context("stop its server first")?;
     let recovered = recover(lock.file(), &|_| {}).map_err(unusable)?;
-    let Some((damage, location)) = recovered.damage.and_then(|damage| {
-        let location = damage.fault.location?;
-        Some((damage, location))
-    }) else {
-        // This server would drop an incomplete write itself. But `ovn-ctl` cannot convert such a file after a rollback,
-        // and replaces it with an empty database.
-        let Some(torn) = recovered.file.torn else {
-            return Ok(NOT_DAMAGED.to_owned());
-        };
-        let copy = cut(&lock, torn.offset)?;
-        return Ok(format!(
-            "repaired: removed an incomplete record\n  only in the copy {}: {torn}",
-            copy.display()
-        ));
+    let file = &recovered.file;
+    let kept = match row_count(file.version.as_ref()) {
+        0 => "kept: 0 rows".to_owned(),
+        rows => format!(
+            "kept: {rows} rows, the last transaction of {}",
+            file.last.date_text()
+        ),
     };
-    let copy = cut(&lock, location.offset)?;
+    let Some(repaired) = cut_standalone_file(&lock, &recovered)? else {
+        return Ok(format!("{NOT_DAMAGED}\n  {kept}"));
+    };
+    let (what, lost) = match &recovered.damage {
+        Some(damage) => (damage.fault.to_string(), damage.lost.to_string()),
+        None => (
+            "removed an incomplete record".to_owned(),
+            file.torn.iter().map(ToString::to_string).collect(),
+        ),
+    };
+    let note = if repaired.holds_zones { HOLD_NOTE } else { "" };
     Ok(format!(
-        "repaired: {}\n  kept: {} rows, the last transaction of {}\n  only in the copy {}: {}",
-        damage.fault,
-        recovered
-            .file
-            .version
-            .as_ref()
-            .map_or(0, Version::row_count),
-        recovered.file.last.date_text(),
-        copy.display(),
-        damage.lost
+        "repaired: {what}\n  {kept}\n  only in the copy {}: {lost}{note}",
+        repaired.copy.display()
     ))
+}
+
+fn row_count(version: Option<&Version>) -> usize {
+    version.map_or(0, Version::row_count)
 }
 
 /// Asks the server of a member's file to repair it. Only the server can find out when that is safe.
 fn request_repair(path: &Path) -> anyhow::Result<String> {
-    let (log, Some(offset)) = readable_log(path).map_err(unusable)? else {
-        return Ok(NOT_DAMAGED.to_owned());
+    let (log, offset) = readable_log(path).map_err(unusable)?;
+    let rows = row_count(latest_version(&log).as_ref());
+    let Some(offset) = offset else {
+        return Ok(format!("{NOT_DAMAGED}\n  kept: {rows} rows"));
     };
     if log.servers().is_none_or(|servers| servers.len() == 1) {
         bail!("the readable part names no other member; {}", advice(path));
@@ -95,7 +98,7 @@ fn request_repair(path: &Path) -> anyhow::Result<String> {
     let dropped = recovered.and_then(|recovered| dropped_entries(path, &recovered));
     let dropped = dropped.map_or_else(String::new, |text| format!("; {text}"));
     Ok(format!(
-        "repair requested; the log is readable up to index {}{dropped}\n  \
+        "repair requested; the log is readable up to index {}, which keeps {rows} rows{dropped}\n  \
          Run this command on each node with a damaged file, and start all nodes. The servers then continue with the \
          newest data that any of them can read. Each saves its damaged file as FILE.damaged-DATE.\n  \
          If they wait for a node that is lost permanently, and `ovn-ic-db status` shows a quorum on no other node, see \

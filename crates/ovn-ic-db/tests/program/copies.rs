@@ -110,7 +110,7 @@ fn invalid_backup_changes_nothing() -> Result<()> {
     let schema_alone = &good[..second(&good).context("a second record")?];
     for (bytes, words) in [
         (&good[..good.len() - 10], "truncated or damaged"),
-        (&damaged, "truncated or damaged"),
+        (&damaged, "do not have the SHA-1"),
         (schema_alone, "truncated after the schema"),
         (&good[..10], "fault"),
         (&north, "contains the database OVN_IC_Northbound, not"),
@@ -185,6 +185,29 @@ fn empty_database_does_not_destroy_a_backup() -> Result<()> {
         ensure!(node.switches()?.contains("blue"));
         assert_eq!(node.zones()?, "az1");
     }
+    Ok(())
+}
+
+#[test]
+fn backup_names_the_way_to_end_a_lasting_hold() -> Result<()> {
+    let mut node = Node::started()?;
+    for name in ["blue", "green", "red"] {
+        node.add_switch(name)?;
+    }
+    node.cli().expect("backup saved", 0, "")?;
+    node.stop()?;
+    node.lose_disk()?;
+    node.cli().expect("restore --to db saved", 0, "")?;
+    node.start()?;
+    node.delete_switch("red")?;
+    let (cli, line) = (node.cli(), "backup --overwrite saved");
+    let said = cli.expect(line, 0, "`ovn-ic-db zone release`")?;
+    ensure!(!said.contains("incomplete"), "{said}");
+    cli.wait("zone release", 0, "All zones are served")?;
+    node.delete_switch("green")?;
+    let said = cli.expect(line, 0, "")?;
+    ensure!(!said.contains("warning"), "{said}");
+    assert_eq!(kept_backups(&node)?.len(), 2);
     Ok(())
 }
 

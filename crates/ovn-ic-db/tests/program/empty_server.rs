@@ -14,8 +14,8 @@ use test_harness::world::Side;
 use crate::cluster_commands::{LONG_TIMER, start_three};
 
 const NB: &str = "OVN_IC_Northbound";
-const ZERO: &str = "00000000-0000-0000-0000-000000000000";
-const FOREIGN: &str = "11111111-1111-4111-8111-111111111111";
+pub const ZERO: &str = "00000000-0000-0000-0000-000000000000";
+pub const FOREIGN: &str = "11111111-1111-4111-8111-111111111111";
 
 /// Asks for the changes since a transaction. Returns the ID of the last one, or `None` if the session is closed.
 fn resume_with(mut client: Client, monitor: &Value, since: &str) -> Result<Option<String>> {
@@ -31,7 +31,7 @@ fn resume_with(mut client: Client, monitor: &Value, since: &str) -> Result<Optio
 }
 
 /// Does the same as an `ovn-ic`.
-fn resume(node: &Node, since: &str) -> Result<Option<String>> {
+pub fn resume(node: &Node, since: &str) -> Result<Option<String>> {
     resume_with(node.client("nb")?, &json!(["monid", NB]), since)
 }
 
@@ -89,14 +89,48 @@ fn cluster_from_a_backup_holds_zones() -> Result<()> {
 
 #[test]
 fn client_inserts_the_global_row_once_and_the_hold_continues() -> Result<()> {
-    let node = Node::started()?;
+    insert_global_row_twice(&Node::started()?)
+}
+
+#[test]
+fn backup_without_a_global_row_gets_the_hold_of_a_backup() -> Result<()> {
+    let mut node = Node::new()?.set("OVN_IC_DB_PROTECT_ZONES", "false");
+    node.start()?;
+    node.add_switch("red")?;
+    ensure!(node.rows("nb", "IC_NB_Global")?.is_empty());
+    node.cli().expect("backup saved", 0, "")?;
+    node.stop()?;
+    node.lose_disk()?;
+    node.cli().expect("restore --to db saved", 0, "")?;
+    node.set_variable("OVN_IC_DB_PROTECT_ZONES", "true");
+    node.start()?;
+    let mark = mark(&node)?.context("no mark")?;
+    ensure!(mark.starts_with("backup-"), "{mark}");
+    insert_global_row_twice(&node)?;
+    assert_eq!(self::mark(&node)?, Some(mark));
+    Ok(())
+}
+
+/// Returns the value of the key that holds the zones.
+pub fn mark(node: &Node) -> Result<Option<String>> {
+    let rows = node.rows("nb", "IC_NB_Global")?;
+    let pairs = rows
+        .iter()
+        .filter_map(|row| row["external_ids"][1].as_array());
+    let pair = pairs
+        .flatten()
+        .find(|pair| pair[0] == "ovn-ic-db-created-empty");
+    Ok(pair.and_then(|pair| pair[1].as_str()).map(str::to_owned))
+}
+
+fn insert_global_row_twice(node: &Node) -> Result<()> {
     let insert = [json!({"op": "insert", "table": "IC_NB_Global", "row": {}})];
     let mut client = node.client("nb")?;
     let first = client.transact(NB, &insert)?;
     ensure!(first.len() == 1 && first[0]["uuid"].is_array(), "{first:?}");
     let second = Value::from(client.transact(NB, &insert)?);
     ensure!(second[1]["error"] == "constraint violation", "{second}");
-    ensure!(resume(&node, FOREIGN)?.is_none());
+    ensure!(resume(node, FOREIGN)?.is_none());
     Ok(())
 }
 

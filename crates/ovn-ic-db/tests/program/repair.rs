@@ -1,4 +1,4 @@
-//! Tests of files with zeros before intact records: what a server drops by itself, and `ovn-ic-db repair`.
+//! Tests of damaged files: what a server drops by itself, and `ovn-ic-db repair`.
 
 use std::fs;
 use std::path::Path;
@@ -9,6 +9,7 @@ use test_harness::node::{Node, record};
 use test_harness::wait::{eventually, wait_for};
 
 use crate::cluster_commands::start_three;
+use crate::empty_server::{FOREIGN, ZERO, mark, resume};
 
 const SECTOR: usize = 512;
 
@@ -92,6 +93,7 @@ fn unsynced_records_after_a_hole_are_dropped() -> Result<()> {
 fn repair_removes_an_incomplete_write_and_nothing_else() -> Result<()> {
     let mut program = Node::started()?;
     add(&program, "first")?;
+    program.cli().wait("zone release", 0, "")?;
     program.stop()?;
     let file = program.database("nb")?;
     let torn = fs::read_to_string(&file)? + &record("JSON", "{}")[..20];
@@ -103,10 +105,81 @@ fn repair_removes_an_incomplete_write_and_nothing_else() -> Result<()> {
     for expected in ["repaired", "needs no repair"] {
         let (status, said) = Cli::new().shell(&line)?;
         ensure!(status == 0 && said.contains(expected), "{said}");
+        ensure!(said.contains("kept: 2 rows"), "{said}");
     }
     ensure!(has_copy(&program, torn.as_bytes())?);
     program.start()?;
     assert_eq!(program.switches()?, "first");
+    assert_eq!(mark(&program)?, None);
+    Ok(())
+}
+
+/// Returns a stopped server without a hold, whose northbound file has the switch `blue` in a compacted record.
+fn compacted() -> Result<Node> {
+    let mut node = Node::started()?;
+    node.add_switch("blue")?;
+    node.cli().wait("zone release", 0, "")?;
+    node.cli().expect("backup saved", 0, "")?;
+    node.control("nb", &["ovsdb-server/compact"])?;
+    node.stop()?;
+    Ok(node)
+}
+
+fn change_a_byte(file: &Path) -> Result<()> {
+    Ok(fs::write(
+        file,
+        fs::read_to_string(file)?.replacen("\"blue\"", "\"bluE\"", 1),
+    )?)
+}
+
+#[test]
+fn wrong_byte_in_a_compacted_file_needs_a_repair() -> Result<()> {
+    let mut node = compacted()?;
+    change_a_byte(&node.file("nb"))?;
+    let (status, said) = node.run_to_end()?;
+    ensure!(
+        status == 1 && said.contains("not an incomplete write"),
+        "{said}"
+    );
+    let cli = node.cli();
+    let said = cli.expect("check db", 1, "recoverable: 0 rows")?;
+    ensure!(said.contains("bytes that cannot be read"), "{said}");
+    cli.expect("repair db/ovn_ic_nb_db.db", 0, "kept: 0 rows")?;
+    node.start()?;
+    ensure!(mark(&node)?.is_some_and(|it| it.starts_with("backup-")));
+    ensure!(resume(&node, FOREIGN)?.is_none());
+    cli.wait("restore saved", 0, "")?;
+    assert_eq!(node.switches()?, "blue");
+    ensure!(resume(&node, FOREIGN)?.is_some());
+
+    // A backup that has lost all rows does not become usable by a repair.
+    change_a_byte(&node.path("saved/ovn_ic_nb_db.db"))?;
+    cli.expect("repair saved/ovn_ic_nb_db.db", 0, "kept: 0 rows")?;
+    cli.expect("restore saved", 1, "nothing was changed")?;
+    Ok(())
+}
+
+#[test]
+fn file_without_rows_before_an_incomplete_write_counts_as_created_empty() -> Result<()> {
+    for next in ["server", "repair", "cluster"] {
+        let mut node = compacted()?;
+        let bytes = fs::read(node.file("nb"))?;
+        fs::write(node.file("nb"), &bytes[..bytes.len() - 9])?;
+        match next {
+            "repair" => drop(
+                node.cli()
+                    .expect("repair db/ovn_ic_nb_db.db", 0, "kept: 0 rows")?,
+            ),
+            "cluster" => node = node.single_member()?,
+            _ => {}
+        }
+        for _ in 0..2 {
+            node.start()?;
+            let mark = eventually(|| mark(&node))?.context(next)?;
+            ensure!(!mark.starts_with("backup-"), "{next}: {mark}");
+            node.kill9();
+        }
+    }
     Ok(())
 }
 
@@ -115,9 +188,12 @@ fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
     for (durable, at_beginning) in [("always", true), ("always", false), ("asked", true)] {
         let mut program = Node::new()?.set("OVN_IC_DB_DURABLE", durable);
         program.start()?;
-        for name in ["first", "second", "third"] {
+        add(&program, "first")?;
+        let kept = resume(&program, ZERO)?.context("a new zone is held")?;
+        for name in ["second", "third"] {
             add(&program, name)?;
         }
+        let lost = resume(&program, ZERO)?.context("a new zone is held")?;
         program.stop()?;
         let damaged = make_hole(&program.database("nb")?, "second", at_beginning)?;
         let (status, said) = program.run_to_end()?;
@@ -127,6 +203,8 @@ fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
         program.start()?;
         assert_eq!(program.switches()?, "first");
         ensure!(has_copy(&program, &damaged)?);
+        ensure!(mark(&program)?.is_some_and(|it| it.starts_with("backup-")));
+        ensure!(resume(&program, &kept)?.is_some() && resume(&program, &lost)?.is_none());
     }
     Ok(())
 }
@@ -173,6 +251,10 @@ fn repaired_members_lose_nothing_that_another_one_has() -> Result<()> {
                 .then_some(()))
         })?;
         ensure!(has_copy(node, damaged)?);
+        node.wait("the hold of a backup", |node| {
+            let is_held = mark(node).is_ok_and(|it| it.is_some_and(|it| it.starts_with("backup-")));
+            Ok((is_held && !node.path("db/ovn_ic_nb_db.db.repaired").exists()).then_some(()))
+        })?;
     }
     Ok(())
 }

@@ -115,3 +115,58 @@ fn hole_in_the_last_write_is_dropped_unless_it_was_acknowledged_without_a_sync()
         }
     }
 }
+
+/// Returns whether a file with a schema and these records is damaged, after `change` has been applied to its bytes.
+/// Otherwise its last record must count as incomplete.
+fn is_damaged_after(texts: &[&str], change: fn(&mut Vec<u8>)) -> bool {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let mut buffer = ovsdb_file::RecordBuffer::new(ovsdb_file::Magic::Json);
+    for text in ["{}"].iter().chain(texts) {
+        buffer.record(|out| out.extend_from_slice(text.as_bytes()));
+    }
+    let mut bytes = buffer.as_bytes().to_vec();
+    change(&mut bytes);
+    std::fs::write(&path, bytes).unwrap();
+    let mut lenient = Reader::open(&Disk, &path, None).unwrap();
+    lenient.drop_damaged_snapshot();
+    assert!(lenient.finish().unwrap().torn.is_some());
+    match Reader::open(&Disk, &path, None).and_then(Reader::finish) {
+        Ok(end) if end.torn.is_some() => false,
+        Err(LogError::Damaged { .. }) => true,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn wrong_hash_is_damage_only_in_a_complete_snapshot() {
+    fn set_byte(bytes: &mut [u8], value: u8) {
+        bytes[bytes.len() - 3] = value;
+    }
+    let flip: fn(&mut Vec<u8>) = |bytes| set_byte(bytes, b'8');
+    for (comment, is_snapshot) in [
+        (r#"{"reason":"compacted","history":{}}"#, true),
+        (r#"{"reason":"converted to another schema"}"#, true),
+        (r#""compacted""#, true),
+        (r#""ovn-ic-db backup of unix:a (not served yet)""#, true),
+        (r#""compacting database online""#, true),
+        (r#""converted by ovsdb-tool 3.1.0""#, true),
+        (r#""produced by \"ovsdb-client backup\"""#, true),
+        (r#"{"reason":"new database"}"#, false),
+        (r#""ovn-ic-db restore""#, false),
+        (r#""ovn-ic-nbctl: ts-add compacted""#, false),
+        (r#""compacted by hand""#, false),
+        (r#""\"_comment\":\"compacted\"""#, false),
+    ] {
+        let text = &*format!(r#"{{"t":{{}},"_comment":{comment},"_date":7}}"#);
+        assert_eq!(is_damaged_after(&[text], flip), is_snapshot, "{comment}");
+        assert!(!is_damaged_after(&["{}", text], flip), "{comment}");
+        assert!(!is_damaged_after(&[text], |bytes| set_byte(bytes, 0)));
+        assert!(!is_damaged_after(&[text], |bytes| bytes.truncate(bytes.len() - 1)));
+        let before_torn_write = is_damaged_after(&[text], |bytes| {
+            set_byte(bytes, b'8');
+            bytes.extend([0; 100]);
+        });
+        assert_eq!(before_torn_write, is_snapshot, "{comment}");
+    }
+}

@@ -30,7 +30,7 @@ pub enum OpenError {
     },
 }
 
-/// How to handle a record that cannot be applied.
+/// How to handle a record that cannot be applied, or a damaged snapshot at the end of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BadRecordPolicy {
     /// Opening the file fails.
@@ -91,11 +91,11 @@ impl DatabaseFile {
             version,
             history,
             end,
-        } = match (replay(&*fs, &lock, ids, None), policy) {
+        } = match (replay(&*fs, &lock, policy, ids, None), policy) {
             (Err(OpenError::Record { offset, error, .. }), BadRecordPolicy::DropRest)
                 if offset > 0 =>
             {
-                replay(&*fs, &lock, ids, Some((offset, &error)))?
+                replay(&*fs, &lock, policy, ids, Some((offset, &error)))?
             }
             (outcome, _) => outcome?,
         };

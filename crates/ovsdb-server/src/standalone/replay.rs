@@ -8,7 +8,7 @@ use ovsdb_engine::record::{self, Strictness};
 use ovsdb_engine::{Commit, History, Version};
 use ovsdb_file::{FileSystem, Lock, LogEnd, LogError, Magic, Reader};
 
-use super::file::{OpenError, TransactionIds};
+use super::file::{BadRecordPolicy, OpenError, TransactionIds};
 use super::{snapshot, transaction_id};
 
 /// The contents of a file.
@@ -24,6 +24,7 @@ pub(super) struct Replayed {
 pub(super) fn replay(
     fs: &dyn FileSystem,
     lock: &Lock,
+    policy: BadRecordPolicy,
     ids: TransactionIds,
     until: Option<(u64, &Error)>,
 ) -> Result<Replayed, OpenError> {
@@ -34,6 +35,9 @@ pub(super) fn replay(
         error,
     };
     let mut reader = Reader::open_durable(fs, lock, Some(Magic::Json))?;
+    if policy == BadRecordPolicy::DropRest {
+        reader.drop_damaged_snapshot();
+    }
     // The reader already reports a file with an incomplete first record as damaged.
     let first = reader.next_record()?;
     let first = first.ok_or_else(|| LogError::Empty { file: file() })?.json;

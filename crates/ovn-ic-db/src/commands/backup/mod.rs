@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, bail};
 use ic_client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, exit, fetch};
 use ic_files::backup::write::OverwritePolicy;
+use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ovsdb_daemon::program;
@@ -101,11 +102,25 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
 fn keep_old_backup(directory: &Path, exports: &[DatabaseExport]) -> anyhow::Result<()> {
     let path = |export: &DatabaseExport| backup_path(directory, export.database);
     let would_be_lost = |it: &DatabaseExport| old_backup::would_be_lost(&path(it), &it.version);
-    if exports.iter().any(would_be_lost) {
-        let now = SystemTime::now();
-        for export in exports {
-            old_backup::keep(&path(export), now)?;
-        }
+    let Some(cause) = exports.iter().find(|it| would_be_lost(it)) else {
+        return Ok(());
+    };
+    // The mark of a backup lasts while a zone is absent, so the data may be complete.
+    let is_of_backup = empty_mark::is_of_backup(&cause.version);
+    let reason = if is_of_backup {
+        "the server was restored, recovered or repaired, and lacks rows of the old backup"
+    } else {
+        "the server's data is empty or incomplete"
+    };
+    let now = SystemTime::now();
+    for export in exports {
+        old_backup::keep(&path(export), reason, now)?;
+    }
+    if is_of_backup {
+        let advice = "warning: the server still holds back zones with newer data, which can last while a zone is absent. \
+                      If the rows were deleted on purpose, and no zone needs a missing transit switch, run \
+                      `ovn-ic-db zone release`";
+        program::fail(advice, ExitCode::SUCCESS);
     }
     Ok(())
 }

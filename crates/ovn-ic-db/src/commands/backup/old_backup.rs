@@ -32,11 +32,11 @@ pub fn would_be_lost(path: &Path, new: &Version) -> bool {
     is_empty && has_data(&old) || !switch_names(&old).is_subset(&switch_names(new))
 }
 
-/// Gives the backup at `path` a second name, if there is one, and warns. Blocks.
+/// Gives the backup at `path` a second name, if there is one, and warns with `reason`. Blocks.
 ///
 /// # Errors
 /// If a server uses the file, or if the name cannot be created.
-pub fn keep(path: &Path, now: SystemTime) -> anyhow::Result<()> {
+pub fn keep(path: &Path, reason: &str, now: SystemTime) -> anyhow::Result<()> {
     if !path.exists() {
         return Ok(());
     }
@@ -44,7 +44,7 @@ pub fn keep(path: &Path, now: SystemTime) -> anyhow::Result<()> {
     let kept = backup_name::keep(&Disk, lock.file(), "before-empty", now)
         .with_context(|| format!("{}: cannot be kept under another name", path.display()))?;
     let warning = format!(
-        "warning: the server's data is empty or incomplete, so the old backup is kept as {}",
+        "warning: {reason}, so the old backup is kept as {}",
         kept.display()
     );
     program::fail(&warning, ExitCode::SUCCESS);

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
+use ic_files::empty_mark;
 use ic_files::inspection::inspect;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
@@ -73,6 +74,10 @@ fn read_one(path: PathBuf, databases: &[IcDatabase], hint: &str) -> anyhow::Resu
     let Some(version) = inspected.version else {
         bail!("{name}: contains no data; nothing was changed");
     };
+    // `repair` leaves such a file if the record with all rows was damaged. A backup never has the mark.
+    if inspected.records == 2 && empty_mark::is_only_row(&version) {
+        bail!("{name}: is not a backup, but an empty database; nothing was changed");
+    }
     let found = &version.schema().name;
     let Some(&database) = databases.iter().find(|it| **found == *it.database()) else {
         let expected = databases

@@ -173,6 +173,23 @@ fn first_fault_of_long_file_decides() {
 }
 
 #[test]
+fn damaged_snapshot_is_dropped_only_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let snapshot =
+        r#"{"_comment":"compacted","t":{"00000000-0000-4000-8000-000000000001":{"n":1}}}"#;
+    let text = String::from_utf8(records(&[SCHEMA, snapshot])).unwrap();
+    let error = open_error(&path, text.replace(r#""n":1"#, r#""n":2"#).as_bytes());
+    assert!(
+        matches!(error, OpenError::Log(LogError::Damaged { .. })),
+        "{error}"
+    );
+    let (policy, ids) = (BadRecordPolicy::DropRest, TransactionIds::Zero);
+    let file = DatabaseFile::open_with(Arc::new(Disk), &path, policy, ids).unwrap();
+    assert!(file.torn().is_some() && file.version().row_count() == 0);
+}
+
+#[test]
 fn incomplete_last_record_is_saved_and_removed_at_start() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
