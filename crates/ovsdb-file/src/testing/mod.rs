@@ -6,6 +6,7 @@
 //! operations on it fail, and the restarted process mounts the disk again.
 //! [`SimulatedDisk::crash_after`] plans a crash between two operations.
 
+mod failing_disk;
 mod file_content;
 mod names;
 mod random;
@@ -16,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::{Access, FileId, FileSystem, Holder, Lock, LogError, LogFile, LogScheduler, Replace};
+pub use failing_disk::{FailingDisk, Switches};
 use file_content::FileContent;
 use names::{NameChange, Names};
 pub use random::Random;

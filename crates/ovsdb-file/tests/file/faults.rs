@@ -1,110 +1,14 @@
 //! Failing writes and syncs. No partial write remains, all callbacks report the failure, and the
 //! log continues afterwards.
 
-use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 
-use ovsdb_file::{
-    Access, Appender, Batch, Disk, FileSystem, Lock, Log, LogError, LogFile, Magic, Options,
-};
-use ovsdb_file::{Reader, RecordBuffer, Replace, SubmitError, SyncPolicy};
+use ovsdb_file::testing::{FailingDisk, Switches};
+use ovsdb_file::{Appender, Batch, Disk, Lock, Log, LogError, Magic, Options};
+use ovsdb_file::{Reader, RecordBuffer, SubmitError, SyncPolicy};
 use ovsdb_testkit::wait::DEADLINE;
-
-/// How many upcoming calls of each operation fail, and a count of all syncs.
-#[derive(Debug, Default)]
-struct Faults {
-    read: AtomicU32,
-    write: AtomicU32,
-    sync: AtomicU32,
-    rename: AtomicU32,
-    syncs: AtomicU32,
-}
-
-fn should_fail(left: &AtomicU32) -> bool {
-    left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1))
-        .is_ok()
-}
-
-#[derive(Debug, Clone, Default)]
-struct FaultyFileSystem(Arc<Faults>);
-
-#[derive(Debug)]
-struct FaultyFile(Arc<dyn LogFile>, Arc<Faults>);
-
-impl FileSystem for FaultyFileSystem {
-    fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn LogFile>> {
-        Ok(Arc::new(FaultyFile(
-            Disk.open(path, access)?,
-            self.0.clone(),
-        )))
-    }
-    fn create_new(&self, path: &Path, like: Option<&Path>) -> io::Result<Arc<dyn LogFile>> {
-        Ok(Arc::new(FaultyFile(
-            Disk.create_new(path, like)?,
-            self.0.clone(),
-        )))
-    }
-    fn rename(&self, from: &Path, to: &Path, replace: Replace) -> io::Result<()> {
-        if should_fail(&self.0.rename) {
-            return Err(io::ErrorKind::PermissionDenied.into());
-        }
-        Disk.rename(from, to, replace)
-    }
-    fn link(&self, file: &Path, name: &Path) -> io::Result<()> {
-        Disk.link(file, name)
-    }
-    fn id(&self, path: &Path) -> io::Result<ovsdb_file::FileId> {
-        Disk.id(path)
-    }
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        Disk.remove(path)
-    }
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        Disk.exists(path)
-    }
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        Disk.sync_dir(dir)
-    }
-}
-
-impl LogFile for FaultyFile {
-    fn len(&self) -> io::Result<u64> {
-        self.0.len()
-    }
-    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        if should_fail(&self.1.read) {
-            return Err(io::Error::other("input/output error"));
-        }
-        self.0.read_at(buf, offset)
-    }
-    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        if should_fail(&self.1.write) {
-            // A full disk accepts some of the bytes first.
-            self.0.write_at(&bytes[..bytes.len() / 2], offset)?;
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        self.0.write_at(&bytes[..bytes.len().min(50)], offset)
-    }
-    fn truncate(&self, len: u64) -> io::Result<()> {
-        self.0.truncate(len)
-    }
-    fn sync_data(&self) -> io::Result<()> {
-        self.1.syncs.fetch_add(1, Ordering::SeqCst);
-        if should_fail(&self.1.sync) {
-            Err(io::Error::other("input/output error"))
-        } else {
-            self.0.sync_data()
-        }
-    }
-    fn sync_all(&self) -> io::Result<()> {
-        self.sync_data()
-    }
-    fn drop_cache(&self) -> io::Result<()> {
-        self.0.drop_cache()
-    }
-}
 
 fn put(buffer: &mut RecordBuffer, n: u32) {
     buffer.record(|text| text.extend_from_slice(format!("{{\"n\":{n}}}").as_bytes()));
@@ -120,7 +24,8 @@ fn batch(n: u32, sender: &mpsc::Sender<(u32, bool)>) -> Batch {
     }
 }
 
-fn create(fs: &FaultyFileSystem, path: &Path) -> Appender {
+fn create(fs: &FailingDisk, path: &Path) -> Appender {
+    Switches::set(&fs.0.short_writes, true);
     Appender::create(
         Arc::new(fs.clone()),
         Lock::acquire(path).unwrap(),
@@ -140,10 +45,10 @@ fn read(path: &Path) -> Vec<String> {
     all
 }
 
-fn check_recovery(policy: SyncPolicy, failures: u64, inject: impl Fn(&Faults)) {
+fn check_recovery(policy: SyncPolicy, failures: u64, inject: impl Fn(&Switches)) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
-    let fs = FaultyFileSystem::default();
+    let fs = FailingDisk::default();
     let log = Log::start(
         create(&fs, &path),
         Options {
@@ -166,6 +71,7 @@ fn check_recovery(policy: SyncPolicy, failures: u64, inject: impl Fn(&Faults)) {
         "until resumed"
     );
     assert_eq!(read(&path).last().map(String::as_str), Some("{\"n\":1}"));
+    Switches::set(&fs.0.full, false);
     log.resume();
     log.try_submit(batch(4, &sender)).unwrap();
     assert_eq!(receiver.recv_timeout(DEADLINE).unwrap(), (4, true));
@@ -181,7 +87,7 @@ fn log_recovers_from_a_full_disk() {
         SyncPolicy::OnRequest,
         SyncPolicy::DurableOnly,
     ] {
-        check_recovery(policy, 1, |faults| faults.write.store(1, Ordering::SeqCst));
+        check_recovery(policy, 1, |faults| Switches::set(&faults.full, true));
     }
 }
 
@@ -192,14 +98,16 @@ fn log_recovers_from_a_failed_sync() {
         SyncPolicy::OnRequest,
         SyncPolicy::DurableOnly,
     ] {
-        check_recovery(policy, 1, |faults| faults.sync.store(1, Ordering::SeqCst));
+        check_recovery(policy, 1, |faults| {
+            faults.failing_syncs.store(1, Ordering::SeqCst)
+        });
     }
 }
 
 #[test]
 fn failed_repair_is_retried_before_the_next_append() {
     check_recovery(SyncPolicy::Always, 2, |faults| {
-        faults.sync.store(2, Ordering::SeqCst)
+        faults.failing_syncs.store(2, Ordering::SeqCst)
     });
 }
 
@@ -207,9 +115,9 @@ fn failed_repair_is_retried_before_the_next_append() {
 fn old_file_stays_in_use_if_compaction_cannot_rename() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
-    let fs = FaultyFileSystem::default();
+    let fs = FailingDisk::default();
     let log = Log::start(create(&fs, &path), Options::default()).unwrap();
-    fs.0.rename.store(1, Ordering::SeqCst);
+    Switches::set(&fs.0.rename_fails, true);
     let (sender, receiver) = mpsc::channel();
     let compact = || {
         let sender = sender.clone();
@@ -224,6 +132,7 @@ fn old_file_stays_in_use_if_compaction_cannot_rename() {
     assert!(matches!(*error, LogError::Io { .. }), "{error}");
     assert!(!dir.path().join("a.db.tmp").exists());
     assert_eq!(read(&path), ["{\"n\":0}"]);
+    Switches::set(&fs.0.rename_fails, false);
     compact().unwrap();
     assert_eq!(read(&path), ["{}"]);
     let counters = log.counters();
@@ -235,9 +144,9 @@ fn old_file_stays_in_use_if_compaction_cannot_rename() {
 fn repair_keeps_the_snapshot_if_a_read_failed_after_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
-    let fs = FaultyFileSystem::default();
+    let fs = FailingDisk::default();
     let log = Log::start(create(&fs, &path), Options::default()).unwrap();
-    fs.0.read.store(1, Ordering::SeqCst);
+    fs.0.failing_reads.store(1, Ordering::SeqCst);
     let (sender, compacted) = mpsc::channel();
     log.begin_compaction(
         |writer| writer.record(|text| text.extend_from_slice(b"{}")),
@@ -245,12 +154,12 @@ fn repair_keeps_the_snapshot_if_a_read_failed_after_compaction() {
     )
     .unwrap();
     compacted.recv_timeout(DEADLINE).unwrap().unwrap();
-    assert_eq!(fs.0.read.load(Ordering::SeqCst), 0);
+    assert_eq!(fs.0.failing_reads.load(Ordering::SeqCst), 0);
 
     let (sender, results) = mpsc::channel();
     log.try_submit(batch(1, &sender)).unwrap();
     assert_eq!(results.recv_timeout(DEADLINE).unwrap(), (1, true));
-    fs.0.write.store(1, Ordering::SeqCst);
+    Switches::set(&fs.0.full, true);
     log.try_submit(batch(2, &sender)).unwrap();
     assert_eq!(results.recv_timeout(DEADLINE).unwrap(), (2, false));
     assert_eq!(read(&path), ["{}", "{\"n\":1}"]);
@@ -259,7 +168,7 @@ fn repair_keeps_the_snapshot_if_a_read_failed_after_compaction() {
 #[test]
 fn full_queue_is_committed_with_one_sync() {
     let dir = tempfile::tempdir().unwrap();
-    let fs = FaultyFileSystem::default();
+    let fs = FailingDisk::default();
     let options = Options {
         max_batches: 500,
         ..Options::default()

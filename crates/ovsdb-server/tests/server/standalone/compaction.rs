@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::convert::convert;
-use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
+use ovsdb_file::testing::{FailingDisk, Faults, SimulatedDisk, Switches, Writeback};
 use ovsdb_file::{Options, SyncPolicy};
 use ovsdb_fixtures::standalone::{
     POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, schema,
@@ -13,8 +13,6 @@ use ovsdb_fixtures::standalone::{
 use ovsdb_server::commit_log::CommitLog;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_testkit::wait::{DEADLINE, wait_until};
-
-use super::failing_disk::{FailingDisk, Switches};
 
 /// Replaces the file by one with the writer's current version. The result arrives on the channel.
 fn replace(writer: &Writer) -> mpsc::Receiver<Result<(), Error>> {

@@ -1,10 +1,9 @@
 //! The order in which proposals complete, and what each of them waits for.
 
+use ovsdb_file::testing::FailingDisk;
 use ovsdb_file::{Options, SyncPolicy};
 use ovsdb_fixtures::standalone::{Writer, data_in_file, insert, options, persistent_data};
 use ovsdb_server::commit_log::CommitLog;
-
-use super::failing_disk::FailingDisk;
 
 /// Returns successful outcomes for these proposals.
 fn successes(range: std::ops::Range<u32>) -> Vec<(u32, bool)> {

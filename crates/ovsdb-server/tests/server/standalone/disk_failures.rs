@@ -6,6 +6,7 @@ use std::time::Duration;
 use ovsdb::{Schema, Tag};
 use ovsdb_engine::Version;
 use ovsdb_file::SyncPolicy;
+use ovsdb_file::testing::{FailingDisk, Switches};
 use ovsdb_fixtures::standalone::{
     POLICIES, SCHEMA, Writer, data_in_file, insert, options, persistent_data, schema,
 };
@@ -14,7 +15,6 @@ use ovsdb_server::database::Database;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_testkit::wait::wait_until;
 
-use super::failing_disk::{FailingDisk, Switches};
 use crate::jobs::{Callbacks, job};
 
 #[test]

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use ovsdb::Schema;
 use ovsdb_engine::convert::convert;
+use ovsdb_file::testing::{FailingDisk, Switches};
 use ovsdb_file::{Disk, LogError, Magic, RecordBuffer};
 use ovsdb_fixtures::standalone::{
     POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, schema,
 };
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, OpenError, TransactionIds};
-
-use super::failing_disk::{FailingDisk, Switches};
 
 #[test]
 fn reopened_file_has_all_transactions() {

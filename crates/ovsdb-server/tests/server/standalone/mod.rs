@@ -3,7 +3,6 @@
 mod compaction;
 mod completion_order;
 mod disk_failures;
-mod failing_disk;
 mod files;
 mod power_cut;
 mod resume;

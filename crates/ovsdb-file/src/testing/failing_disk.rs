@@ -2,10 +2,13 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
-use ovsdb_file::{Access, Disk, FileSystem, LogFile, Replace};
+use crate::{Access, Disk, FileSystem, LogFile, Replace};
+
+/// The number of bytes that a short write accepts.
+const SHORT_WRITE: usize = 50;
 
 /// The faults of a [`FailingDisk`].
 #[derive(Debug, Default)]
@@ -14,6 +17,14 @@ pub struct Switches {
     pub full: AtomicBool,
     pub sync_fails: AtomicBool,
     pub rename_fails: AtomicBool,
+    /// Whether each write accepts only a few bytes.
+    pub short_writes: AtomicBool,
+    /// How many of the next reads fail.
+    pub failing_reads: AtomicU32,
+    /// How many of the next syncs fail.
+    pub failing_syncs: AtomicU32,
+    /// The number of syncs so far.
+    pub syncs: AtomicU32,
     /// Whether writes wait.
     held: Mutex<bool>,
     released: Condvar,
@@ -42,6 +53,13 @@ impl Switches {
     }
 }
 
+/// Returns whether a failure is left, and counts it.
+fn take_failure(left: &AtomicU32) -> bool {
+    left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1))
+        .is_ok()
+}
+
+/// The real file system, with the faults that its [`Switches`] select.
 #[derive(Debug, Clone, Default)]
 pub struct FailingDisk(pub Arc<Switches>);
 
@@ -74,7 +92,7 @@ impl FileSystem for FailingDisk {
         Disk.link(file, name)
     }
 
-    fn id(&self, path: &Path) -> io::Result<ovsdb_file::FileId> {
+    fn id(&self, path: &Path) -> io::Result<crate::FileId> {
         Disk.id(path)
     }
 
@@ -97,6 +115,9 @@ impl LogFile for FailingFile {
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        if take_failure(&self.1.failing_reads) {
+            return Err(io::Error::from_raw_os_error(5));
+        }
         self.0.read_at(buf, offset)
     }
 
@@ -108,6 +129,11 @@ impl LogFile for FailingFile {
             self.0.write_at(&bytes[..part], offset)?;
             return Err(io::Error::from_raw_os_error(28));
         }
+        if self.1.short_writes.load(Ordering::SeqCst) {
+            return self
+                .0
+                .write_at(&bytes[..bytes.len().min(SHORT_WRITE)], offset);
+        }
         self.0.write_at(bytes, offset)
     }
 
@@ -116,7 +142,8 @@ impl LogFile for FailingFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        if self.1.sync_fails.load(Ordering::SeqCst) {
+        self.1.syncs.fetch_add(1, Ordering::SeqCst);
+        if self.1.sync_fails.load(Ordering::SeqCst) || take_failure(&self.1.failing_syncs) {
             return Err(io::Error::from_raw_os_error(5));
         }
         self.0.sync_data()
