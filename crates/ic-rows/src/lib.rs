@@ -10,6 +10,7 @@ pub mod network;
 pub mod reader;
 pub mod routes;
 pub mod row;
+pub mod shrink;
 pub mod switches;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -10,6 +10,7 @@ use ipnet::IpNet;
 use crate::claims::count_key;
 use crate::network::{Address, Network};
 use crate::row::RowId;
+use crate::shrink::shrink_if_sparse;
 
 /// Where a zone has a route from. Of routes with the same prefix, a router prefers connected ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,6 +112,7 @@ impl Routes {
 
     pub fn remove(&mut self, id: RowId) -> Option<Route> {
         let route = self.by_id.remove(&id)?;
+        shrink_if_sparse(&mut self.by_id);
         if let Some(prefix) = route.offered_prefix() {
             self.by_prefix.remove(&(prefix, route.origin, id));
             count_key(&mut self.lengths, length(prefix), false);
@@ -180,6 +182,26 @@ impl Entrance {
         match self.next_hop.ip().ok_or(HopFault::Unknown)? {
             hop if is_link_local_hop(hop) => Err(HopFault::LinkLocal),
             hop => Ok(hop),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::contents::Contents;
+    use crate::testing::rows::changes;
+
+    #[test]
+    fn deleted_rows_leave_no_large_tables() {
+        let mut contents = Contents::default();
+        for sign in ["", "-"] {
+            for n in 0..250 {
+                let rows =
+                    format!("{sign}zone az{n}\n{sign}route az{n} ts 10.0.{n}.1/24 169.254.100.1");
+                contents.apply(changes(&rows), &mut |_| {});
+            }
+            let capacities = [contents.routes.by_id.capacity(), contents.rows.capacity()];
+            assert_eq!(capacities.map(|it| it > 100), [sign.is_empty(); 2]);
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use crate::claims::Claims;
 use crate::network::Address;
 use crate::row::RowId;
+use crate::shrink::shrink_if_sparse;
 
 /// Tunnels with the gateways that have them. Both can be added first.
 #[derive(Debug, Default)]
@@ -51,6 +52,7 @@ impl Tunnels {
         let tunnel = self.tunnels.get(&id);
         if tunnel.is_some_and(|tunnel| tunnel.address.is_none() && tunnel.gateways.is_empty()) {
             self.tunnels.remove(&id);
+            shrink_if_sparse(&mut self.tunnels);
         }
     }
 

@@ -8,6 +8,7 @@ use ic_guard::rules::{Mode, Rules};
 use ic_rows::contents::Contents;
 use ic_rows::network::Network;
 use ic_rows::row::{Row, RowChange, RowId};
+use ic_rows::shrink::shrink_if_sparse;
 use ic_view::name_order::compare_names;
 use ic_view::view::{GuardedZone, ShownRule, Timestamp, WithheldReason, WithheldRoute};
 use ipnet::IpNet;
@@ -70,6 +71,7 @@ impl GuardedRoutes {
                 self.zone_of_marked.insert(*id, zone);
             }
             let former_port = self.ports.remove(id).map(|(zone, ..)| zone);
+            shrink_if_sparse(&mut self.ports);
             if let (Some(Row::Withheld(port)), Some(zone)) = (row, zone)
                 && let Row::Port {
                     switch, address, ..
@@ -97,9 +99,11 @@ impl GuardedRoutes {
         let zone = self.zone_of_marked.remove(&id)?;
         let routes = self.marked.get_mut(&zone)?;
         routes.remove(&id);
+        shrink_if_sparse(routes);
         if routes.is_empty() {
             self.marked.remove(&zone);
         }
+        shrink_if_sparse(&mut self.zone_of_marked);
         Some(zone)
     }
 

@@ -18,6 +18,7 @@ use crate::claims::{self, Claims, set};
 use crate::network::{Address, Network};
 use crate::routes::{Entrance, Origin, Route, Routes};
 use crate::row::{Row, RowChange, RowId};
+use crate::shrink::shrink_if_sparse;
 use crate::switches::Switches;
 use crate::tunnels::Tunnels;
 use zone_rows::{Offer, ZoneRows, summarize};
@@ -72,6 +73,7 @@ impl Contents {
             if let Some(route) = self.routes.remove(id) {
                 self.index_route(id, &route, false, notify);
             } else if let Some(former) = self.rows.remove(&id) {
+                shrink_if_sparse(&mut self.rows);
                 self.index(id, &former, false, notify);
             }
             match row {
