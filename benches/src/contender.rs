@@ -45,21 +45,25 @@ pub struct Programs {
     ovn_ic_db: Option<PathBuf>,
     /// Whether ovn-ic-db with the guard off takes the role of `ovsdb-server`, and enforces rules in its own.
     pub compares_guard: bool,
+    /// Whether the reference is another build of ovn-ic-db.
+    pub compares_builds: bool,
 }
 
 impl Programs {
     /// Finds both programs. With `same`, `ovsdb-server` runs in all roles.
     pub fn find(ovsdb_server: PathBuf, same: bool, compares_guard: bool) -> Result<Self> {
         let version = Command::new(&ovsdb_server).arg("--version").output();
-        version.with_context(|| {
+        let version = version.with_context(|| {
             let program = ovsdb_server.display();
             format!("cannot run {program}: install Debian's package openvswitch-switch")
         })?;
+        let compares_builds = version.stdout.starts_with(b"ovn-ic-db ");
         if same {
             return Ok(Self {
                 ovsdb_server,
                 ovn_ic_db: None,
                 compares_guard,
+                compares_builds,
             });
         }
         let ovn_ic_db = match std::env::var_os("OVN_IC_DB_BIN") {
@@ -76,6 +80,7 @@ impl Programs {
             ovsdb_server,
             ovn_ic_db: Some(ovn_ic_db),
             compares_guard,
+            compares_builds,
         })
     }
 
@@ -104,15 +109,16 @@ impl Programs {
     /// Returns the path of ovn-ic-db if that program runs in this role, or `None` if `ovsdb-server` does.
     pub fn ovn_ic_db(&self, role: Role) -> Option<&Path> {
         match role {
+            Role::OvsdbServer if self.compares_builds => Some(&self.ovsdb_server),
             Role::OvsdbServer if !self.compares_guard => None,
             _ => self.ovn_ic_db.as_deref(),
         }
     }
 
     fn command(&self, role: Role) -> Command {
-        match (role, &self.ovn_ic_db) {
-            (Role::OvsdbServer, _) | (_, None) => Command::new(&self.ovsdb_server),
-            (role, Some(ovn_ic_db)) => {
+        match self.ovn_ic_db(role) {
+            None => Command::new(&self.ovsdb_server),
+            Some(ovn_ic_db) => {
                 let mut command = Command::new(ovn_ic_db);
                 command.arg("ovsdb-server");
                 command.arg(if role == Role::OvnIcDbDurable {

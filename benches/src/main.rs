@@ -167,7 +167,7 @@ fn print_setting(options: &Options, programs: &Programs) -> Result<()> {
         .unwrap_or_default();
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let model = model.trim_start_matches([' ', '\t', ':']);
-    println!("ovsdb-server: {}", programs.version(Role::OvsdbServer)?);
+    println!("reference: {}", programs.version(Role::OvsdbServer)?);
     println!("ovn-ic-db: {}", programs.version(Role::OvnIcDb)?);
     println!(
         "{cpus} CPUs ({model}), Linux {}, {} rounds of {} s, clients on {}{}\n",

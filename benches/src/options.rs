@@ -66,7 +66,7 @@ pub struct Options {
     #[arg(long, value_name = "SECONDS", conflicts_with_all = ["only", "same", "unix", "guard"])]
     pub endurance: Option<u64>,
 
-    /// The `ovsdb-server` to compare with: a name in PATH, or the path of another version.
+    /// The `ovsdb-server` to compare with: a name in PATH, or the path of another version or of another ovn-ic-db.
     #[arg(long, value_name = "PROGRAM", default_value = "ovsdb-server")]
     pub reference: PathBuf,
 
@@ -123,6 +123,7 @@ impl Options {
         match (self.guard, role) {
             (true, Role::OvsdbServer) => "guard off",
             (true, _) => "guard enforce",
+            (false, Role::OvsdbServer) if !self.reference.ends_with("ovsdb-server") => "reference",
             (false, role) => role.name(),
         }
     }

@@ -1,84 +1,130 @@
-//! Resident memory per row, and per client with an idle monitor.
+//! Resident memory per route, and per client with an idle monitor.
+//!
+//! ovn-ic-db runs as `run`, which keeps a model of the routes besides the rows.
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use memchr::memmem;
 
-use super::{MONITOR_EVERYTHING, Run};
+use super::Run;
+use super::zones::requests;
+use crate::cluster::{Cluster, DATABASE};
+use crate::contender::appctl;
 use crate::dataset;
 use crate::figure::Measurement;
 use crate::process_stat::{anonymous, settled_resident};
 use crate::reply::Expect;
+use crate::swarm::Swarm;
 
-/// Number of rows in each idle monitor.
+/// Number of routes in each idle monitor.
 const WATCHED: usize = 100;
-/// Time that a server has to return freed memory to the system.
-const RELEASE_TIME: Duration = Duration::from_secs(1);
-const DELETE_ALL: &[u8] =
-    br#"{"method":"transact","params":["Bench",{"op":"delete","table":"Port","where":[]}],"id":1}"#;
+/// Time that a server has to update its model, and to return freed memory to the system.
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
-/// Measures a row loaded from the file, a row inserted by a client, and a session with a monitor.
+/// A standalone server with one zone.
+struct Server(Cluster);
+
+impl Server {
+    fn start(run: &Run<'_>) -> Result<Server> {
+        let server = Server(Cluster::start(
+            run.programs,
+            run.role,
+            &run.dir,
+            1,
+            1,
+            run.unix,
+        )?);
+        server.call(&requests::register(0), Expect::Inserted(4))?;
+        Ok(server)
+    }
+
+    fn call(&self, request: &str, expect: Expect) -> Result<()> {
+        self.0.ask(0, request.as_bytes(), expect).map(drop)
+    }
+
+    fn insert(&self, routes: usize) -> Result<()> {
+        (0..routes).step_by(dataset::BULK).try_for_each(|first| {
+            let batch = first..routes.min(first + dataset::BULK);
+            let expect = Expect::Inserted(batch.len());
+            self.call(&requests::advertise(0, batch, false), expect)
+        })
+    }
+
+    fn compact(&self) -> Result<()> {
+        let socket = self.0.member_dir(0).join("ovn_ic_sb_db.ctl");
+        appctl(&socket, &["ovsdb-server/compact"]).map(drop)
+    }
+
+    fn pid(&self) -> u32 {
+        self.0.pids()[0]
+    }
+
+    fn resident(&self) -> Result<u64> {
+        std::thread::sleep(SETTLE_TIME);
+        settled_resident(self.pid())
+    }
+}
+
+fn each(after: u64, before: u64, count: usize) -> Measurement {
+    Measurement::new(after.saturating_sub(before) as f64 / count as f64)
+}
+
 pub fn run(run: &mut Run<'_>) -> Result<()> {
-    let rows = run.sizes.memory;
-    let (server, mut swarm) = run.start(0)?;
-    let empty = settled_resident(server.pid())?;
-    let writer = swarm.add()?;
-    for first in (0..rows).step_by(dataset::BULK) {
-        let mut request = br#"{"method":"transact","params":["Bench""#.to_vec();
-        for number in first..rows.min(first + dataset::BULK) {
-            request.extend_from_slice(br#",{"op":"insert","table":"Port","row":"#);
-            dataset::push_row(number, &mut request);
-            request.push(b'}');
-        }
-        request.extend_from_slice(br#"],"id":1}"#);
-        swarm.call(
-            writer,
-            &request,
-            Expect::Inserted(rows.min(first + dataset::BULK) - first),
-        )?;
-    }
-    let inserted = settled_resident(server.pid())?;
-    swarm.call(writer, DELETE_ALL, Expect::Anything)?;
+    routes(run)?;
+    idle_monitors(run)
+}
+
+/// Measures a route inserted by a client, what stays after its deletion, and a route loaded from the file.
+fn routes(run: &mut Run<'_>) -> Result<()> {
+    let routes = run.sizes.memory;
+    let mut server = Server::start(run)?;
+    let empty = server.resident()?;
+    server.insert(routes)?;
+    let name = format!("memory per route, after {routes} inserts");
+    run.cost(name, "bytes", each(server.resident()?, empty, routes));
+
+    let delete = requests::transact(r#",{"op":"delete","table":"Route","where":[]}"#);
+    server.call(&delete, Expect::Anything)?;
     server.compact()?;
-    std::thread::sleep(RELEASE_TIME);
-    let emptied = settled_resident(server.pid())?;
-    let emptied_anonymous = anonymous(server.pid())?;
-    drop((swarm, server));
-
-    let (server, _) = run.start(rows)?;
-    let loaded = settled_resident(server.pid())?;
-    drop(server);
-
-    let (server, mut swarm) = run.start(WATCHED)?;
-    let alone = settled_resident(server.pid())?;
-    for _ in 0..run.sizes.idle {
-        let session = swarm.add()?;
-        swarm.call(session, MONITOR_EVERYTHING, Expect::Rows(WATCHED))?;
-    }
-    let watched = settled_resident(server.pid())?;
-
-    let each = |after: u64, before: u64, count: usize| {
-        Measurement::new(after.saturating_sub(before) as f64 / count as f64)
-    };
-    run.cost(
-        format!("memory per row, started from a file of {rows}"),
-        "bytes",
-        each(loaded, empty, rows),
-    );
-    run.cost(
-        format!("memory per row, after {rows} inserts"),
-        "bytes",
-        each(inserted, empty, rows),
-    );
-    for (kind, bytes) in [("", emptied), ("anonymous ", emptied_anonymous)] {
-        let name = format!("{kind}memory after {rows} rows are deleted and compacted");
+    let emptied = [
+        ("", server.resident()?),
+        ("anonymous ", anonymous(server.pid())?),
+    ];
+    for (kind, bytes) in emptied {
+        let name = format!("{kind}memory after {routes} routes are deleted and compacted");
         run.cost(name, "MiB", each(bytes, 0, 1 << 20));
     }
+
+    server.insert(routes)?;
+    server.compact()?;
+    server.0.restart_gracefully(0)?;
+    let name = format!("memory per route, started from a file of {routes}");
+    run.cost(name, "bytes", each(server.resident()?, empty, routes));
+    Ok(())
+}
+
+fn idle_monitors(run: &mut Run<'_>) -> Result<()> {
     let sessions = run.sizes.idle;
-    run.cost(
-        format!("memory per idle monitor, with {sessions}"),
-        "bytes",
-        each(watched, alone, sessions),
+    let server = Server::start(run)?;
+    server.insert(WATCHED)?;
+    let alone = server.resident()?;
+    let (mut swarm, nil) = (
+        Swarm::new(server.0.endpoint(0))?,
+        "00000000-0000-0000-0000-000000000000",
     );
+    let monitor = format!(
+        r#"{{"method":"monitor_cond_since","params":["{DATABASE}","routes",{{"Route":[{{}}]}},"{nil}"],"id":1}}"#
+    );
+    for _ in 0..sessions {
+        let session = swarm.add()?;
+        let reply = swarm.call(session, monitor.as_bytes(), Expect::Anything)?;
+        let routes = memmem::find_iter(&reply, requests::ROUTE_MARK).count();
+        ensure!(routes == WATCHED, "a monitor has {routes} routes");
+    }
+    // A longer pause would leave the server's probes unanswered.
+    let watched = settled_resident(server.pid())?;
+    let name = format!("memory per idle monitor, with {sessions}");
+    run.cost(name, "bytes", each(watched, alone, sessions));
     Ok(())
 }

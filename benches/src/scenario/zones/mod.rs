@@ -14,7 +14,7 @@ mod faults;
 mod fleet;
 mod guard;
 mod redial;
-mod requests;
+pub mod requests;
 mod skim;
 mod zone;
 
@@ -126,7 +126,7 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
 
 /// Measures new routes at a single server that syncs each: ovn-ic-db by default, and `ovsdb-server` on request.
 fn synced_routes(run: &Run<'_>, zones: usize) -> Result<Measurement> {
-    let is_ovn_ic_db = run.programs.ovn_ic_db(run.role).is_some();
+    let is_ovn_ic_db = run.role != Role::OvsdbServer && !run.programs.same();
     let role = if is_ovn_ic_db {
         Role::OvnIcDbDurable
     } else {
