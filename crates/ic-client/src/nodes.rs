@@ -102,10 +102,10 @@ mod tests {
             let value = all.find(|(variable, _)| *variable == name);
             value.map(|(_, value)| OsString::from(value))
         };
-        let local = ServerAddresses {
-            northbound: vec![Address::Unix("n".to_owned())],
-            southbound: vec![Address::Unix("s".to_owned())],
-        };
+        let local = ServerAddresses::new(
+            vec![Address::Unix("n".to_owned())],
+            vec![Address::Unix("s".to_owned())],
+        );
         let all = local.with_other_nodes(&Environment::new(&find));
         let all = all.map_err(|error| error.to_string())?;
         assert_eq!(all.northbound.len(), all.southbound.len());

@@ -12,7 +12,7 @@ use ovsdb_daemon::program;
 use ovsdb_daemon::settings::Sources;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::keys;
-use ovsdb_net::tls::Tls;
+use ovsdb_net::tls::{LoadError, Tls};
 
 use crate::exit;
 use crate::flags::ServerFlags;
@@ -22,6 +22,8 @@ use crate::flags::ServerFlags;
 pub struct ServerAddresses {
     pub(super) northbound: Vec<Address>,
     pub(super) southbound: Vec<Address>,
+    /// Whether the other nodes are left out, because the certificate for them has expired.
+    pub has_expired_keys: bool,
 }
 
 /// Why the flags do not select servers.
@@ -43,12 +45,25 @@ pub enum RemotesError {
     /// The TLS files cannot be used.
     #[error("TLS: {0} (--private-key, --certificate and --ca-cert name the files)")]
     Keys(String),
+    /// The certificate or its CA has expired.
+    #[error("TLS: {0} (--private-key, --certificate and --ca-cert name the files)")]
+    Expired(String),
     /// An environment variable is invalid.
     #[error(transparent)]
     Setting(#[from] SettingError),
     /// The value of a flag is empty.
     #[error("{0}: must name at least one server")]
     Empty(&'static str),
+}
+
+impl From<LoadError> for RemotesError {
+    fn from(error: LoadError) -> RemotesError {
+        if error.is_expiry() {
+            RemotesError::Expired(error.to_string())
+        } else {
+            RemotesError::Keys(error.to_string())
+        }
+    }
 }
 
 impl ServerAddresses {
@@ -61,21 +76,49 @@ impl ServerAddresses {
     }
 
     /// Returns the servers that a command for the whole interconnection queries. Without flags, these are the servers of
-    /// all nodes if this machine is a node of a cluster. Errors are handled as in `from_flags`.
+    /// all nodes if this machine is a node of a cluster. With an expired certificate, only the Unix sockets are left.
+    /// Errors are handled as in `from_flags`.
     pub fn of_cluster(flags: &ServerFlags) -> Result<ServerAddresses, ExitCode> {
         ServerAddresses::from_environment(|environment| {
             let addresses = ServerAddresses::resolve(flags, environment)?;
             let is_selected = flags.host.is_some() || flags.nb.is_some() || flags.run_dir.is_some();
             if is_selected {
-                Ok(addresses)
-            } else {
-                let addresses = addresses.with_other_nodes(environment)?;
-                let addresses = addresses.with_tls_of_rows(flags, environment)?;
-                let addresses = addresses.with_tls_first(flags, environment)?;
-                addresses.load_keys(&flags.keys, environment)?;
-                Ok(addresses)
+                return Ok(addresses);
+            }
+            match addresses.clone().with_cluster(flags, environment) {
+                Err(RemotesError::Expired(why)) => {
+                    let warning =
+                        format!("warning: asking only this node, through its Unix sockets: {why}");
+                    program::fail(&warning, ExitCode::SUCCESS);
+                    Ok(ServerAddresses {
+                        has_expired_keys: true,
+                        ..addresses
+                    })
+                }
+                result => result,
             }
         })
+    }
+
+    /// Adds the other nodes, and loads the keys for them.
+    fn with_cluster(
+        self,
+        flags: &ServerFlags,
+        environment: &Environment<'_>,
+    ) -> Result<ServerAddresses, RemotesError> {
+        let addresses = self.with_other_nodes(environment)?;
+        let addresses = addresses.with_tls_of_rows(flags, environment)?;
+        let addresses = addresses.with_tls_first(flags, environment)?;
+        addresses.load_keys(&flags.keys, environment)?;
+        Ok(addresses)
+    }
+
+    pub(super) fn new(northbound: Vec<Address>, southbound: Vec<Address>) -> ServerAddresses {
+        ServerAddresses {
+            northbound,
+            southbound,
+            has_expired_keys: false,
+        }
     }
 
     fn from_environment(
@@ -99,15 +142,11 @@ impl ServerAddresses {
         // The other database may have other keys.
         for address in addresses.iter().filter(|address| uses_tls(address)) {
             if let Address::Network { port, .. } = address {
-                let tls = Tls::load(ic_settings::key_files(flags, environment)?);
-                let tls = tls.map_err(|error| RemotesError::Keys(error.to_string()))?;
+                let tls = Tls::load(ic_settings::key_files(flags, environment)?)?;
                 keys::share_for_port(*port, tls.into());
             }
         }
-        Ok(ServerAddresses {
-            northbound: addresses.clone(),
-            southbound: addresses,
-        })
+        Ok(ServerAddresses::new(addresses.clone(), addresses))
     }
 
     /// Returns the servers that the flags select. `environment` supplies the run directory for commands without such
@@ -154,8 +193,8 @@ impl ServerAddresses {
             let files = ic_settings::key_files_or(&flags.keys, environment, listed.clone())?;
             let tls = match Tls::load(files.clone()) {
                 Ok(tls) => tls,
-                Err(_) if files == listed => continue,
-                Err(error) => return Err(RemotesError::Keys(error.to_string())),
+                Err(error) if files == listed && !error.is_expiry() => continue,
+                Err(error) => return Err(error.into()),
             };
             for address in addresses {
                 if let Address::Network {
@@ -179,7 +218,7 @@ impl ServerAddresses {
         let mut all = self.northbound.iter().chain(&self.southbound);
         if all.any(|remote| uses_tls(remote) && keys::of(remote).is_none()) {
             let files = ic_settings::key_files(flags, environment)?;
-            keys::load(files).map_err(|error| RemotesError::Keys(error.to_string()))?;
+            keys::load(files)?;
         }
         Ok(())
     }
@@ -193,17 +232,17 @@ impl ServerAddresses {
             return parse_hosts(hosts, if tls { "ssl" } else { "tcp" });
         }
         if let (Some(northbound), Some(southbound)) = (&flags.nb, &flags.sb) {
-            return Ok(ServerAddresses {
-                northbound: parse_remotes("--nb", northbound)?,
-                southbound: parse_remotes("--sb", southbound)?,
-            });
+            return Ok(ServerAddresses::new(
+                parse_remotes("--nb", northbound)?,
+                parse_remotes("--sb", southbound)?,
+            ));
         }
         let named = Settings::run_folder(&flags.run_dir, environment)?;
         let directory = Directories::look_for_run(named, environment);
-        Ok(ServerAddresses {
-            northbound: vec![local_socket(&directory, IcDatabase::Northbound)],
-            southbound: vec![local_socket(&directory, IcDatabase::Southbound)],
-        })
+        Ok(ServerAddresses::new(
+            vec![local_socket(&directory, IcDatabase::Northbound)],
+            vec![local_socket(&directory, IcDatabase::Southbound)],
+        ))
     }
 
     /// Returns the addresses of a database's servers.
@@ -233,10 +272,10 @@ fn parse_hosts(list: &str, scheme: &str) -> Result<ServerAddresses, RemotesError
             .map(|host| parse_host(host, scheme, database.default_port()));
         all.collect::<Result<Vec<_>, _>>().map(deduplicate)
     };
-    Ok(ServerAddresses {
-        northbound: at(IcDatabase::Northbound)?,
-        southbound: at(IcDatabase::Southbound)?,
-    })
+    Ok(ServerAddresses::new(
+        at(IcDatabase::Northbound)?,
+        at(IcDatabase::Southbound)?,
+    ))
 }
 
 pub(super) fn parse_host(host: &str, scheme: &str, port: u16) -> Result<Address, RemotesError> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ovsdb_daemon::settings::{Environment, SettingError, Sources};
-use ovsdb_net::tls::{Files, Tls};
+use ovsdb_net::tls::{Files, Tls, TlsParameters};
 use ovsdb_server::admission::Plaintext;
 
 use crate::{KeyFlags, RunFlags};
@@ -51,9 +51,15 @@ impl RowAuthority {
 }
 
 impl TlsSettings {
-    /// Loads the keys, or says why they cannot be used. Blocks.
+    /// Loads the keys for a start, or says why they cannot be used. They may have expired if the ports accept plaintext,
+    /// as those clients need no certificate. Blocks.
     pub fn load(&self) -> Result<Arc<Tls>, String> {
-        Tls::load(self.files.clone()).map_err(|error| {
+        let files = self.files.clone();
+        let tls = match self.plaintext {
+            Plaintext::Allow => Tls::load_even_if_expired(files, TlsParameters::default()),
+            Plaintext::Refuse => Tls::load(files),
+        };
+        tls.map_err(|error| {
             format!("ENABLE_SSL=true: {error} (--private-key, --certificate and --ca-cert name the files)")
         })
     }

@@ -126,23 +126,22 @@ impl TlsSources {
     /// # Errors
     /// If the files or the parameters cannot be used.
     pub fn load(&self, settings: &ResolvedTls) -> Result<Option<Arc<Tls>>, String> {
-        let (Some(key), Some(certificate), Some(authorities)) =
-            (&settings.key, &settings.certificate, &settings.authorities)
-        else {
-            return Ok(None);
-        };
-        let files = Files {
-            key: self.base_dir.join(key),
-            certificate: self.base_dir.join(certificate),
-            authorities: self.base_dir.join(authorities),
+        let load = |files| Tls::load_with(files, settings.parameters());
+        let tls = self.files(settings).map(load).transpose();
+        tls.map_err(|error| error.to_string())
+    }
+
+    /// Returns the paths of the files, or `None` if the key, the certificate or the CA file is not configured.
+    pub fn files(&self, settings: &ResolvedTls) -> Option<Files> {
+        Some(Files {
+            key: self.base_dir.join(settings.key.as_ref()?),
+            certificate: self.base_dir.join(settings.certificate.as_ref()?),
+            authorities: self.base_dir.join(settings.authorities.as_ref()?),
             peer_authorities: self
                 .peer_authorities
                 .as_ref()
                 .map(|path| self.base_dir.join(path)),
             bootstrap: self.bootstrap,
-        };
-        let parameters = settings.parameters();
-        let tls = Tls::load_with(files, parameters).map_err(|error| error.to_string())?;
-        Ok(Some(tls))
+        })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ic_observer::reports::tls::{TlsMismatch, TlsReport};
+use ic_observer::reports::tls::{ExpiredAuthority, TlsMismatch, TlsReport};
 use ic_schemas::IcDatabase;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::{RowAuthority, Settings};
@@ -54,8 +54,12 @@ impl TlsCheck {
     async fn run(self: Arc<Self>, context: Weak<ServerContext>) {
         while let Some(context) = context.upgrade() {
             let check = Arc::clone(&self);
-            let report = catch_blocking(move || check.compare(&context)).await;
-            *self.last.lock() = report.ok().flatten().unwrap_or_default();
+            let report = catch_blocking(move || TlsReport {
+                expired_authority: expired_authority(&context),
+                ..check.compare(&context).unwrap_or_default()
+            })
+            .await;
+            *self.last.lock() = report.unwrap_or_default();
             ticks::pause(INTERVAL).await;
         }
     }
@@ -68,7 +72,7 @@ impl TlsCheck {
         let rows = TlsConfig::read(self.database, database.committed().version.clone());
         // Read the files again, as a restart would: the loaded keys keep working even if their files are gone.
         let is_used = rows.targets().any(|it| it.starts_with("pssl:"));
-        let loaded = is_used.then(|| rows.load_keys());
+        let loaded = is_used.then(|| rows.load_keys_for_start(self.authority, port.port()));
         let keys = match (&loaded, &in_use) {
             _ if !rows.has_ssl_row => RowKeys::Missing,
             (Some(Err(_)), _) => RowKeys::Unusable,
@@ -116,4 +120,15 @@ impl TlsCheck {
             ..self.last.lock().clone()
         }
     }
+}
+
+/// Returns the expired CA of the keys in use, or `None` if they have none.
+fn expired_authority(context: &ServerContext) -> Option<ExpiredAuthority> {
+    let tls = context.remote_reconciler.remotes().keys().current()?;
+    let end = u64::try_from(tls.end_of_expired_authority()?).unwrap_or(0);
+    let file = &tls.files().authorities;
+    Some(ExpiredAuthority {
+        end: end.saturating_mul(1000),
+        file: ovsdb_util::text::path(std::path::absolute(file).as_deref().unwrap_or(file)),
+    })
 }

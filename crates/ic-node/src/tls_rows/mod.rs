@@ -264,7 +264,7 @@ impl TlsRows {
             }
             _ => return Ok(()),
         };
-        match rows.load_keys() {
+        match rows.load_keys_for_start(self.authority, port) {
             Ok(tls) => {
                 tracing::info!("TLS is on by the row SSL: {}", tls.current());
                 shared.set(Some(tls));

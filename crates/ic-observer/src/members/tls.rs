@@ -1,15 +1,18 @@
-//! Client ports whose TLS configuration differs from what the `SSL` and `Connection` rows ask for.
+//! Client ports whose TLS configuration differs from what the `SSL` and `Connection` rows ask for, and expired
+//! CAs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ic_view::finding::Issue;
+use ic_view::format::utc;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject, Timestamp};
 
-use super::{Members, closed_ports};
+use super::{Members, closed_ports, phrases};
 use crate::findings::disconnected_zones::listed;
 use crate::reports::clients::Side;
+use crate::reports::member::MemberReport;
 use crate::reports::tls::TlsMismatch;
 use crate::reports::tls::TlsMismatch::*;
 use crate::reports::tls::TlsReport;
@@ -20,12 +23,14 @@ const GRACE: Duration = Duration::from_secs(4);
 /// The reports about one database, each with its member's host.
 type Reports<'a> = [(&'a String, &'a TlsReport)];
 
-/// Returns one issue per member with a closed port, and one per database and mismatch, listing all affected members.
+/// Returns one issue per member with a closed port or an expired CA, and one per database and mismatch, listing all
+/// affected members.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let hosts = members.servers.keys();
     let mut issues: Vec<_> = hosts
         .filter_map(|it| closed_ports::closed(members, now, it))
         .collect();
+    issues.extend(members.fresh_reports(now).filter_map(expired_authority));
     for side in Side::BOTH {
         let all: Vec<_> = members
             .fresh_reports(now)
@@ -47,6 +52,29 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         );
     }
     issues
+}
+
+fn expired_authority(report: &MemberReport) -> Option<Issue> {
+    let mut databases = report.databases.iter();
+    let authority = databases.find_map(|it| it.tls.expired_authority.as_ref())?;
+    let what = text!(
+        "The CA certificate of member {:address} has expired",
+        report.host
+    );
+    let remedy = text!(
+        "Renew the CA, and replace {:code} on this member, and the CA file of each zone that uses TLS. \
+         The member needs no restart.",
+        authority.file
+    );
+    let (kind, host) = (FindingKind::CertificateEnds, &report.host);
+    let mut issue = phrases::issue(kind, Severity::Critical, "authority", host, what, remedy);
+    let time = utc(authority.end).strftime("%-d %B %Y, %H:%M UTC");
+    issue.effect = text!(
+        "Since {}, the certificates that it has issued are rejected.",
+        time.to_string()
+    );
+    issue.details = vec![authority.end.to_string()];
+    Some(issue)
 }
 
 /// Returns a mismatch's name for finding keys, its description of the port, and the remedy. `None` if it is not

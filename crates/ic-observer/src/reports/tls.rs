@@ -1,5 +1,6 @@
 //! What a server reports about TLS at the client port of a database.
 
+use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The TLS state of one client port. Versions before 0.3.0 report none, which deserializes as the default.
@@ -17,6 +18,18 @@ pub struct TlsReport {
     pub plain_hosts: Vec<String>,
     /// Those whose `ovn-ic` is connected with TLS.
     pub tls_hosts: Vec<String>,
+    /// `None` unless handshakes fail because a CA has expired.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired_authority: Option<ExpiredAuthority>,
+}
+
+/// An expired CA that a server's keys depend on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ExpiredAuthority {
+    pub end: Timestamp,
+    /// The file of the trusted CAs.
+    pub file: String,
 }
 
 /// How a client port differs from what the `SSL` and `Connection` rows ask for.

@@ -35,6 +35,13 @@ pub fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<Plain
     })
 }
 
+/// Returns whether a `ptcp:` row lets other hosts connect to the client port.
+pub fn has_public_plain_row<'a>(mut targets: impl Iterator<Item = &'a str>, port: u16) -> bool {
+    targets.any(|target| {
+        matches!(target.parse(), Ok(Remote::Tcp(it)) if it.port() == port && !it.ip().is_loopback())
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::PlainClients::*;
@@ -59,5 +66,18 @@ mod tests {
         ] {
             assert_eq!(of(targets.split(' '), 6645), expected, "{targets}");
         }
+    }
+
+    #[test]
+    fn plain_row_on_loopback_or_another_port_is_not_public() {
+        let targets = [
+            "ptcp:1",
+            "ptcp:1:10.0.0.1",
+            "ptcp:1:[::1]",
+            "ptcp:2",
+            "pssl:1",
+        ];
+        let found = targets.map(|it| has_public_plain_row([it].into_iter(), 1));
+        assert_eq!(found, [true, true, false, false, false]);
     }
 }

@@ -59,6 +59,26 @@ impl TlsConfig {
             .load(&self.resolved)?
             .ok_or_else(|| why.to_owned())
     }
+
+    /// Loads the keys as a start does. They may have expired if the rows turn TLS on for a client port that other hosts
+    /// can also use without it. Blocks.
+    pub fn load_keys_for_start(
+        &self,
+        authority: RowAuthority,
+        port: u16,
+    ) -> Result<Arc<Tls>, String> {
+        let accepts_plaintext = match authority {
+            RowAuthority::Full => demand::has_public_plain_row(self.targets(), port),
+            RowAuthority::Keys => true,
+            RowAuthority::Nothing { .. } => return self.load_keys(),
+        };
+        match self.sources.files(&self.resolved) {
+            Some(files) if accepts_plaintext && demand::of(self.targets(), port).is_some() => {
+                Tls::load_even_if_expired(files, self.parameters()).map_err(|it| it.to_string())
+            }
+            _ => self.load_keys(),
+        }
+    }
 }
 
 /// Returns the column with the remotes that clients have configured, in the notation of `--remote`.
@@ -76,21 +96,21 @@ pub fn unusable_keys(name: &str, port: u16, error: &str) -> String {
     )
 }
 
-/// Returns whether the row `SSL` names keys that can be used. Blocks.
+/// Returns the keys of the row `SSL`, or `None` if a start could not use them. Blocks.
 ///
 /// # Errors
 /// If the client port cannot open without them.
-pub fn has_keys(
+pub fn keys_for_start(
     database: IcDatabase,
     settings: &Settings,
     version: Version,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<Option<Arc<Tls>>> {
     let (rows, port) = (TlsConfig::read(database, version), settings.port(database));
     let are_needed = rows.has_ssl_row
         && settings.row_authority == RowAuthority::Full
         && demand::of(rows.targets(), port) == Some(PlainClients::Nowhere);
-    match rows.load_keys() {
+    match rows.load_keys_for_start(settings.row_authority, port) {
         Err(error) if are_needed => bail!(unusable_keys(database.database(), port, &error)),
-        keys => Ok(keys.is_ok()),
+        keys => Ok(keys.ok()),
     }
 }

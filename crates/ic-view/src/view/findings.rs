@@ -361,11 +361,15 @@ finding_kinds! {
     ///
     /// Fix: To keep the current data, move the new file away. A restart switches to the new file's data.
     FileReplaced,
+    /// Nodes: A server's clients have used up their [quota of open files](limits.md#open-files) for 15 s, so new ones wait.
+    ///
+    /// Fix: Stop the client that leaks connections, or raise the limit of open files and restart the server.
+    ClientLimit,
     /// Nodes: Members have run different versions for 10 minutes.
     ///
     /// Fix: Finish the upgrade.
     MixedVersions,
-    /// Nodes: A member's certificate has expired or expires within 30 days.
+    /// Nodes: A member's certificate expires within 30 days, or it or its CA has expired.
     ///
     /// Fix: [Renew it](../tls.md#renew-the-certificates).
     CertificateEnds,

@@ -53,6 +53,7 @@ impl ExistingFile {
         contents: &Inspected,
         settings: &Settings,
         is_member: bool,
+        expiry: &mut Option<String>,
     ) -> anyhow::Result<()> {
         let of_header = contents.member.as_ref().map(|it| &*it.header.identity.name);
         if let Some(name) = of_header.or(contents.version.as_ref().map(|it| &*it.schema().name)) {
@@ -61,18 +62,21 @@ impl ExistingFile {
         let row_keys = contents
             .version
             .clone()
-            .map(|it| tls_rows::has_keys(self.database, settings, it));
-        let has_row_keys = match row_keys.unwrap_or(Ok(false)) {
+            .map(|it| tls_rows::keys_for_start(self.database, settings, it));
+        let row_keys = match row_keys.unwrap_or(Ok(None)) {
             // A member starts all the same, and keeps its client port closed.
-            Err(_) if is_member => false,
+            Err(_) if is_member => None,
             result => result?,
         };
+        if let Some(error) = row_keys.as_ref().and_then(|it| it.expiry()) {
+            *expiry = Some(error.to_string());
+        }
         let Some(member) = self.member() else {
             return Ok(());
         };
         let address = &member.header.identity.local_address;
         anyhow::ensure!(
-            !address.starts_with("ssl:") || settings.tls.is_some() || has_row_keys,
+            !address.starts_with("ssl:") || settings.tls.is_some() || row_keys.is_some(),
             "{}: the members of its cluster use TLS ({address}); set ENABLE_SSL=true",
             self.path.display()
         );
@@ -94,7 +98,7 @@ pub fn check(settings: &Settings, directory: &Path, found: &mut Objections) {
         let path = shell_word(&file.path);
         match &file.contents {
             Ok(contents) => found.errors.extend(
-                file.check(contents, settings, is_member)
+                file.check(contents, settings, is_member, &mut found.expiry)
                     .err()
                     .map(|it| it.to_string()),
             ),

@@ -5,7 +5,8 @@ mod keys;
 mod ports;
 
 use ic_settings::config::has_databases;
-use ic_settings::directories::{Directories, ovn_ctl};
+use ic_settings::directories::Directories;
+use ic_settings::directories::host_data::{Decision, Host, Starter};
 use ic_settings::{Settings, TlsSettings};
 use ovsdb_daemon::settings::Environment;
 
@@ -24,6 +25,8 @@ pub struct Objections {
     /// Reasons for which the server would exit, or would lack the data of the running one.
     pub errors: Vec<String>,
     pub warnings: Vec<String>,
+    /// An expired certificate that the server would start with, so that only connections without TLS work.
+    pub expiry: Option<String>,
 }
 
 /// Checks keys, directories, database files and ports. Blocks.
@@ -33,13 +36,11 @@ pub fn check(
     predecessor: Predecessor<'_>,
 ) -> Objections {
     let mut found = Objections::default();
-    found.errors.extend(
-        settings
-            .tls
-            .as_ref()
-            .map(TlsSettings::load)
-            .and_then(Result::err),
-    );
+    match settings.tls.as_ref().map(TlsSettings::load) {
+        Some(Ok(tls)) => found.expiry = tls.expiry().map(|it| it.to_string()),
+        Some(Err(error)) => found.errors.push(error),
+        None => {}
+    }
     // Kubernetes mounts a secret in memory, but does so again for each start.
     if environment.get("KUBERNETES_SERVICE_HOST").is_none() {
         let files = settings.tls.as_ref().map(|it| &it.files);
@@ -55,10 +56,11 @@ pub fn check(
     };
     let directory = directory_of(settings);
     files::check(settings, &directory, &mut found);
-    if settings.directories.databases.is_none() {
-        found
-            .errors
-            .extend(ovn_ctl::check_none_overlooked(&directory).err());
+    let is_served = !matches!(predecessor, Predecessor::None);
+    match Host::read(settings, &directory, is_served).decide(Starter::Server) {
+        Decision::Start => {}
+        Decision::Warn(conflict) => found.warnings.push(conflict.to_string()),
+        Decision::Refuse(conflict) => found.errors.push(conflict.to_string()),
     }
     if let Predecessor::Known(running) = predecessor
         && has_databases(&directory_of(running))

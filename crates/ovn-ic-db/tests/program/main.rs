@@ -13,6 +13,7 @@ mod copies;
 mod empty_server;
 mod ending;
 mod environment;
+mod expiry;
 mod guard;
 mod guard_changes;
 mod guesses;

@@ -86,6 +86,7 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
     for ([key, certificate, authorities], words) in cases {
         let mut program = Node::new()?
             .set("ENABLE_SSL", "true")
+            .set("OVN_IC_DB_PLAINTEXT", "refuse")
             .set("OVN_IC_DB_PRIVATE_KEY", &key.display().to_string())
             .set("OVN_IC_DB_CERTIFICATE", &certificate.display().to_string())
             .set("OVN_IC_DB_CA_CERT", &authorities.display().to_string());

@@ -21,7 +21,7 @@ use crate::tls::bootstrap;
 use crate::tls::bootstrap::BootstrapError;
 use crate::tls::certificate::Certificate;
 use crate::tls::error_words::{describe, words};
-use crate::tls::key_set::{Files, KeySet, LoadError};
+use crate::tls::key_set::{Files, KeySet, LoadError, current_time};
 use crate::tls::parameters::TlsParameters;
 use crate::tls::rejection::CertificateRejection;
 use crate::tls::verifier::PeerCheck;
@@ -167,13 +167,45 @@ impl Tls {
     /// # Errors
     /// Returns the reason why the files cannot be used.
     pub fn load_with(files: Files, parameters: TlsParameters) -> Result<Arc<Tls>, LoadError> {
-        let current = ArcSwap::from_pointee(KeySet::load(&files, &parameters)?);
-        Ok(Arc::new(Tls {
+        let keys = KeySet::load(&files, &parameters)?;
+        Ok(Tls::new(files, parameters, keys))
+    }
+
+    /// Loads the files like [`Tls::load_with`], but accepts an expired certificate or CA. Handshakes check peers as
+    /// always, so they fail until the files are renewed.
+    ///
+    /// # Errors
+    /// Returns any other reason why the files cannot be used.
+    pub fn load_even_if_expired(
+        files: Files,
+        parameters: TlsParameters,
+    ) -> Result<Arc<Tls>, LoadError> {
+        let now = current_time();
+        let keys = KeySet::read(&files, &parameters, now)?;
+        match keys.check_dates(&files, now) {
+            Err(error) if !error.is_expiry() => Err(error),
+            _ => Ok(Tls::new(files, parameters, keys)),
+        }
+    }
+
+    fn new(files: Files, parameters: TlsParameters, keys: KeySet) -> Arc<Tls> {
+        Arc::new(Tls {
             files,
             parameters,
-            current,
+            current: ArcSwap::from_pointee(keys),
             last_bootstrap_error: Mutex::new(None),
-        }))
+        })
+    }
+
+    /// Returns what has expired, or `None` if the own certificate and an authority are still valid.
+    pub fn expiry(&self) -> Option<LoadError> {
+        let result = self.current().check_dates(&self.files, current_time());
+        result.err().filter(LoadError::is_expiry)
+    }
+
+    /// Returns when an authority that the connections depend on expired, in seconds since 1970. `None` if none has.
+    pub fn end_of_expired_authority(&self) -> Option<i64> {
+        Some(self.current().expired_authority(current_time())?.not_after)
     }
 
     /// Returns the file of the own certificate.

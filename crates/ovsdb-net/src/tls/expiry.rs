@@ -1,6 +1,7 @@
 //! Warnings about certificates that expire soon or have expired.
 
 use crate::tls::certificate::Certificate;
+use crate::tls::chain::Purpose;
 use crate::tls::key_set::KeySet;
 
 /// The time before its expiry from which on a certificate causes warnings, in seconds.
@@ -175,9 +176,12 @@ mod tests {
             .not_after;
         assert_eq!(of_last.expiry_warnings(end - SECONDS_PER_DAY).len(), 1);
         assert_eq!(of_last.expiry_warnings(end + 1), []);
+        assert!(of_last.expired_authority(end + 1).is_none());
         // An expired authority counts if it has issued the own certificate.
         let of_old = keys(dir, &old, &[&old.pem, &last.pem]);
         assert_eq!(of_old.expiry_warnings(end + 1).len(), 1);
+        let has_expired = |now| of_old.expired_authority(now).is_some();
+        assert_eq!([end, end + 1].map(has_expired), [false, true]);
         // A renewed authority has the same key and a later expiry.
         let text = key().serialize_pem();
         let [before, after] = [2020, 2080].map(|end| {

@@ -126,12 +126,17 @@ pub enum LoadError {
 }
 
 impl LoadError {
+    /// Returns whether the files are in order, apart from a certificate that has expired.
+    pub fn is_expiry(&self) -> bool {
+        matches!(self, LoadError::Expired { .. })
+    }
+
     fn is_not_found(&self) -> bool {
         matches!(self, LoadError::Read { error, .. } if error.kind() == io::ErrorKind::NotFound)
     }
 }
 
-/// The checked content of the files: they belong together and are valid now.
+/// The checked content of the files, which belong together.
 #[derive(Debug)]
 pub struct KeySet {
     pub(crate) certified: Arc<CertifiedKey>,
@@ -196,14 +201,6 @@ impl KeySet {
                 certificate: files.certificate.clone(),
                 subject: certificate.subject,
             });
-        }
-        check_validity(&files.certificate, &certificate, now)?;
-        // One valid authority suffices: the file may still have expired ones.
-        let outdated = authorities
-            .iter()
-            .map(|authority| check_validity(&files.authorities, authority, now));
-        if let Some(Err(error)) = outdated.min_by_key(Result::is_err) {
-            return Err(error);
         }
         let hints = authorities
             .iter()

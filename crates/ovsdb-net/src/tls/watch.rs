@@ -110,7 +110,15 @@ impl Tls {
     /// `had_failed` is whether they could not be loaded before.
     fn reload(&self, had_failed: bool) -> Result<(), String> {
         let old = self.current();
-        match KeySet::load(&self.files, &self.parameters) {
+        let now = current_time();
+        let loaded = KeySet::read(&self.files, &self.parameters, now).and_then(|new| {
+            // The expiry of the certificates in use has its own log line.
+            if !new.has_same_certificates(&old) {
+                new.check_dates(&self.files, now)?;
+            }
+            Ok(new)
+        });
+        match loaded {
             Ok(new) if new.has_same_certificates(&old) => {
                 if had_failed {
                     tracing::info!("TLS: certificates readable again, unchanged: {old}");

@@ -74,6 +74,11 @@ impl LocalMembers {
         reply.map(|reply| reply.view.members).unwrap_or_default()
     }
 
+    /// Returns the query for the view of the interconnection.
+    pub fn query(&self) -> &ViewQuery {
+        &self.view
+    }
+
     /// Returns the zones in the view of the interconnection, or `None` if there is no view.
     pub async fn zones(&self) -> Option<Vec<Arc<Zone>>> {
         Some(self.view.view(None).await.ok()?.view.zones)

@@ -27,6 +27,10 @@ pub struct Forecast {
     pub warnings: Vec<String>,
     /// Reasons for which the server would exit.
     pub errors: Vec<String>,
+    /// An expired certificate that the server would start with, so that only connections without TLS work.
+    pub expiry: Option<String>,
+    /// Whether a server runs that the next one would replace.
+    pub has_predecessor: bool,
     /// Whether the settings themselves are valid.
     is_valid: bool,
     /// The differences from the running server, or `None` if no server has told its settings.
@@ -68,6 +72,14 @@ pub fn main(ConfigCommand::Check(flags): &ConfigCommand) -> ExitCode {
         Some([]) => program::print("The running server has the same settings.\n"),
         _ => ExitCode::SUCCESS,
     };
+    if let Some(expiry) = forecast
+        .expiry
+        .as_ref()
+        .filter(|_| forecast.errors.is_empty())
+    {
+        program::print("After the next start, only connections without TLS would work.\n");
+        return program::fail(expiry, ExitCode::FAILURE);
+    }
     if forecast.errors.is_empty() {
         return program::print("The next start would succeed.\n");
     }
@@ -163,6 +175,8 @@ impl NextStart<'_> {
         let found = preflight::check(&settings, &environment, predecessor);
         forecast.warnings.extend(found.warnings);
         forecast.errors = found.errors;
+        forecast.expiry = found.expiry;
+        forecast.has_predecessor = !matches!(predecessor, Predecessor::None);
         Ok(())
     }
 }

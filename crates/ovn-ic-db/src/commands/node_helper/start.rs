@@ -43,6 +43,13 @@ pub fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
     Ok(values)
 }
 
+/// Returns the values of the settings file, overridden by the variables of the service.
+pub fn server_values(config: &Config, variables: &[&str]) -> Result<Values> {
+    let mut values = config.file.values();
+    values.extend(service_variables(&config.path, variables)?);
+    Ok(values)
+}
+
 /// Examines the next start with the variables of the service: the caller's do not reach the server.
 pub fn forecast(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<Forecast> {
     let variables = service_variables(path, variables)?;
@@ -57,7 +64,17 @@ pub fn forecast(path: &Path, replaces_server: bool, variables: &[&str]) -> Resul
 }
 
 pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<ExitCode> {
-    let forecast = forecast(path, replaces_server, variables)?;
+    let mut forecast = forecast(path, replaces_server, variables)?;
+    // A running server keeps the TLS connections that were opened before the expiry. A stopped one has none to lose.
+    match &forecast.expiry {
+        Some(expiry) if forecast.has_predecessor => forecast.errors.push(format!(
+            "{expiry}. A restart would end all TLS connections until then; to restart anyway, stop the server first"
+        )),
+        Some(expiry) => forecast
+            .warnings
+            .push(format!("{expiry}. Until then, only connections without TLS work")),
+        None => {}
+    }
     forecast.print();
     Ok(match forecast.changes.as_deref() {
         _ if !forecast.errors.is_empty() => ExitCode::FAILURE,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ic_client::flags::OutputFormat;
 use ic_schemas::IcDatabase;
+use ic_view::view::{Finding, FindingKind, Severity, View};
 use ovsdb_daemon::program;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,6 +21,8 @@ use verdict::{Answer, Evidence, Verdict};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Time to wait for the view. A server that has started without a quorum would delay it further.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(3);
+/// The beginning of the key of the finding that one member cannot connect to another.
+const UNREACHABLE_KEY: &str = "unreachable-";
 
 /// Runs the command. Returns the exit status of the worst answer.
 pub fn main(flags: &LocalMemberFlags) -> Result<ExitCode, ExitCode> {
@@ -54,9 +57,14 @@ pub fn main(flags: &LocalMemberFlags) -> Result<ExitCode, ExitCode> {
 async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Vec<Verdict> {
     let start = Instant::now();
     loop {
-        let reports = timeout(VIEW_TIMEOUT, local.reports())
-            .await
-            .unwrap_or_default();
+        let reply = timeout(VIEW_TIMEOUT, local.query().view(None)).await;
+        let view = reply.ok().and_then(Result::ok).map(|it| it.view);
+        let view = view.unwrap_or_default();
+        let has_expired_keys = local.query().servers.has_expired_keys
+            || has_finding(&view, |it| {
+                it.kind == FindingKind::CertificateEnds && it.severity == Severity::Critical
+            });
+        let has_failed_link = has_finding(&view, |it| it.key.starts_with(UNREACHABLE_KEY));
         let mut verdicts = Vec::new();
         for &database in databases {
             let others = local.others(database).await;
@@ -65,7 +73,9 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
                 Ok(own) => Evidence {
                     own: &own,
                     others: &others,
-                    reports: &reports,
+                    reports: &view.members,
+                    has_expired_keys,
+                    has_failed_link,
                     waited,
                 }
                 .verdict(),
@@ -80,4 +90,10 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns whether the view has such a finding, even a pending or an accepted one.
+fn has_finding(view: &View, is_wanted: impl Fn(&Finding) -> bool) -> bool {
+    let current = view.findings.iter().chain(&view.pending);
+    current.chain(view.accepted_findings()).any(is_wanted)
 }

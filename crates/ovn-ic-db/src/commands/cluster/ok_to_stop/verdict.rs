@@ -18,6 +18,8 @@ use crate::commands::cluster::quorum::{detection_time, has_connected, is_answeri
 const SETTLE_TIME: Duration = Duration::from_secs(6);
 /// Time after which the view shows that a sync, which was only slow when the command began, takes too long.
 const HANG_DETECTION_TIME: Duration = MAX_SLOW_SYNC.saturating_add(Duration::from_secs(3));
+/// Time for what a member knows to reach this node's view.
+const REPORT_TIME: Duration = Duration::from_secs(3);
 
 /// Whether this node can stop, from the best case to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -77,6 +79,10 @@ pub struct Evidence<'a> {
     pub others: &'a [MemberStatus],
     /// The members in the view. Empty if there is no view.
     pub reports: &'a [Member],
+    /// Whether an expired certificate can be why members are missing in `others`.
+    pub has_expired_keys: bool,
+    /// Whether the view shows that one member cannot connect to another.
+    pub has_failed_link: bool,
     /// The time from the start of the command until `own` was requested.
     pub waited: Duration,
 }
@@ -161,6 +167,31 @@ impl Evidence<'_> {
             why += &format!(", but writes would wait for a slow disk on {slow}");
         }
         Verdict::new(Answer::Yes, &why)
+    }
+
+    /// Returns a verdict if an expired certificate keeps members from being asked, and their reports to this node's
+    /// server do not show either that they reach each other.
+    fn doubt_after_expiry(&self, working: &[&ServerStatus], needed: usize) -> Option<Verdict> {
+        if !self.has_expired_keys || working.iter().all(|it| self.status_of(it).is_some()) {
+            return None;
+        }
+        // The view has a member's program only while that member's report is current.
+        let is_reporting = |server: &ServerStatus| {
+            report_of(self.reports, server).is_some_and(|it| !it.program.is_empty())
+        };
+        let has_waited = self.waited >= detection_time(self.own) + REPORT_TIME;
+        let problem = if working.iter().filter(|it| is_reporting(it)).count() < needed {
+            "too few of them report to this node"
+        } else if self.has_failed_link {
+            "a connection between members fails"
+        } else if !has_waited {
+            "--timeout is too short to rely on their reports"
+        } else {
+            return None;
+        };
+        let why =
+            format!("the other members cannot be asked with an expired certificate, and {problem}");
+        Some(Verdict::new(Answer::Unknown, &why).final_if(has_waited))
     }
 
     fn election_timer(&self) -> Duration {
@@ -262,6 +293,8 @@ mod tests {
             own: &own,
             others: &others,
             reports: &[third],
+            has_expired_keys: false,
+            has_failed_link: false,
             waited: Duration::from_secs(seconds),
         };
         let verdict = evidence.verdict();
@@ -318,6 +351,33 @@ mod tests {
         assert_eq!(with_sync::<3000, 1000>(9), Some(Answer::No));
         assert_eq!(with_sync::<5010, 5000>(9), Some(Answer::Yes));
         assert_eq!(with_sync::<6000, 5000>(9), Some(Answer::No));
+    }
+
+    #[test]
+    fn members_that_an_expired_certificate_hides_count_only_by_their_reports() {
+        let mut own = healthy(1);
+        own.state = MemberState::Member;
+        let answer = |seconds, program: &str, has_failed_link| {
+            let reports = ["10.0.0.2", "fd00::3"].map(|host| Member {
+                host: host.to_owned(),
+                program: program.to_owned(),
+                ..Member::default()
+            });
+            let evidence = Evidence {
+                own: &own,
+                others: &[],
+                reports: &reports,
+                has_expired_keys: true,
+                has_failed_link,
+                waited: Duration::from_secs(seconds),
+            };
+            let verdict = evidence.verdict();
+            (verdict.answer, verdict.is_final)
+        };
+        assert_eq!(answer(9, "ovn-ic-db", false), (Answer::Yes, true));
+        assert_eq!(answer(1, "ovn-ic-db", false), (Answer::Unknown, false));
+        assert_eq!(answer(9, "ovn-ic-db", true), (Answer::Unknown, true));
+        assert_eq!(answer(9, "", false), (Answer::Unknown, true));
     }
 
     #[test]
