@@ -49,7 +49,10 @@ impl ServerFlags {
         };
         for check in checks {
             match check.is_about_zones() {
-                true if self.host.is_some() => check.line += &format!(" --host {hosts}"),
+                true if self.host.is_some() => {
+                    let flags = format!("{} --host {hosts}", Check::ZONES);
+                    check.line = check.line.replacen(Check::ZONES, &flags, 1);
+                }
                 true => {}
                 false => check.line = check.line.replacen(Check::SERVER, &hosts, 1),
             }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use ic_view::finding::{column_argument, shell_argument};
+use ic_view::finding::{column_argument, tool_argument};
 use ic_view::kube_ovn;
 use ic_view::view::{Command, Zone};
 
@@ -16,8 +16,8 @@ pub fn rename_commands(zone: &Zone, at: &str, new: Option<&str>) -> Vec<Command>
     let writers = zone.writers.iter().flat_map(|writer| &writer.ports);
     let ports = writers.chain(&zone.ports);
     for switch in ports.map(|port| &port.switch).collect::<BTreeSet<_>>() {
-        let on_switch = shell_argument(&format!("{switch}-{name}"));
-        let on_router = shell_argument(&format!("{name}-{switch}"));
+        let on_switch = tool_argument(&format!("{switch}-{name}"));
+        let on_router = tool_argument(&format!("{name}-{switch}"));
         for words in [
             format!("lsp-del {on_switch}"),
             format!("lrp-del {on_router}"),
@@ -25,7 +25,9 @@ pub fn rename_commands(zone: &Zone, at: &str, new: Option<&str>) -> Vec<Command>
             changes.push(Command::new(at, format!("{} {words}", kube_ovn::NBCTL)));
         }
     }
-    let value = new.map(|new| format!(": {new:?}")).unwrap_or_default();
+    let value = new
+        .map(|new| format!(": {}", kube_ovn::quoted(new)))
+        .unwrap_or_default();
     changes.push(kube_ovn::edit(at, format_args!("az-name{value}")));
     let mut restart = kube_ovn::restart(at);
     restart.line += "  # at once, if it ran during the edit";

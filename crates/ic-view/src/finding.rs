@@ -96,7 +96,7 @@ impl Issue {
             remedy: self.remedy,
             effect: self.effect,
             evidence: self.evidence,
-            commands: self.commands,
+            commands: printable(self.commands),
             subjects: self.subjects,
         }
     }
@@ -180,8 +180,29 @@ pub fn column_argument(column: &str, value: &str) -> String {
     if !value.is_empty() && value.chars().all(is_plain) {
         return format!("{column}={value}");
     }
-    let value = value.replace('\\', r"\\").replace('"', "\\\"");
-    shell_argument(&format!("{column}=\"{value}\""))
+    shell_argument(&format!("{column}={}", json!(value)))
+}
+
+/// Returns a name as a shell argument of a command of `ovn-nbctl` and its relatives. They take all that follows the
+/// command's name literally, except for `--`, which begins the next command.
+pub fn tool_argument(name: &str) -> String {
+    match name {
+        "--" => NO_ARGUMENT.to_owned(),
+        _ => ovsdb_util::text::shell_word(name),
+    }
+}
+
+/// Stands for a name that a program cannot be given. It cannot be printed, so [`printable`] drops its commands.
+pub const NO_ARGUMENT: &str = "\0";
+
+/// Returns the commands, or none if printing would change one, and with it the name that it means. They are often steps
+/// that do harm without each other.
+pub fn printable(mut commands: Vec<Command>) -> Vec<Command> {
+    let is_changed = |it: &Command| ovsdb_util::text::line(&it.line) != it.line;
+    if commands.iter().any(is_changed) {
+        commands.clear();
+    }
+    commands
 }
 
 /// Returns the command that sets a column of a named row in the northbound database. It is for the tables that the
@@ -207,7 +228,7 @@ fn transact_command(operation: &Value) -> Command {
     Command::new("", line)
 }
 
-/// Returns a name as the last argument of a shell command. What a user has chosen is never a command or a flag.
+/// Returns a name as the last argument of a shell command with the usual flags. What a user has chosen is never a command or a flag.
 pub fn shell_argument(name: &str) -> String {
     let word = ovsdb_util::text::shell_word(name);
     if name.starts_with('-') {
@@ -231,6 +252,22 @@ mod tests {
         assert_eq!(column_argument("a", "10.0.0.0/8"), "a=10.0.0.0/8");
         assert_eq!(column_argument("a", "fd00::/64"), r#"'a="fd00::/64"'"#);
         assert_eq!(column_argument("a", "$(x)\""), r#"'a="$(x)\""'"#);
+    }
+
+    #[test]
+    fn name_that_cannot_be_given_or_printed_leaves_no_command() {
+        let count = |name: &str| {
+            let lines = [
+                "stop".to_owned(),
+                format!("lsp-del {}", tool_argument(name)),
+            ];
+            printable(lines.map(|it| Command::new("", it)).into()).len()
+        };
+        let like_a_key = format!("MI{}", "x".repeat(60));
+        assert_eq!(
+            ["-a", "a\u{200b}", "--", &like_a_key].map(count),
+            [2, 2, 0, 0]
+        );
     }
 
     const ID: u128 = 0x5e3c_91d7_0000_4000_8000_0000_0000_0001;

@@ -6,6 +6,9 @@
 
 use std::fmt::Display;
 
+use ovsdb_util::text::{is_invisible, shell_word};
+
+use crate::finding::NO_ARGUMENT;
 use crate::view::{Command, Finding};
 
 /// `ovn-nbctl` in a zone.
@@ -24,6 +27,25 @@ pub fn note<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Option<&'sta
         "In older Kube-OVN versions (v1.10, v1.11 before v1.11.15, and v1.12 before v1.12.5), \
          ovn-ic-controller is called kube-ovn-controller, and may have more than one replica.",
     )
+}
+
+/// Returns a node's name as a shell argument of `kubectl ko`, which passes it on where a flag could be.
+pub fn node_argument(name: &str) -> String {
+    if name.starts_with('-') {
+        NO_ARGUMENT.to_owned()
+    } else {
+        shell_word(name)
+    }
+}
+
+/// Returns a text as a value for the ConfigMap, in YAML's double quotes.
+pub fn quoted(text: &str) -> String {
+    let escaped = text.chars().map(|c| match c {
+        '"' | '\\' => format!("\\{c}"),
+        _ if is_invisible(c) => format!("\\U{:08x}", u32::from(c)),
+        _ => c.to_string(),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
 }
 
 pub fn in_controller(at: &str, line: &str) -> Command {

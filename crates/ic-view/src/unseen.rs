@@ -41,24 +41,33 @@ pub fn distinct(pings: impl IntoIterator<Item = Check>) -> Vec<Check> {
     checks
 }
 
+/// Returns a subcommand and its names with flags. Names that look like flags have to follow them.
+fn with_flags(command: &[&str], flags: &str) -> String {
+    let mut words: Vec<String> = command.iter().map(shell_word).collect();
+    if command.iter().any(|it| it.starts_with('-')) {
+        words.insert(1, format!("{flags} --"));
+    } else {
+        words.push(flags.to_owned());
+    }
+    words.join(" ")
+}
+
 /// Returns the check that repeats a command with the databases of two zones.
 pub fn zone_check(command: &[&str]) -> Check {
-    let words: Vec<String> = command.iter().map(shell_word).collect();
     Check {
         at: String::new(),
-        line: format!("ovn-ic-db {} {}", words.join(" "), Check::ZONES),
+        line: format!("ovn-ic-db {}", with_flags(command, Check::ZONES)),
         question: "learned routes, NAT, policies and ACLs in the zones".to_owned(),
     }
 }
 
 /// Returns the check that repeats a command next to a zone's databases, where the `ovn-trace` of its release is.
 pub fn local_zone_check(zone: &str, platform: Platform, command: &[&str]) -> Check {
-    let words: Vec<String> = command.iter().map(shell_word).collect();
-    let arguments = format!(
-        "{} --host {} --zone-nb unix:/var/run/ovn/ovnnb_db.sock --zone-sb unix:/var/run/ovn/ovnsb_db.sock",
-        words.join(" "),
+    let flags = format!(
+        "--host {} --zone-nb unix:/var/run/ovn/ovnnb_db.sock --zone-sb unix:/var/run/ovn/ovnsb_db.sock",
         Check::SERVER
     );
+    let arguments = with_flags(command, &flags);
     Check {
         at: zone.to_owned(),
         line: if platform == Platform::KubeOvn {

@@ -1,10 +1,9 @@
 //! Causes of lost packets that a zone's databases show, and their findings.
 
-use ic_view::finding::{Issue, key_of};
+use ic_view::finding::{Issue, key_of, printable, tool_argument};
 use ic_view::format::broken_paths;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Platform, Subject};
-use ovsdb_util::text::shell_word;
 
 /// The kinds of findings from the zones. They are in no metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,8 +95,7 @@ impl Fault {
 
     /// Adds the command of `ovn-nbctl` that lists something of a router or a switch.
     pub fn listed_by(self, command: &str, name: &str) -> Fault {
-        let nbctl =
-            Some(format!("{command} {}", shell_word(name))).filter(|_| !name.starts_with('-'));
+        let nbctl = Some(format!("{command} {}", tool_argument(name)));
         Fault { nbctl, ..self }
     }
 
@@ -107,7 +105,7 @@ impl Fault {
 
     pub fn commands(&self, platform: Platform) -> Vec<Command> {
         let commands = |words| platform.nbctl(self.zone(), |nbctl| format!("{nbctl} {words}"));
-        self.nbctl.iter().flat_map(commands).collect()
+        printable(self.nbctl.iter().flat_map(commands).collect())
     }
 
     /// Returns whether other equal-cost paths are not broken.

@@ -1,7 +1,7 @@
 //! Decides which ports are withheld: those that duplicate the address of another zone's earlier port on the same
 //! transit switch.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 use ic_addresses::{Mac, parse_ip, parse_mac, port_words};
@@ -41,8 +41,8 @@ impl WithheldHops {
 }
 
 /// An address that only one zone may use on a switch.
-#[derive(PartialEq, Eq, Hash)]
-enum Claim {
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Address {
     Ip(IpAddr),
     Mac(Mac),
 }
@@ -55,16 +55,56 @@ fn has_router(port: Cells<'_>) -> bool {
     port.value("external_ids").map_value("router-id").is_some()
 }
 
-fn claims(port: Cells<'_>) -> Vec<Claim> {
+/// An address on a switch.
+type Claim<'a> = (&'a str, Address);
+
+/// Returns the addresses that a port takes from other zones.
+fn claims(port: Cells<'_>) -> Vec<Claim<'_>> {
+    let has_router = has_router(port);
+    // Such a binding represents a northbound row. If it were hidden, the lock owner would insert it again.
+    if port.text("type") == "transit-switch-port" && !has_router {
+        return Vec::new();
+    }
     // Routers send to the MAC address of the next hop. Other ports may share one on purpose.
-    let mac = |word| parse_mac(word).filter(|_| has_router(port));
-    words(port)
-        .filter_map(|word| {
-            parse_ip(word)
-                .map(Claim::Ip)
-                .or_else(|| mac(word).map(Claim::Mac))
-        })
-        .collect()
+    let mac = |word| parse_mac(word).filter(|_| has_router).map(Address::Mac);
+    let addresses = words(port).filter_map(|it| parse_ip(it).map(Address::Ip).or_else(|| mac(it)));
+    let switch = port.text("transit_switch");
+    addresses.map(|it| (switch, it)).collect()
+}
+
+/// A port after a transaction.
+struct Claimant<'a> {
+    port: Cells<'a>,
+    /// The same port before it. `None` if it is new.
+    old: Option<Cells<'a>>,
+    /// The claims that it had before, for the same zone.
+    kept: Vec<Claim<'a>>,
+    /// The claims that count only now, whichever column has changed.
+    gained: Vec<Claim<'a>>,
+}
+
+impl<'a> Claimant<'a> {
+    fn new(port: Cells<'a>, old: Option<Cells<'a>>) -> Claimant<'a> {
+        let (kept, gained) = match old.filter(|old| old.zone() == port.zone()) {
+            Some(old) if std::ptr::eq(old.row, port.row) => (claims(port), Vec::new()),
+            old => {
+                let earlier: HashSet<_> = old.into_iter().flat_map(claims).collect();
+                claims(port)
+                    .into_iter()
+                    .partition(|it| earlier.contains(it))
+            }
+        };
+        Claimant {
+            port,
+            old,
+            kept,
+            gained,
+        }
+    }
+
+    fn was_published(&self) -> bool {
+        self.old.is_some_and(|old| !is_marked(old))
+    }
 }
 
 pub(super) fn is_marked(port: Cells<'_>) -> bool {
@@ -85,34 +125,42 @@ pub(super) fn decide<'a>(
     table: TableId,
 ) -> Vec<(Cells<'a>, bool)> {
     let cells = |row: &'a Row| Cells::new(after, table, row);
-    let mut ports: Vec<Cells<'a>> = after.table(table).rows().map(|row| cells(row)).collect();
-    // A published port keeps its addresses. In a tie, the port with the lower tunnel key was most likely created first.
-    ports.sort_by_cached_key(|port| {
-        let old = before.row(table, &port.row.uuid()).map(|row| cells(row));
-        let is_same = |old: Cells<'_>| {
-            ["address", "transit_switch"]
-                .iter()
-                .all(|it| old.value(it) == port.value(it))
-        };
-        let turn = old.map_or((true, true, true), |old| {
-            (false, is_marked(old), !is_same(old))
-        });
-        (turn, port.integer("tunnel_key"), port.text("logical_port"))
+    let claimant = |row: &'a Row| {
+        let old = before.row(table, &row.uuid()).map(|old| cells(old));
+        Claimant::new(cells(row), old)
+    };
+    let mut ports: Vec<_> = after.table(table).rows().map(|row| claimant(row)).collect();
+    let is_taken = |owners: &HashMap<Claim<'a>, Uuid>, claims: &[Claim<'a>], zone: Uuid| {
+        let mut found = claims.iter().filter_map(|it| owners.get(it));
+        found.any(|owner| *owner != zone)
+    };
+    let mut owners = HashMap::new();
+    for it in ports.iter().filter(|it| it.was_published()) {
+        owners.extend(it.kept.iter().map(|claim| (*claim, it.port.zone())));
+    }
+    // A published port keeps its addresses, even if the same transaction gives it further ones. In a tie, the port with
+    // the lower tunnel key was most likely created first.
+    ports.sort_by_cached_key(|it| {
+        let turn = (
+            is_taken(&owners, &it.gained, it.port.zone()),
+            it.old.is_none(),
+            !it.was_published(),
+            !it.gained.is_empty(),
+        );
+        (
+            turn,
+            it.port.integer("tunnel_key"),
+            it.port.text("logical_port"),
+        )
     });
-    let mut owners: HashMap<(&str, Claim), Uuid> = HashMap::new();
-    let decide = |port: Cells<'a>| {
-        let (switch, zone) = (port.text("transit_switch"), port.zone());
-        let claims: Vec<_> = claims(port).into_iter().map(|it| (switch, it)).collect();
-        // Such a binding represents a northbound row. If it were hidden, the lock owner would insert it again.
-        let is_shared = port.text("type") == "transit-switch-port" && !has_router(port);
-        let is_withheld = !is_shared
-            && claims
-                .iter()
-                .any(|it| owners.get(it).is_some_and(|owner| *owner != zone));
-        if !is_withheld && !is_shared {
+    owners.clear();
+    let decide = |it: Claimant<'a>| {
+        let (claims, zone) = ([it.kept, it.gained].concat(), it.port.zone());
+        let is_withheld = is_taken(&owners, &claims, zone);
+        if !is_withheld {
             owners.extend(claims.into_iter().map(|claim| (claim, zone)));
         }
-        (port, is_withheld)
+        (it.port, is_withheld)
     };
     ports.into_iter().map(decide).collect()
 }

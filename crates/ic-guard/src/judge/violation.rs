@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::mark::MAX_STORED_ROUTES;
+use crate::rules::typed::MAX_NAME;
 
-/// Maximum number of characters of a name in a violation. A longer one is cut off.
-const MAX_NAME: usize = 100;
 /// Maximum number of a client's zones that an error names.
 const MAX_NAMED_ZONES: usize = 5;
 

@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 
 use ic_addresses::unquoted;
+use ovsdb_util::text::{self, is_invisible};
 
-use super::stored::{decode, encode, parse_value};
+use super::stored::{decode, encode, escape, parse_value};
 use super::{KEY_PREFIX, MODE_KEY, Role, Rules, words, zone_key};
 
 /// Returns the text of the rules. Keys that do not parse become comments.
@@ -26,11 +27,23 @@ pub fn export(rules: &Rules) -> String {
         lines.push(format!("zone {name} {}", rule.to_value()));
     }
     for line in &mut lines[1..] {
-        *line = words::escape_quotes(line);
+        *line = printable(&words::escape_quotes(line));
     }
     let broken = rules.broken().iter();
     lines.extend(broken.map(|it| format!("# Does not parse: {:?} = {:?}", it.key, it.value)));
     lines.join("\n") + "\n"
+}
+
+/// Escapes the characters of names that printing would rewrite, or that [`import`] takes for damage.
+fn printable(line: &str) -> String {
+    let line = escape(line, |c| {
+        is_invisible(c) || c == char::REPLACEMENT_CHARACTER
+    });
+    if text::line(&line) == line {
+        return line;
+    }
+    // A long name can look like a key in base64, which is recognized by its first letters.
+    escape(&line, |c| c.is_ascii_uppercase() && !c.is_ascii_hexdigit())
 }
 
 /// Parses a rules file, and returns the keys and values to store. They include the mode only if the file does.
@@ -92,6 +105,7 @@ fn entries(words: &[&str]) -> Result<Vec<(String, String)>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rules::{Hosts, ZoneRule};
 
     #[test]
     fn text_is_read_as_editors_save_it_and_written_back() {
@@ -135,6 +149,22 @@ mod tests {
                 import(&export(&Rules::parse(&stored)).replace("mode off", "")),
                 Ok(stored)
             );
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn printed_rules_are_read_back_with_any_name(
+            name in "([ a#%,='\"“\\\\\n\u{ad}\u{200b}\u{202e}\u{feff}\u{fffd}ü]|MIx{58}){1,4}",
+        ) {
+            let hosts = Hosts { from: Vec::new(), certificates: vec![name.clone()] };
+            let mut stored = BTreeMap::from_iter(hosts.entries(Role::Reader));
+            let (switches, former_names) = (vec![name.clone()], vec![name.clone()]);
+            let rule = ZoneRule { hosts, switches, former_names, ..ZoneRule::default() };
+            stored.insert(zone_key(&name), rule.to_value());
+            stored.insert(MODE_KEY.to_owned(), "enforce".to_owned());
+            let exported = export(&Rules::parse(&stored));
+            proptest::prop_assert_eq!(import(&text::lines(&exported)), Ok(stored));
         }
     }
 

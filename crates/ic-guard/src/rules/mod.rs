@@ -7,6 +7,7 @@ mod pattern;
 mod stored;
 #[cfg(test)]
 mod tests;
+pub mod typed;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

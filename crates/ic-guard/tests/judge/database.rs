@@ -25,7 +25,7 @@ fn uuid_of(name: &str) -> String {
     Uuid::new_v5(&Uuid::nil(), name.as_bytes()).to_string()
 }
 
-/// Reads `@row`, `[a,b]`, `{key:value}`, a number or a string.
+/// Reads `@row`, `[a,b]`, `{key:value}`, a number or a string, in which `~` stands for a space.
 fn value(text: &str) -> Value {
     let items = || {
         text[1..text.len() - 1]
@@ -39,7 +39,9 @@ fn value(text: &str) -> Value {
             "map",
             items().map(|it| it.split_once(':')).collect::<Vec<_>>()
         ]),
-        _ => text.parse::<i64>().map_or(json!(text), Value::from),
+        _ => text
+            .parse::<i64>()
+            .map_or(json!(text.replace('~', " ")), Value::from),
     }
 }
 

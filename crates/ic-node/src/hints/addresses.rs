@@ -39,7 +39,7 @@ pub(super) fn raft_port_hint(error: &io::Error) -> Option<String> {
 pub fn with_socket_hint(error: io::Error, path: &Path) -> anyhow::Error {
     let hint = match error.kind() {
         ErrorKind::AddrInUse => {
-            let path = path.display();
+            let path = ovsdb_util::text::shell_word(path);
             format!(
                 "stop the server that uses it (`ss -lxp src {path}`), or set a separate directory with --run-dir or OVN_RUNDIR"
             )

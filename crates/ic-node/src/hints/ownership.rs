@@ -33,7 +33,7 @@ fn hint_text(
     (user, group): (u32, u32),
 ) -> String {
     let name = path.display();
-    let chown = format!("`chown -R {user}:{group} {}`", directory.display());
+    let chown = format!("`chown -R {user}:{group} {}`", shell_word(directory));
     let required_mode = if path == directory { 0o700 } else { 0o600 };
     // Owner and mode do not restrict root.
     if user == 0 || owner == user && mode & required_mode == required_mode {
@@ -46,7 +46,8 @@ fn hint_text(
     }
     if owner == user {
         format!(
-            "{name} belongs to this user ({user}), but its mode {mode:04o} denies access: run `chmod u+rwX {name}`"
+            "{name} belongs to this user ({user}), but its mode {mode:04o} denies access: run `chmod u+rwX {}`",
+            shell_word(path)
         )
     } else {
         format!(

@@ -12,10 +12,9 @@ use ic_paths::findings::remedies::create_switch;
 use ic_rows::contents::Contents;
 use ic_rows::contents::zone_rows::uuid;
 use ic_rows::row::{Row, RowChange};
-use ic_view::finding::{Issue, column_argument, key_of};
+use ic_view::finding::{Issue, column_argument, key_of, tool_argument};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Platform, Subject, Timestamp, Zone};
-use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};
 
 use super::disconnected_zones::listed;
@@ -309,14 +308,14 @@ impl DeletedSwitch {
     /// Returns the commands that recreate the router port's peer on the switch. They fail as a whole if no router port
     /// has these addresses.
     fn reconnection(&self, exists: bool, zone: &Zone, port: &LostPort) -> Vec<Command> {
-        let (switch, name) = (shell_word(&self.name), shell_word(&port.name));
+        let (switch, name) = (tool_argument(&self.name), tool_argument(&port.name));
         let wait = if exists {
             String::new()
         } else {
             format!(" --timeout=60 -- wait-until Logical_Switch {switch}")
         };
         let mac = column_argument("mac", &port.mac);
-        let network = shell_word(format!("networks{{>=}}\"{}\"", port.network));
+        let network = tool_argument(&format!("networks{{>=}}\"{}\"", port.network));
         // Without its ports, a Kube-OVN zone can look like plain OVN.
         let may_be_kube_ovn = self.platform == Platform::KubeOvn && zone.platform == Platform::Ovn;
         let platform = if may_be_kube_ovn {
@@ -325,8 +324,9 @@ impl DeletedSwitch {
             zone.platform
         };
         platform.nbctl(&zone.name, |nbctl| {
+            // Without `--bare`, the name has the quotes that `set` needs.
             let find =
-                format!("{nbctl} --bare --columns=name find Logical_Router_Port {mac} {network}");
+                format!("{nbctl} --no-headings --columns=name find Logical_Router_Port {mac} {network}");
             format!(
                 "{nbctl}{wait} -- --may-exist lsp-add {switch} {name} -- set Logical_Switch_Port {name} \
                  type=router addresses=router options:router-port=\"$({find})\""

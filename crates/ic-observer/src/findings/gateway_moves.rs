@@ -70,10 +70,11 @@ impl GatewayMoves {
             disconnected_zones::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
         issue.effect = text!("Other zones keep switching tunnels, and packets can be lost.");
         issue.evidence = text!("The gateway in the port's Port_Binding row keeps changing.");
-        for host in hosts.iter().map(shell_word) {
+        for host in &hosts {
+            let (node, host) = (ic_view::kube_ovn::node_argument(host), shell_word(host));
             let at_zone = |line: String| [Command::new(&zone.name, line)];
             issue.commands.extend(zone.platform.commands(
-                at_zone(format!("kubectl ko appctl {host} bfd/show")),
+                at_zone(format!("kubectl ko appctl {node} bfd/show")),
                 at_zone(format!("ovs-appctl bfd/show  # on {host}")),
             ));
         }

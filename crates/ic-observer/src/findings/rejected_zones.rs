@@ -69,10 +69,17 @@ impl Duplicate<'_> {
         values.find(|it| it.contains('/') && ic_addresses::route_prefix(it).is_some())
     }
 
-    /// Returns the last of the values, without quotes.
-    fn last_value(&self) -> &str {
-        let last = self.values.rsplit(" and ").next();
-        last.unwrap_or(self.values).trim_matches('"')
+    /// Returns the last of the values, without the quotes and escapes of JSON.
+    fn last_value(&self) -> String {
+        let values = self.values;
+        // Only the quote that opens a string follows no backslash.
+        let mut quotes = values
+            .strip_suffix('"')
+            .unwrap_or_default()
+            .rmatch_indices('"');
+        let start = quotes.find(|(at, _)| !values[..*at].ends_with('\\'));
+        let string = start.and_then(|(at, _)| serde_json::from_str(&values[at..]).ok());
+        string.unwrap_or_else(|| values.rsplit(" and ").next().unwrap_or(values).to_owned())
     }
 }
 
@@ -192,6 +199,7 @@ fn explain(
     contents: &Contents,
 ) {
     let value = duplicate.last_value();
+    let value = value.as_str();
     let (holder, gateway) = holder(duplicate, zones, contents);
     let (noun, advice) = match (duplicate.table, duplicate.columns) {
         ("Encap", _) => (
@@ -286,6 +294,7 @@ fn holder<'a>(
         return (None, None);
     };
     let value = duplicate.last_value();
+    let value = value.as_str();
     let gateways = zones.iter();
     let mut gateways = gateways.flat_map(|zone| zone.gateways.iter().map(move |it| (zone, it)));
     let found = gateways.find(|(_, gateway)| match duplicate.table {
@@ -335,6 +344,10 @@ mod tests {
             columns: "\"name\"",
             holder: Some(42),
         };
+        assert_eq!(
+            expected.last_value(),
+            r#"a) for index on column "b".  First row, with UUID 7, existed in the database"#
+        );
         assert_eq!(Duplicate::parse(&details), Some(expected));
         assert_eq!(Duplicate::parse(&details[..60]), None);
     }

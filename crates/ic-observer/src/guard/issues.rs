@@ -225,10 +225,7 @@ fn broken(rule: &BrokenRule, database: &str) -> Issue {
     issue.evidence = text!("The {} database has {:code}.", database, rule.value);
     issue.effect = Text::from("The rule grants nothing while the guard is enforcing.");
     issue.commands = vec![match rule.zone() {
-        Some(zone) => command(format!(
-            "guard zone {} --from NETWORKS --prefixes NETWORKS",
-            shell_argument(zone)
-        )),
+        Some(zone) => remedies::zone_command(zone, "--from NETWORKS --prefixes NETWORKS"),
         None if rule.key == MODE_KEY => command("guard enforce"),
         None => command(format!("guard remove {}", shell_argument(&rule.key))),
     }];

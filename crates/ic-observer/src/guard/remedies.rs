@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ic_addresses::route_prefix;
-use ic_guard::rules::{Rules, renewable_name};
+use ic_guard::rules::{Rules, renewable_name, typed};
 use ic_view::finding::shell_argument;
 use ic_view::view::{Command, Connection, GuardedZone, Refusal, RefusalKind, WithheldReason, Zone};
 use ipnet::IpNet;
@@ -81,7 +81,14 @@ pub fn renaming<'a>(
     (!is_known && !new.is_empty()).then_some((old, new))
 }
 
-/// Returns the commands that end a refusal.
+/// Returns whether `guard` takes a zone's name as it is, which it always does if it knows the zone.
+fn can_name(zone: &str, rules: &Rules, zones: &[Arc<Zone>]) -> bool {
+    (typed::is_name(zone) && typed::is_whole(zone))
+        || rules.zones().contains_key(zone)
+        || zones.iter().any(|it| it.name == zone)
+}
+
+/// Returns the commands that end a refusal. Empty if no flag can express a name.
 pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec<Command> {
     let host = shell_word(&refusal.host);
     if let Some((old, new)) = renaming(refusal, rules, zones) {
@@ -90,6 +97,9 @@ pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec
         } else {
             ""
         };
+        if !can_name(new, rules, zones) {
+            return Vec::new();
+        }
         return vec![command(format!(
             "guard rename {end}{} {}",
             shell_word(old),
@@ -102,15 +112,19 @@ pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec
         let has_names = rule.is_some_and(|it| !it.hosts.certificates.is_empty());
         let flags = match (&refusal.certificate, rule) {
             (Some(name), _) if has_names => {
-                format!(
-                    "--add-certificate={}",
-                    shell_word(renewable_name(name).as_ref().unwrap_or(name))
-                )
+                let name = renewable_name(name).unwrap_or_else(|| name.clone());
+                // A certificate must not bring its own wildcard into a rule.
+                let has_wildcard = refusal.certificate.iter().any(|it| it.ends_with(" id:*"));
+                if has_wildcard || !typed::is_common_name(&name) {
+                    return Vec::new();
+                }
+                format!("--add-certificate={}", shell_word(name))
             }
             (_, Some(_)) => format!("--add-from {host}"),
             (_, None) => format!("--from {host}"),
         };
-        zone_command(rules.present_name(zone), &flags)
+        let zone = rules.present_name(zone);
+        Vec::from_iter(can_name(zone, rules, zones).then(|| zone_command(zone, &flags)))
     };
     match (refusal.kind, &refusal.owner, &refusal.zones[..]) {
         // A zone that dials the wrong ports must not get the rights of a member.
@@ -128,13 +142,15 @@ pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec
             };
             let owners: Vec<_> = zones.iter().filter(is_its_host).collect();
             let away: Vec<_> = zones.iter().filter(|it| !is_connected(it)).collect();
-            vec![match (&owners[..], &away[..]) {
+            match (&owners[..], &away[..]) {
                 ([zone], _) | ([], [zone]) => add_host(&zone.name),
-                ([], []) => command(format!("guard zone NAME --from {host}  # a new zone")),
-                _ => command(format!(
+                ([], []) => vec![command(format!(
+                    "guard zone NAME --from {host}  # a new zone"
+                ))],
+                _ => vec![command(format!(
                     "guard zone NAME --add-from {host}  # the zone that runs there"
-                )),
-            }]
+                ))],
+            }
         }
         // The zone is connected from elsewhere, so this host has copied its name.
         (_, Some(owner), [own]) if zones.iter().any(|it| it.name == *owner && is_connected(it)) => {
@@ -143,10 +159,12 @@ pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec
                 .flat_map(|it| rename_commands(it, &refusal.host, Some(own)))
                 .collect()
         }
-        (_, Some(owner), _) => vec![add_host(owner)],
+        (_, Some(owner), _) => add_host(owner),
         (_, None, [own]) => {
             let allow = |name| zone_command(own, &format!("--add-switches={}", shell_word(name)));
-            Vec::from_iter(inserted_switch(refusal).map(allow))
+            let switch =
+                inserted_switch(refusal).filter(|it| typed::is_switch(it) && typed::is_whole(it));
+            Vec::from_iter(switch.map(allow))
         }
         (_, None, []) => vec![command(format!("guard operator --from {host}"))],
         _ => Vec::new(),

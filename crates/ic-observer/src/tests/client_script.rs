@@ -272,12 +272,13 @@ fn details(scene: &Scene, error: &[&str]) -> String {
     let ["duplicate", table, column, value, key @ ..] = error else {
         return error.join(" ");
     };
+    let value = serde_json::json!(value);
     let second = match scene.row_id(&key.join(" ")) {
         Some(id) => format!("{id:032x}, existed in the database before this transaction"),
         None => "2, was inserted by this transaction".to_owned(),
     };
     format!(
-        "Transaction causes multiple rows in \"{table}\" table to have identical values (\"{value}\") for index on \
+        "Transaction causes multiple rows in \"{table}\" table to have identical values ({value}) for index on \
          column \"{column}\".  First row, with UUID 1, was inserted by this transaction.  Second row, with UUID {second}."
     )
 }

@@ -1,6 +1,7 @@
 //! Runs the scripts in `testdata/scripts/`. Unindented lines are the input; indented lines are the servers' expected
 //! output. With `UPDATE_EXPECT=1`, the files are written instead of compared.
 
+mod awkward_names;
 mod client_script;
 mod fingerprints;
 mod joining;

@@ -4,10 +4,9 @@
 //! zone's own port. A schema with the unique index rejects them, which `ic-observer` reports with the same remedy.
 
 use ic_rows::contents::zone_rows::ZoneRows;
-use ic_view::finding::Issue;
+use ic_view::finding::{Issue, tool_argument};
 use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, Platform};
-use ovsdb_util::text::shell_word;
 
 use super::remedies::MAX_FIXES;
 use super::{CONFLICT_GRACE, list, zones};
@@ -55,7 +54,7 @@ pub fn commands(platform: Platform, zone: &str, prefixes: &[String]) -> Vec<Comm
         let remove = |nbctl: &str| {
             format!(
                 "{nbctl} lr-route-del ROUTER {} NEXT-HOP",
-                shell_word(prefix)
+                tool_argument(prefix)
             )
         };
         commands.extend(platform.nbctl(zone, remove));

@@ -4,11 +4,10 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use ic_rows::row::RowId;
-use ic_view::finding::Issue;
+use ic_view::finding::{Issue, tool_argument};
 use ic_view::kube_ovn;
 use ic_view::text::text;
 use ic_view::view::{Command, FindingKind, Platform};
-use ovsdb_util::text::shell_word;
 
 use super::MISSING_GRACE;
 use super::named_zones::NamedZone;
@@ -44,7 +43,7 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
             issue.remedy = text!(
                 "Make that chassis a gateway, or change the port's `chassis` in the northbound database."
             );
-            let line = format!("{MARK_GATEWAY}  # on chassis {}", shell_word(chassis));
+            let line = format!("{MARK_GATEWAY}  # on chassis {}", ovsdb_util::text::shell_word(chassis));
             issue.commands.insert(0, zone.command(line));
         }
         Some(issue)
@@ -55,7 +54,7 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
 /// Returns the commands that bind a port to a chassis. If the router's port has an HA chassis group, as with Incus,
 /// `ovn-northd` ignores its gateway chassis.
 fn bind(zone: &NamedZone, port: &TransitPort, chassis: &str) -> Vec<Command> {
-    let chassis = format!("{} {TOP_PRIORITY}", shell_word(chassis));
+    let chassis = format!("{} {TOP_PRIORITY}", tool_argument(chassis));
     zone.nbctl(|nbctl| {
         let port = remedies::router_port(nbctl, port);
         let group = format!("\"$({nbctl} get Logical_Router_Port {port} ha_chassis_group)\"");

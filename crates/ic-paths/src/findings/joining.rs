@@ -3,12 +3,11 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use ic_view::finding::Issue;
+use ic_view::finding::{Issue, tool_argument};
 use ic_view::kube_ovn;
 use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, Platform};
 use ipnet::IpNet;
-use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, zones_key};
 use super::remedies::{self, FreeAddresses};
@@ -205,7 +204,7 @@ fn connect_commands(
     let removals = former.take(remedies::MAX_FIXES).map(|port| {
         let (lrp, lsp) = (
             remedies::router_port("ovn-nbctl", port),
-            shell_word(&port.name),
+            tool_argument(&port.name),
         );
         format!("ovn-nbctl lrp-del {lrp} -- lsp-del {lsp}")
     });
@@ -227,15 +226,21 @@ fn connect_commands(
     let port = analysis.topology.routed(zone.id).next();
     let router = remedies::router("ovn-nbctl", port.map(AsRef::as_ref));
     let name = format!("{switch}-{}", zone.name);
-    let [lrp, lsp] = ["lrp", "lsp"].map(|kind| shell_word(format!("{kind}-{name}")));
+    // The router's port is read from the lines of `show` below, so its name must fit on one.
+    let lrp = tool_argument(&format!("lrp-{}", name.replace('\n', "\\n")));
+    let lsp = tool_argument(&format!("lsp-{name}"));
     let (mac, addresses) = (remedies::mac_for(&name), addresses.join(" "));
-    let (switch, chassis) = (shell_word(switch), shell_word(&gateway.chassis));
+    let (switch, chassis) = (tool_argument(switch), tool_argument(&gateway.chassis));
     // The router may still have its port, which the rows do not show. A second one in that network would cut it off.
     let (show, has_network) = (
         format!("ovn-nbctl show {router}"),
         networks_pattern(*network),
     );
-    let find = format!("{show} | awk '$1 == \"port\" {{ p = $2 }} /{has_network}/ {{ print p }}'");
+    let find = format!(
+        "{show} | awk 'sub(/^ *port /, \"\") {{ p = $0; next }} /{has_network}/ {{ print p }}'"
+    );
+    // `get` adds the quotes that `set` needs.
+    let find = format!("ovn-nbctl get Logical_Router_Port \"$({find})\" name");
     let lines = [
         format!(
             "{show} | grep '{has_network}' || ovn-nbctl lrp-add {router} {lrp} {mac} {addresses} \

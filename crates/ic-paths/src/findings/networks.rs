@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 
 use ic_rows::row::RowId;
-use ic_view::finding::Issue;
+use ic_view::finding::{Issue, tool_argument};
 use ic_view::text::text;
 use ic_view::view::{Command, FindingKind, Severity, Subject};
 use ipnet::IpNet;
-use ovsdb_util::text::shell_word;
 
 use super::MISSING_GRACE;
 use super::named_zones::NamedZone;
@@ -156,7 +155,10 @@ fn commands(zone: &NamedZone, strays: &[&Stray], free: &mut FreeAddresses) -> Ve
 /// Returns the commands for a port without an address: its router is disabled, or lacks the port that it names.
 fn attach_commands(zone: &NamedZone, port: &TransitPort) -> Vec<Command> {
     let commands = |nbctl: &str| {
-        let (name, router) = (shell_word(&port.name), remedies::router(nbctl, Some(port)));
+        let (name, router) = (
+            tool_argument(&port.name),
+            remedies::router(nbctl, Some(port)),
+        );
         let lines = [
             format!("lsp-get-options {name}"),
             format!("lrp-list {router}"),

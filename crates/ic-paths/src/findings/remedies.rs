@@ -4,11 +4,10 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use ic_view::finding::column_argument;
+use ic_view::finding::{column_argument, tool_argument};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, IC_NBCTL};
 use ipnet::IpNet;
-use ovsdb_util::text::shell_word;
 
 use crate::links::Clash;
 use crate::topology::{Topology, TransitPort};
@@ -19,16 +18,18 @@ pub const MAX_FIXES: usize = 8;
 /// The command that makes a chassis a gateway.
 pub const MARK_GATEWAY: &str = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
 
-/// Returns shell text for the name of the router's port behind a port. Only the zone's own database has it.
+/// Returns shell text for the UUID of the router's port behind a port. Only the zone's own database has it. `get` prints
+/// a name with the quotes and escapes that `find` reads.
 pub fn router_port(nbctl: &str, port: &TransitPort) -> String {
-    let name = shell_word(&port.name);
-    format!("\"$({nbctl} get Logical_Switch_Port {name} options:router-port | xargs)\"")
+    let name = tool_argument(&port.name);
+    let get = format!("{nbctl} get Logical_Switch_Port {name} options:router-port");
+    format!("\"$({nbctl} --bare --columns=_uuid find Logical_Router_Port name=\"$({get})\")\"")
 }
 
 /// Returns shell text for the router behind a port. Without one, it works in a zone that has a single router.
 pub fn router(nbctl: &str, port: Option<&TransitPort>) -> String {
     match port.filter(|port| !port.router.is_empty()) {
-        Some(port) => shell_word(&port.router),
+        Some(port) => tool_argument(&port.router),
         None => format!("$({nbctl} --bare --columns=_uuid list Logical_Router)"),
     }
 }
@@ -41,7 +42,7 @@ pub fn set_addresses(nbctl: &str, port: &TransitPort, addresses: &[IpNet]) -> St
     };
     let kept = port.addresses.networks.iter().filter(|it| !is_replaced(it));
     let all: Vec<String> = addresses.iter().chain(kept).map(quoted).collect();
-    let networks = shell_word(format!("networks={}", all.join(",")));
+    let networks = tool_argument(&format!("networks={}", all.join(",")));
     let port = router_port(nbctl, port);
     format!("{nbctl} set Logical_Router_Port {port} {networks}")
 }
@@ -83,7 +84,7 @@ pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
         .collect::<Vec<_>>()
         .join(",");
     let column = column_argument("external_ids:subnet", &subnets);
-    let name = shell_word(switch);
+    let name = tool_argument(switch);
     Command::new(
         "",
         format!("{IC_NBCTL} set Transit_Switch {name} {column}{versions}"),
@@ -92,7 +93,7 @@ pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
 
 /// Returns the command that makes a switch. Kube-OVN ignores one without its mark, and cannot join one without subnets.
 pub fn create_switch(name: &str, subnets: &str, is_marked: bool) -> Command {
-    let name = shell_word(name);
+    let name = tool_argument(name);
     let mut line = format!("{IC_NBCTL} -- --may-exist ts-add {name}");
     let subnets = (!subnets.is_empty()).then(|| column_argument("external_ids:subnet", subnets));
     let mark = is_marked.then(|| "external_ids:vendor=kube-ovn".to_owned());

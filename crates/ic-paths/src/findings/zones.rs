@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ic_rows::contents::zone_rows::{ZoneRows, uuid};
 use ic_rows::row::{Row, RowId};
-use ic_view::finding::{Issue, key};
+use ic_view::finding::{Issue, column_argument, key, tool_argument};
 use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, IC_SBCTL, Platform};
 use ic_view::{kube_ovn, ovn_bugs};
@@ -190,7 +190,7 @@ pub fn silent_routers(analysis: &Analysis) -> Vec<Issue> {
         issue.commands = zone.nbctl(|nbctl| {
             format!(
                 "{nbctl} show {} -- get NB_Global . options",
-                shell_word(&port.router)
+                tool_argument(&port.router)
             )
         });
         issue.grace = MISSING_GRACE;
@@ -242,8 +242,8 @@ fn add_router(analysis: &Analysis, zone: &NamedZone) -> Option<Command> {
         uuid(zone.id)
     );
     let set = format!(
-        "{IC_SBCTL} set Route $route external_ids:lr-id={}",
-        shell_word(router)
+        "{IC_SBCTL} set Route $route {}",
+        column_argument("external_ids:lr-id", router)
     );
     Some(Command::new(
         "",

@@ -179,7 +179,7 @@ fn zones_lack_something() {
           No Port_Binding row belongs to it.
           az8$ kubectl -n kube-system logs --tail=20 deploy/ovn-ic-controller
           az8$ ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | grep 'networks.*\"169[.]254[.]100[.][^\"]*.24\"' || ovn-nbctl lrp-add $(ovn-nbctl --bare --columns=_uuid list Logical_Router) lrp-ts-az8 02:1c:b6:6e:84:e0 169.254.100.254/24 -- lrp-set-gateway-chassis lrp-ts-az8 4e4a9a9e-0000-4000-8000-000000000000
-          az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk '$1 == \"port\" { p = $2 } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\"
+          az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl get Logical_Router_Port \"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk 'sub(/^ *port /, \"\") { p = $0; next } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\" name)\"
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet
           Check whether auto-route is off or the subnets have disableInterConnection set, and after fixing that, remove them from ic-route-blacklist unless they overlap another zone's subnets.
@@ -222,7 +222,7 @@ fn routes_lead_to_addresses_of_ports() {
           No zone has a route to these subnets.
           These routes have a link-local next hop, so no ovn-ic learns them. The zone's own ovn-ic keeps deleting and reinserting them.
           $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'  # only with Kube-OVN v1.12 or later in all zones
-          az1$ kubectl ko nbctl add Logical_Router_Port \"$(kubectl ko nbctl get Logical_Switch_Port ts-az1 options:router-port | xargs)\" networks '\"fd1c:4645:4e70::fe/64\"'
+          az1$ kubectl ko nbctl add Logical_Router_Port \"$(kubectl ko nbctl --bare --columns=_uuid find Logical_Router_Port name=\"$(kubectl ko nbctl get Logical_Switch_Port ts-az1 options:router-port)\")\" networks '\"fd1c:4645:4e70::fe/64\"'
           about az1";
     check(rows, expected);
 }
@@ -331,7 +331,7 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
           Give the router port of b an address other than 169.254.100.41.
           Other zones can reach only one of them directly over ts.
           Both have 169.254.100.41.
-          b$ ovn-nbctl set Logical_Router_Port \"$(ovn-nbctl get Logical_Switch_Port lsp-ts-b options:router-port | xargs)\" networks=169.254.100.254/24
+          b$ ovn-nbctl set Logical_Router_Port \"$(ovn-nbctl --bare --columns=_uuid find Logical_Router_Port name=\"$(ovn-nbctl get Logical_Switch_Port lsp-ts-b options:router-port)\")\" networks=169.254.100.254/24
           about az1 ts, b ts";
     check(rows, expected);
 }

@@ -21,6 +21,7 @@ const MAX_PAIRS: usize = 16;
 
 impl Analysis {
     fn is_silent(&self, zone: RowId) -> bool {
+        self.count_examined(self.topology.ports(zone).len());
         let mut switches = self.topology.ports(zone).iter().map(|port| &port.switch);
         self.entrances(zone).next().is_none()
             || switches.any(|it| self.topology.is_shared(it) && !self.advertises_on(zone, it))
@@ -136,7 +137,7 @@ impl Analysis {
                 issue.what,
                 issue.remedy
             );
-            trace.commands.clone_from(&issue.commands);
+            trace.commands = ic_view::finding::printable(issue.commands.clone());
         }
         trace
     }

@@ -161,7 +161,7 @@ impl Analysis {
         if let Some(issue) = issue {
             trace.finding = Some(issue.key.clone());
             trace.remedy = issue.remedy.clone();
-            trace.commands.clone_from(&issue.commands);
+            trace.commands = ic_view::finding::printable(issue.commands.clone());
         }
         trace
     }

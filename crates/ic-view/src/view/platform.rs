@@ -1,6 +1,5 @@
 //! The platform that manages a zone, such as Kube-OVN. It determines which remedy a finding suggests.
 
-use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};
 
 use super::Command;
@@ -65,7 +64,7 @@ impl Platform {
 
     /// Returns the commands that run `ovs-vsctl` for a host of a zone. With Kube-OVN, the tool is only in a pod.
     pub fn vsctl(self, zone: &str, host: &str, words: &str) -> Vec<Command> {
-        let in_pod = format!("kubectl ko vsctl {} {words}", shell_word(host));
+        let in_pod = format!("kubectl ko vsctl {} {words}", kube_ovn::node_argument(host));
         self.commands(
             [Command::new(zone, in_pod)],
             [Command::new(host, format!("ovs-vsctl {words}"))],

@@ -202,10 +202,10 @@ impl Check {
     /// The word that stands for the addresses of the interconnection's servers.
     pub const SERVER: &str = "IC_DB_HOST";
     /// The flags that stand for the databases of two zones.
-    pub(crate) const ZONES: &str = "--zone OVN_DB_HOST_1 --zone OVN_DB_HOST_2";
+    pub const ZONES: &str = "--zone OVN_DB_HOST_1 --zone OVN_DB_HOST_2";
 
     /// Returns whether it looks into the zones.
     pub fn is_about_zones(&self) -> bool {
-        self.line.ends_with(Check::ZONES)
+        self.line.contains(Check::ZONES)
     }
 }

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgGroup, Args, Subcommand};
 use ic_addresses::{parse_networks, unquoted};
 use ic_client::flags::QueryFlags;
-use ic_guard::rules::Hosts;
+use ic_guard::rules::{Hosts, typed};
 use ipnet::IpNet;
-use ovsdb_util::text::{is_invisible, is_pem_content};
 
 /// The flags of `guard`.
 #[derive(Debug, Args)]
@@ -157,7 +156,7 @@ pub struct GuardZoneFlags {
     #[arg(long, value_name = "NUMBER", value_parser = parse_limit)]
     pub max_prefixes: Option<u32>,
     /// Transit switches the zone may create and delete; * and ? are wildcards [default: none]
-    #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name, requires = "whole")]
+    #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', value_parser = typed::name, requires = "whole")]
     pub switches: Vec<String>,
     /// Add client networks to the zone's existing rule
     #[arg(long, group = "edit", value_name = "NETWORK,...", value_parser = Networks::parse)]
@@ -178,10 +177,10 @@ pub struct GuardZoneFlags {
     #[arg(long, group = "edit", value_name = "NAME", value_parser = parse_certificate_name)]
     pub remove_certificate: Vec<String>,
     /// Add transit switch patterns to the zone's existing rule
-    #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name)]
+    #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = typed::name)]
     pub add_switches: Vec<String>,
     /// Remove transit switch patterns from the zone's existing rule
-    #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name)]
+    #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = typed::name)]
     pub remove_switches: Vec<String>,
     /// Allow prefixes that overlap another zone's, and a NAME that looks like a capitalization mistake (AZ1 for az1)
     #[arg(long)]
@@ -227,29 +226,13 @@ pub struct GuardEnforceFlags {
     pub change: ChangeFlags,
 }
 
-/// Returns a name without the quotes and spaces around it.
-pub fn parse_name(text: &str) -> Result<String, String> {
-    match unquoted(text) {
-        "" => Err("the name is empty".to_owned()),
-        name if is_pem_content(name) => Err("this is a key or certificate, not a name".to_owned()),
-        name if name.contains(is_invisible) => {
-            Err("the name has an invisible character".to_owned())
-        }
-        name => Ok(name.to_owned()),
-    }
-}
-
 fn parse_certificate_name(text: &str) -> Result<String, String> {
-    let name = parse_name(text)?;
+    let name = typed::name(text)?;
     if name.contains('/') && Path::new(&name).is_file() {
         let hint = "this is a file, not a common name; the certificate of this command itself is --own-certificate";
         return Err(hint.to_owned());
     }
-    // OpenSSL prints a subject like this.
-    let common_name = ["CN=", "CN = "]
-        .iter()
-        .find_map(|label| name.strip_prefix(label));
-    common_name.map_or_else(|| Ok(name.clone()), parse_name)
+    typed::common_name(&name)
 }
 
 fn parse_limit(text: &str) -> Result<u32, String> {

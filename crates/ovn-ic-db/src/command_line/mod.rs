@@ -30,7 +30,7 @@ pub use cluster::{
 pub use config::ConfigCommand;
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
 pub use files::{BackupFlags, CheckFlags, CompactFlags, RepairFlags, RestoreFlags};
-pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks, parse_name};
+pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks};
 pub use pki::PkiFlags;
 pub use since::Since;
 pub use view::{

@@ -8,7 +8,7 @@ use ic_guard::rules::{Hosts, MODE_KEY, Role, Rules, ZoneRule, zone_key};
 use ic_view::format::short_name;
 
 use super::store::StoredRules;
-use crate::command_line::{GuardZoneFlags, Networks, parse_name};
+use crate::command_line::{GuardZoneFlags, Networks};
 
 /// Returns the zone that a typed name means. Quotes and spaces around it only count if a zone has them.
 pub fn zone_name(
@@ -23,7 +23,8 @@ pub fn zone_name(
     if is_known(typed) {
         return Ok(typed.to_owned());
     }
-    let name = parse_name(typed).map_err(|why| anyhow!("\"{}\": {why}", short_name(typed)))?;
+    let name = ic_guard::rules::typed::name(typed)
+        .map_err(|why| anyhow!("\"{}\": {why}", short_name(typed)))?;
     if !force && !is_known(&name) {
         let lower = name.to_lowercase();
         let mut known = registered.iter().chain(rules.zones().keys());
@@ -226,17 +227,17 @@ pub fn remove(rules: &Rules, name: Option<&str>, hosts: &Hosts) -> anyhow::Resul
     let role = Role::ALL.into_iter().find(|role| role.as_str() == name);
     if !hosts.is_empty() {
         let Some(role) = role else {
-            let name = short_name(name);
             bail!(
-                "--from and --certificate remove operators and readers; \"guard zone {name} --remove-from\" removes a zone's hosts"
+                "--from and --certificate remove operators and readers; \"guard zone NAME --remove-from\" removes a zone's hosts"
             );
         };
         return remove_hosts(rules, role, hosts);
     }
     let mut stored = rules.stored().clone();
     let broken = rules.broken().iter().map(|rule| &rule.key);
-    let keys = [zone_key(typed), zone_key(name)].into_iter();
-    let mut keys = keys.chain(broken.filter(|key| *key == typed).cloned());
+    // A finding suggests the key of a broken rule, which must not remove a zone of that name instead.
+    let keys = broken.filter(|key| *key == typed).cloned();
+    let mut keys = keys.chain([zone_key(typed), zone_key(name)]);
     if keys.any(|key| stored.remove(&key).is_some()) {
         return Ok(stored);
     }

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use ic_addresses::{network_text, route_prefix};
 use ic_client::flags::{OutputFormat, QueryFlags, ServerFlags};
 use ic_client::view_query::ViewQuery;
+use ic_guard::rules::typed;
 use ic_observer::guard::{Advertised, Suggestion, suggest};
 use ic_rows::reader::RowReader;
 use ic_rows::row::{Row, RowId};
@@ -128,7 +129,19 @@ impl Shell {
                     name.as_deref().unwrap_or("operator")
                 ));
             }
-            script += &if self.is_runnable(suggestion) {
+            let rule = &suggestion.rule;
+            let can_be_typed = rule
+                .hosts
+                .certificates
+                .iter()
+                .all(|it| typed::is_common_name(it))
+                && rule.switches.iter().all(|it| typed::is_pattern(it));
+            script += &if !can_be_typed {
+                comment(&format!(
+                    "{}: no flag can express a name in this rule; write it with guard export and guard apply.",
+                    name.as_deref().unwrap_or("operator")
+                ))
+            } else if self.is_runnable(suggestion) {
                 self.command(suggestion) + "\n"
             } else {
                 comment(&self.command(suggestion))
@@ -149,15 +162,9 @@ impl Shell {
     /// Returns whether a command is complete, and every shell reads it as it is meant. Zones choose their names, and
     /// only some shells have quotes for invisible characters.
     fn is_runnable(&self, suggestion: &Suggestion) -> bool {
-        let rule = &suggestion.rule;
-        let mut names = suggestion
-            .zone
-            .iter()
-            .chain(&rule.hosts.certificates)
-            .chain(&rule.switches);
         let command = self.command(suggestion);
-        !rule.hosts.is_empty()
-            && !names.any(|name| name.contains(is_invisible))
+        !suggestion.rule.hosts.is_empty()
+            && !suggestion.zone.iter().any(|it| it.contains(is_invisible))
             && line(&command) == command
     }
 
