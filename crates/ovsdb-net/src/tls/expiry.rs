@@ -38,6 +38,19 @@ impl KeySet {
         all().filter(counts).min_by_key(|one| one.not_after)
     }
 
+    /// Returns an expired authority whose expiry makes handshakes fail: no trusted one is left, or the own certificate
+    /// has no other chain.
+    pub(crate) fn expired_authority(&self, now: i64) -> Option<&Certificate> {
+        let has_expired = |it: &Certificate| it.not_after < now;
+        let authority = self.next_authority_to_expire(now);
+        let authority = authority.filter(|it| has_expired(it))?;
+        let own = self
+            .trust
+            .check(self.certificate(), &self.issuers, now, Purpose::Server);
+        let is_needed = own.is_err() || self.trust.authorities().iter().all(has_expired);
+        is_needed.then_some(authority)
+    }
+
     /// Returns the warnings that are due at a time, in seconds since 1970.
     pub(crate) fn expiry_warnings(&self, now: i64) -> Vec<ExpiryWarning> {
         let advice = "replace it; the new file is loaded automatically";

@@ -166,6 +166,26 @@ impl KeySet {
         parameters: &TlsParameters,
         now: i64,
     ) -> Result<KeySet, LoadError> {
+        let keys = KeySet::read(files, parameters, now)?;
+        keys.check_dates(files, now)?;
+        Ok(keys)
+    }
+
+    /// Checks that the own certificate and an authority are valid at a time, in seconds since 1970.
+    pub(crate) fn check_dates(&self, files: &Files, now: i64) -> Result<(), LoadError> {
+        check_validity(&files.certificate, &self.certificate, now)?;
+        // One valid authority suffices: the file may still have expired ones.
+        let authorities = self.trust.authorities().iter();
+        let results = authorities.map(|it| check_validity(&files.authorities, it, now));
+        results.min_by_key(Result::is_err).unwrap_or(Ok(()))
+    }
+
+    /// Reads the files, and checks all but the validity periods. `now` selects among an authority's certificates.
+    pub(crate) fn read(
+        files: &Files,
+        parameters: &TlsParameters,
+        now: i64,
+    ) -> Result<KeySet, LoadError> {
         let mut provider = aws_lc_rs::default_provider();
         provider
             .cipher_suites

@@ -138,6 +138,9 @@ impl Evidence<'_> {
             return Verdict::new(Answer::Unknown, "no leader reports on the members")
                 .final_if(self.waited >= SETTLE_TIME + self.election_timer());
         }
+        if let Some(doubt) = self.doubt_after_expiry(&working, needed) {
+            return doubt;
+        }
         if working.iter().filter(|it| self.is_confirmed(it)).count() < needed {
             return Verdict::new(
                 Answer::Unknown,
