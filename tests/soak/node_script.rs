@@ -1,4 +1,4 @@
-//! Interrupts `ovn-ic-db-node` at each call of Docker, systemd or `ssh`, and then runs it again.
+//! Interrupts `ovn-ic-db-node` at each call of Docker, systemd, `ssh` or `sync`, and then runs it again.
 
 use anyhow::{Context, Result, ensure};
 use test_harness::container::debian_host::DebianHost;
@@ -22,7 +22,7 @@ fn sweep(
 ) -> Result<()> {
     host.script(&format!(
         "mkdir -p /var/backups/faults; cd /var/backups/faults; cat >interrupt <<'END'\n{}END
-        chmod +x interrupt; for name in docker systemctl apt-get ssh; do ln -sf interrupt $name; done",
+        chmod +x interrupt; for name in docker systemctl apt-get ssh sync; do ln -sf interrupt $name; done",
         include_str!("interrupt.sh")
     ))?;
     for (index, fault) in faults.iter().enumerate() {
@@ -110,6 +110,31 @@ fn takeover_can_be_interrupted() -> Result<()> {
         docker rename ovn-ic-db-old ovn-ic-db; docker start ovn-ic-db; serves"
     );
     sweep(&site, &["KILL"], ":", "start", &after)
+}
+
+#[test]
+#[ignore = "too slow for make test: make soak"]
+fn rollback_to_the_container_can_be_interrupted() -> Result<()> {
+    let site = prepared_hosts()?;
+    site.start_old(Old::Alone)?;
+    let before = "ovn-ic-db-node start; ovn-ic-nbctl ts-add new$round";
+    let after = "ovn-ic-db-node roll-back; exits 1 'No such' docker container inspect ovn-ic-db-old
+        docker exec ovn-ic-db sh -c \"! command -v ovn-ic-db && ovn-ic-nbctl list Transit_Switch new$round\"";
+    sweep(&site, &["KILL"], before, "roll-back", after)
+}
+
+#[test]
+#[ignore = "too slow for make test: make soak"]
+fn rollback_to_the_service_can_be_interrupted() -> Result<()> {
+    let site = prepared_hosts()?;
+    site.start_old_service('A')?;
+    // Version 0.5.1 left the service enabled.
+    let before = "systemctl stop ovn-ic-db; cp -p /var/lib/ovn/*.db /etc/ovn/; ovn-ic-db-node start
+        systemctl enable ovn-ic-db; ovn-ic-nbctl ts-add new$round";
+    let after =
+        "ovn-ic-db-node roll-back; systemctl is-active ovn-ic-db; systemctl is-enabled ovn-ic-db
+        ovn-ic-nbctl list Transit_Switch new$round; exits 2 'No such' ls /etc/ovn/ovn_ic_*";
+    sweep(&site, &["KILL"], before, "roll-back", after)
 }
 
 #[test]

@@ -16,7 +16,7 @@ use test_harness::world::zone::Zone;
 use crate::docker::package::{check_files_are_written, check_served, create_switch};
 
 pub const INSTALL: &str = "/opt/ovn-ic-db-*/install";
-pub const UNINSTALL: &str = "/usr/share/ovn-ic-db/uninstall";
+const UNINSTALL: &str = "/usr/share/ovn-ic-db/uninstall";
 const LIST_FILES: &str =
     "find /usr /etc/systemd /etc/logrotate.d /etc/default -name '*ic-db*' ! -type d";
 

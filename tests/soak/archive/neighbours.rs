@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use test_harness::container::debian_host::DebianHost;
 use test_harness::repository;
 
-use super::{INSTALL, UNINSTALL, with_archive};
+use super::{INSTALL, with_archive};
 use crate::docker::package::{check_files_are_written, check_served, create_switch};
 
 const START: &str = "ovn-ic-db-node start";
@@ -40,7 +40,7 @@ fn replace_rpm_servers(host: &DebianHost, options: &str) -> Result<()> {
         "{INSTALL} && ovn-ic-nbctl ts-list && ! systemctl is-enabled ovn-ic-db"
     ))?;
     host.run("systemctl stop ovn-ic-db && ! ovn-ic-nbctl ts-list")?;
-    follow_advice(host, START, "has those of ovsdb-server")
+    follow_advice(host, START, "/etc/ovn has no databases")
 }
 
 /// Checks that the local `ovn-ic` gets a new switch through the Unix sockets.
@@ -98,10 +98,7 @@ fn rpm_servers_are_replaced_and_their_zone_stays_connected() -> Result<()> {
 
         // RHEL has no directory for backups.
         host.run(&format!("rm -r {UNIT}.d/override.conf /var/backups"))?;
-        host.follow_edited("A", "upgrade.md#roll-back-to-debians-package", |it| {
-            let instead = format!("{UNINSTALL} && systemctl enable --now");
-            it.replace("apt-get install --yes", &instead)
-        })?;
+        host.run("ovn-ic-db-node roll-back | grep '^  ' | sh -e")?;
         host.run("ovn-ic-nbctl ts-list | grep kept && ovn-ic-nbctl ts-list | grep third")
             .map(drop)
     })

@@ -7,10 +7,12 @@ use test_harness::manual::{Old, Site};
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
-use super::{MIGRATE, TO_DEBIAN, old_containers, old_packages, return_to_containers};
+use super::zones::Zones;
+use super::{MIGRATE, old_containers, old_packages, return_to_containers};
 use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
-use crate::soak::archive::{INSTALL, UNINSTALL, with_archive};
+use crate::docker::operations::services::{TO_CONTAINER, TO_SERVICE};
+use crate::soak::archive::{INSTALL, with_archive};
 
 const APT: &str = "DEBIAN_FRONTEND=noninteractive apt-get --yes";
 /// Leaves the files as after a crash in the middle of a write.
@@ -149,8 +151,17 @@ fn start_after_the_advised_copy(host: &DebianHost) -> Result<()> {
     host.run("ovn-ic-db-node start").map(drop)
 }
 
-/// Runs the round trip with a standalone service. `edit` adapts the commands of the rollback.
-fn service(host: &DebianHost, install: &str, edit: fn(&str) -> String) -> Result<()> {
+/// Imitates a reboot of a host with Debian's servers. After a real one, Docker could give the host another address.
+fn restart_enabled_units(host: &DebianHost) -> Result<()> {
+    host.wait_for("ovn-ic-nbctl show && ovn-ic-sbctl show")?;
+    host.run(
+        "systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb} && systemctl start multi-user.target",
+    )
+    .map(drop)
+}
+
+/// Runs the round trip with a standalone service.
+fn service(host: &DebianHost, install: &str) -> Result<()> {
     let mut zones = old_packages(&[host])?;
     if !host.run(install)?.contains("copied to /etc/ovn") {
         start_after_the_advised_copy(host)?;
@@ -170,7 +181,14 @@ fn service(host: &DebianHost, install: &str, edit: fn(&str) -> String) -> Result
         "systemctl is-failed ovn-ic-db && rm -r /run/systemd/system/ovn-ic-db.service.d",
     )?;
     host.run(TEAR_FILES)?;
-    host.follow_edited("A", TO_DEBIAN, edit)?;
+    let said = host.run("ovn-ic-db-node roll-back && ! ovn-ic-db health --alive")?;
+    ensure!(said.contains("the guard is enforcing"), "{said}");
+    // A repetition prints only the remaining commands.
+    for command in host.run("ovn-ic-db-node roll-back")?.lines().skip(1) {
+        host.run(command)?;
+    }
+    restart_enabled_units(host)?;
+    zones.reconnect(None)?;
     host.run("ls /etc/ovn/tls/key /var/backups/ovn-*/{aside-1,ovn_ic_nb_db.db}")?;
     zones.check_ports()?;
     zones.add_switch_with_ports("later")?;
@@ -186,15 +204,76 @@ fn service(host: &DebianHost, install: &str, edit: fn(&str) -> String) -> Result
 #[ignore = "too slow for make test: make soak"]
 fn package_keeps_all_ports() -> Result<()> {
     let install = format!("{APT} install /mnt/0.0.1.deb");
-    DebianHost::test("bookworm-ovn", |host| {
-        service(host, &install, str::to_owned)
-    })
+    DebianHost::test("bookworm-ovn", |host| service(host, &install))
 }
 
 #[test]
 #[ignore = "too slow for make test: make soak"]
 fn archive_keeps_all_ports() -> Result<()> {
     let install = format!("{APT} remove ovn-ic-db && {INSTALL}");
-    let uninstall_first = |it: &str| it.replace("apt-get", &format!("{UNINSTALL} && apt-get"));
-    with_archive(|host| service(host, &install, uninstall_first))
+    with_archive(|host| service(host, &install))
+}
+
+/// Imitates a reboot of A, at which an enabled service starts before Docker does, and restarts each `ovn-ic`. A zone
+/// then has no memory that could protect it.
+fn reboot(site: &Site, zones: &mut Zones<'_>) -> Result<()> {
+    site.script(
+        "had_container=$(docker kill ovn-ic-db || :); systemctl stop ovn-ic-db; rm -f /run/ovn/*
+        ! systemctl is-enabled ovn-ic-db || { systemctl start ovn-ic-db; serves; }
+        [ -z \"$had_container\" ] || docker start ovn-ic-db; serves",
+    )?;
+    zones.reconnect(None)?;
+    zones.check_ports()
+}
+
+#[test]
+#[ignore = "too slow for make test: make soak"]
+fn service_moves_to_the_container_and_back_twice() -> Result<()> {
+    let site = prepared_hosts()?;
+    site.start_old_service('A')?;
+    let mut zones = Zones::start(site.hosts("A"), |line| site.script(line))?;
+    for (number, link) in [TO_CONTAINER, TO_SERVICE].repeat(2).iter().enumerate() {
+        site.follow_on("A", link)?;
+        zones.add_switch_with_ports(&format!("move{number}x"))?;
+        reboot(&site, &mut zones)?;
+    }
+
+    // A script may have the commands with which version 0.5.1 went back.
+    site.follow_on("A", TO_CONTAINER)?;
+    zones.add_switch_with_ports("typed")?;
+    site.script(
+        "ovn-ic-db-node stop; ovn-ic-db repair /etc/ovn/ovn_ic_?b_db.db
+        cp --backup=numbered /etc/ovn/ovn_ic_?b_db.db /var/lib/ovn/
+        mv -t $(mktemp -d /var/backups/ovn-XXXX) /etc/ovn/ovn_ic_*; systemctl enable ovn-ic-db",
+    )?;
+    reboot(&site, &mut zones)?;
+    site.script("exits 1 'has no databases' ovn-ic-db-node start")?;
+    site.follow_on("A", TO_CONTAINER)?;
+    reboot(&site, &mut zones)
+}
+
+/// The test above has Docker and a stand-in for systemd. This one has the real units, and a `docker` without containers.
+#[test]
+#[ignore = "too slow for make test: make soak"]
+fn host_of_a_container_returns_to_debians_units() -> Result<()> {
+    DebianHost::test("bookworm-ovn", |host| {
+        let mut zones = old_packages(&[host])?;
+        host.script(
+            r#"dpkg-deb --extract /mnt/0.0.1.deb /opt/files; cp /opt/files/usr/*bin/ovn-ic-db* /usr/local/sbin/
+            printf '#!/bin/sh\necho No such container; exit 1\n' >/usr/local/sbin/docker; chmod +x /usr/local/sbin/docker
+            systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb}; mkdir -p /etc/ovn; cp -p /var/lib/ovn/*.db /etc/ovn/
+            systemd-run --unit=ours /usr/local/sbin/ovn-ic-db run; serves"#,
+        )?;
+        zones.add_switch_with_ports("newer")?;
+        // While the old servers have their outdated files, those are not replaced.
+        host.script(
+            "systemctl stop ours; exec 8>>/var/lib/ovn/.ovn_ic_sb_db.db.~lock~
+            exits 1 'is using the databases' ovn-ic-db-node roll-back; exec 8>&-
+            exits 0 ^healthy ovn-ic-db-node roll-back
+            before=$(cat /run/ovn/*.pid); ovn-ic-db-node roll-back; [ \"$before\" = \"$(cat /run/ovn/*.pid)\" ]",
+        )?;
+        restart_enabled_units(host)?;
+        zones.reconnect(None)?;
+        zones.check_ports()
+    })
 }

@@ -1,6 +1,6 @@
 //! The directories for databases, sockets and logs, and the names of the files in them.
 
-pub mod ovn_ctl;
+pub mod host_data;
 
 use std::env;
 use std::fmt;

@@ -8,7 +8,8 @@ use ic_files::local_file::is_clustered;
 use ic_node::{hints, log_rotation, run, zombie_reaper};
 use ic_schemas::IcDatabase;
 use ic_settings::config::{Config, Fallback, Selection};
-use ic_settings::directories::{Directories, ovn_ctl};
+use ic_settings::directories::Directories;
+use ic_settings::directories::host_data::{Decision, Host, Starter};
 use ic_settings::file::Values;
 use ic_settings::startup::{Setting, StartupSettings};
 use ic_settings::variables::{self, PROCESS_VARIABLES};
@@ -86,9 +87,15 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
     }
     let directories = Directories::find(&settings.directories, &environment)
         .map_err(|error| program::fail_logged(&logging, &error.into()))?;
-    if settings.directories.databases.is_none() {
-        ovn_ctl::check_none_overlooked(&directories.databases)
-            .map_err(|error| program::fail_logged(&logging, &anyhow::Error::msg(error)))?;
+    match Host::read(&settings, &directories.databases, false).decide(Starter::Server) {
+        Decision::Start => {}
+        Decision::Warn(conflict) => tracing::warn!("{conflict}"),
+        Decision::Refuse(conflict) => {
+            return Err(program::fail_logged(
+                &logging,
+                &anyhow::anyhow!("{conflict}"),
+            ));
+        }
     }
     for database in IcDatabase::BOTH {
         let path = directories.log(database);

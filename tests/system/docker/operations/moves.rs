@@ -7,6 +7,7 @@ use test_harness::container::writers::{Writers, wait_for_names};
 use test_harness::manual::{Old, Site};
 use test_harness::world::interconnect::Side;
 
+use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::{add_switch, prepared_hosts, wait_for_status_line};
 
 /// Makes a switch and a zone at one of the machines.
@@ -41,11 +42,16 @@ fn one_node_there_and_back() -> Result<()> {
     let site = prepared_hosts()?;
     site.start_old(Old::Alone)?;
     write(&site, 'A', "before")?;
+    site.script("docker update --restart=on-failure:3 ovn-ic-db")?;
     site.follow_on("A", "upgrade.md#replace-the-old-container")?;
     check(&site, "A", &["before"])?;
     write(&site, 'A', "meanwhile")?;
     site.follow_on("A", "upgrade.md#start-the-old-containers")?;
     check(&site, "A", &["before", "meanwhile"])?;
+    site.script(
+        r#"state() { docker inspect -f '{{.HostConfig.RestartPolicy}} {{.Id}} {{.State.StartedAt}}' ovn-ic-db; }
+        before=$(state); ovn-ic-db-node roll-back; [ "$before" = "$(state)" ]; state | grep 'on-failure.*3'"#,
+    )?;
     site.follow_on("A", "upgrade.md#restore-the-pre-migration-backup")?;
     check(&site, "A", &["before"])
 }

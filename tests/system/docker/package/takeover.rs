@@ -41,7 +41,7 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.run("cp -p /var/backups/ovn-*/ovn_ic_?b_db.db /etc/ovn/")?;
     host.run("ovn-ic-nbctl ts-add later")?;
     let output = host.apt("install /mnt/0.0.1.deb")?;
-    ensure!(output.contains("are newer than those"), "{output}");
+    ensure!(output.contains("may be newer than those"), "{output}");
     host.run("! systemctl is-active ovn-ic-db && ! systemctl is-enabled ovn-ic-db")?;
     host.apt("install ovn-ic-db")?;
     host.apt("purge ovn-ic-db-server")?;

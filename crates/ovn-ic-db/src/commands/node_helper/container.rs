@@ -56,6 +56,19 @@ impl Container {
         self.get("/OCIRuntime").is_string()
     }
 
+    /// Returns the value for `--restart`.
+    pub fn restart_policy(&self) -> String {
+        let retries = self.get("/HostConfig/RestartPolicy/MaximumRetryCount");
+        match (
+            self.text("/HostConfig/RestartPolicy/Name"),
+            retries.as_u64(),
+        ) {
+            ("", _) => "no".to_owned(),
+            (name @ "on-failure", Some(retries @ 1..)) => format!("{name}:{retries}"),
+            (name, _) => name.to_owned(),
+        }
+    }
+
     pub fn variables(&self) -> Values {
         let pairs = self
             .texts("/Config/Env")
@@ -260,6 +273,20 @@ mod tests {
             "ENABLE_SSL=true TS_NUM=2"
         );
         Ok(())
+    }
+
+    #[test]
+    fn restart_policy_keeps_its_limit() {
+        for (name, retries, expected) in [
+            ("", 0, "no"),
+            ("always", 0, "always"),
+            ("on-failure", 0, "on-failure"),
+            ("on-failure", 3, "on-failure:3"),
+        ] {
+            let policy = json!({"Name": name, "MaximumRetryCount": retries});
+            let container = Container(json!({"HostConfig": {"RestartPolicy": policy}}));
+            assert_eq!(container.restart_policy(), expected);
+        }
     }
 
     #[test]

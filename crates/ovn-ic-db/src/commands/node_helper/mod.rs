@@ -1,16 +1,18 @@
 //! `ovn-ic-db node-helper FILE VERB ...`: handles settings, containers and files for the `ovn-ic-db-node` script.
 //!
-//! The command is hidden, and only that script calls it. The script also calls `check` and `wait` of the other version
+//! The command is hidden, and only that script and the installers call it. The script also calls `check` and `wait` of the other version
 //! during an upgrade or a rollback, so the arguments and exit statuses of those two verbs must not change. Only a
 //! version without this command exits with status 2.
 
 mod container;
 mod databases;
 mod edit;
+mod host_data;
 mod keys;
 mod localize;
 mod migration;
 mod options;
+mod roll_back;
 mod service;
 mod start;
 mod transfer;
@@ -49,13 +51,29 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let container = || Container::parse(&input()?);
     match words {
         ["check", state, variables @ ..] => {
-            return start::check(path, *state == "running", variables);
+            return start::check(path, state, variables);
         }
         ["wait", flags @ ..] => return start::wait(&read(path)?, flags),
         ["migrate"] => return migration::migrate(path, &directory(path)?, &input()?),
         ["installed", package, unpacked] => {
             let is_installed = service::package::is_installed(package, Path::new(unpacked));
             return Ok(ExitCode::from(u8::from(!is_installed)));
+        }
+        ["data", caller, variables @ ..] => {
+            reply(&[host_data::next_step(path, caller, variables, &input()?)?.to_owned()])
+        }
+        ["roll-back", facts, options, variables @ ..] => reply(&roll_back::steps(
+            path,
+            facts,
+            options,
+            variables,
+            &input()?,
+        )?),
+        ["restart-policy", record] => {
+            let policy = container()?
+                .context("there is no container")?
+                .restart_policy();
+            store::write(Path::new(record), policy.as_bytes(), None)
         }
         ["unit"] => service::unit::check_not_hidden(),
         ["selinux", variables @ ..] => service::selinux::adapt(path, variables),

@@ -1,5 +1,5 @@
 //! A machine of the manual: a mount namespace with its own `/etc/ovn` and other directories, in which the scripts of
-//! `stand-ins` replace `docker` and `ssh`.
+//! `stand-ins` replace `docker`, `ssh` and `systemctl`.
 
 use std::cell::RefCell;
 use std::ffi::OsStr;
@@ -20,7 +20,8 @@ const CONTAINER: &str = "ovn-ic-db";
 
 /// Mounts the subdirectories of `$directory`. `$outside` is the root directory outside the namespace.
 const MOUNTS: &str = r#"
-for pair in etc:/etc/ovn run:/run/ovn log:/var/log/ovn backups:/var/backups sbin:/usr/local/sbin; do
+for pair in etc:/etc/ovn run:/run/ovn log:/var/log/ovn backups:/var/backups sbin:/usr/local/sbin \
+    lib:/var/lib/ovn default:/etc/default; do
     target=${pair#*:}
     # A missing mount point must not be created on the real host, so links in a tmpfs replace its parent.
     if [ ! -d $target ]; then
@@ -30,6 +31,7 @@ for pair in etc:/etc/ovn run:/run/ovn log:/var/log/ovn backups:/var/backups sbin
     fi
     mount -n --bind "$directory/${pair%:*}" $target
 done
+[ ! -d /usr/local/etc/ovn ] || mount -n -t tmpfs tmpfs /usr/local/etc/ovn
 # If the real host has the package, ovn-ic-db-node would control that service.
 [ ! -e /usr/bin/ovn-ic-db ] || mount -n --bind /dev/null /usr/bin/ovn-ic-db
 "#;
@@ -57,7 +59,7 @@ impl Machine {
         let address = sandbox.address(number)?;
         let place = sandbox.place_named(&name.to_string())?;
         let prefix = sandbox.name(&name.to_string());
-        for part in ["backups", "sbin"] {
+        for part in ["backups", "sbin", "lib", "default"] {
             fs::create_dir(place.path().join(part))?;
         }
         let text = |path: &Path| path.display().to_string();

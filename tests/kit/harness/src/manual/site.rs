@@ -9,8 +9,10 @@ use anyhow::{Context, Result, ensure};
 use super::document::{Step, example, steps};
 use super::machine::Machine;
 use super::output::missing;
+use crate::container::artifacts::base_image;
 use crate::container::{Container, Place, Sandbox, old};
 use crate::keys::Authority;
+use crate::wait::eventually;
 use crate::world::interconnect::Side;
 
 /// The machines, with the addresses that the manual gives them.
@@ -214,6 +216,27 @@ impl Site {
             old::wait_until_served(&container, &node.place)?;
         }
         Ok(())
+    }
+
+    /// Installs, enables and starts Debian's service on a machine, with its databases in `/var/lib/ovn`.
+    ///
+    /// # Errors
+    /// If it does not serve.
+    pub fn start_old_service(&self, machine: char) -> Result<()> {
+        self.machine(machine).connect(&self.sandbox)?;
+        let directory = self.place(machine).path();
+        fs::create_dir(directory.join("service"))?;
+        fs::write(directory.join("service/image"), base_image("bookworm-ovn")?)?;
+        let options = "--db-ic-nb-create-insecure-remote=yes --db-ic-sb-create-insecure-remote=yes";
+        let settings = format!("OVN_CTL_OPTS=\"{options}\"\n");
+        fs::write(directory.join("default/ovn-ic"), settings)?;
+        let run = |line: &str| {
+            let (status, said) = self.run(machine, line)?;
+            ensure!(status == Some(0), "{line}: {said}");
+            Ok(())
+        };
+        run("systemctl enable ovn-ic-db && systemctl start ovn-ic-db")?;
+        eventually(|| run("ovn-ic-nbctl show && ovn-ic-sbctl show"))
     }
 
     /// A machine that is gone: its container and what was on its disk.

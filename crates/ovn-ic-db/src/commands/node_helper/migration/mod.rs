@@ -1,6 +1,6 @@
 //! `migrate`: configures a node to serve the files of `ovn-ctl` in the same way as `ovsdb-server` did.
 
-mod options;
+pub mod options;
 mod settings;
 
 use std::path::Path;
@@ -95,7 +95,7 @@ fn old_server(file: &ExistingFile) -> Option<OldServer> {
 }
 
 /// Returns the Raft addresses in a member's file, its own first.
-fn addresses(file: &Replayed) -> Vec<String> {
+pub fn addresses(file: &Replayed) -> Vec<String> {
     let mut all: Vec<String> = vec![file.header.identity.local_address.clone()];
     all.extend(
         file.servers()

@@ -14,8 +14,7 @@ use crate::commands::node_helper::{read, start};
 
 /// Returns the directories of the databases, the sockets and the logs.
 pub fn directories(path: &Path, variables: &[&str]) -> Result<[PathBuf; 3]> {
-    let mut values = read(path)?.file.values();
-    values.extend(start::service_variables(path, variables)?);
+    let values = start::server_values(&read(path)?, variables)?;
     with_values(&values, |environment| {
         let named = Settings::for_this_machine(&RunFlags::default(), environment)?.directories;
         Ok([

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use ic_settings::directories::host_data::is_trace;
 use ic_settings::file::store;
 use ovsdb_file::parent_dir;
 use ovsdb_util::text::shell_word;
@@ -77,9 +78,6 @@ fn works_as_it_is(path: &Path, variables: &[&str]) -> Result<bool> {
     let property =
         |name| output_of("systemctl", &["show", name, "--value", UNIT]).unwrap_or_default();
     let [databases, ..] = access::directories(path, variables)?;
-    let is_trace = |name: &str| {
-        name.starts_with("aside-") || name.starts_with("ovn_ic_") && name.contains(".json")
-    };
     let has_run = entries(&databases)
         .iter()
         .filter_map(|it| it.file_name()?.to_str())

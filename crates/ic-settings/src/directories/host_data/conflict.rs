@@ -1,0 +1,149 @@
+//! The message about databases that a start would overlook, with the commands for both ways out.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use ic_schemas::IcDatabase;
+use jiff::Timestamp;
+use ovsdb_util::text::shell_word;
+
+use super::{Contents, DISTRIBUTION_DIRECTORY, HostFile};
+use crate::directories::Directories;
+
+/// Where the printed command puts the files that are not to be used.
+const UNUSED_DIRECTORY: &str = "/var/backups/ovn-unused";
+
+/// Files that may have later data than the server's directory.
+#[derive(Debug)]
+pub struct Conflict {
+    pub(super) directory: PathBuf,
+    pub(super) has_directory: bool,
+    pub(super) is_cluster: bool,
+    pub(super) contents: Contents,
+    /// The directory's databases, or else its traces.
+    pub(super) own: Vec<HostFile>,
+    pub(super) others: Vec<HostFile>,
+}
+
+/// Returns the paths of files with their dates.
+pub fn describe<'a>(files: impl IntoIterator<Item = &'a HostFile>) -> String {
+    let describe_one = |file: &HostFile| {
+        let date = Timestamp::try_from(file.modified).map_or("an unknown date".to_owned(), |it| {
+            it.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+        });
+        format!("{} ({date})", shell_word(&file.path))
+    };
+    Vec::from_iter(files.into_iter().map(describe_one)).join(", ")
+}
+
+/// Returns the command that moves files to where no server looks for them.
+pub fn move_command<'a>(files: impl IntoIterator<Item = &'a HostFile>) -> String {
+    let paths = paths(files);
+    format!("mkdir -p {UNUSED_DIRECTORY} && mv --backup=numbered {paths} {UNUSED_DIRECTORY}/")
+}
+
+fn paths<'a>(files: impl IntoIterator<Item = &'a HostFile>) -> String {
+    Vec::from_iter(files.into_iter().map(|it| shell_word(&it.path))).join(" ")
+}
+
+/// Returns the database that a file's name suggests, or `None` if it suggests neither or both.
+fn suggested_database(file: &HostFile) -> Option<IcDatabase> {
+    let name = file.name().to_lowercase();
+    let has = |words: [&str; 2]| words.iter().any(|it| name.contains(it));
+    match (has(["nb", "north"]), has(["sb", "south"])) {
+        (true, false) => Some(IcDatabase::Northbound),
+        (false, true) => Some(IcDatabase::Southbound),
+        _ => None,
+    }
+}
+
+impl Conflict {
+    /// Returns whether this is the first start on a host whose databases are those of a distribution's package.
+    pub fn is_first_move_from_distribution(&self) -> bool {
+        let is_packaged = |(_, file): &(IcDatabase, &HostFile)| {
+            file.database().is_some() && file.directory() == Path::new(DISTRIBUTION_DIRECTORY)
+        };
+        let sources = self.sources();
+        self.contents == Contents::Nothing && !sources.is_empty() && sources.iter().all(is_packaged)
+    }
+
+    /// Returns the files to copy. They come from one directory. A file with the usual name is preferred to a newer one,
+    /// which is likely a copy.
+    fn sources(&self) -> Vec<(IcDatabase, &HostFile)> {
+        let rank = |file: &&HostFile| (file.database().is_some(), file.modified);
+        let named = self.others.iter();
+        let named = named.filter(|it| suggested_database(it).is_some());
+        let directory: Option<&Path> = named.clone().max_by_key(rank).map(HostFile::directory);
+        let source_of = |database: IcDatabase| {
+            let all = named.clone().filter(|it| {
+                Some(it.directory()) == directory && suggested_database(it) == Some(database)
+            });
+            Some((database, all.max_by_key(rank)?))
+        };
+        IcDatabase::BOTH.into_iter().filter_map(source_of).collect()
+    }
+
+    /// Returns the command that copies the files with their dates, or `None` if their names do not tell the databases.
+    fn copy_command(&self) -> Option<String> {
+        let sources = self.sources();
+        sources.first()?;
+        let copy = |paths: String, name: &str| {
+            let target = shell_word(self.directory.join(name));
+            format!("cp --backup=numbered -p {paths} {target}")
+        };
+        let mut commands: Vec<String> = Vec::new();
+        if !self.has_directory {
+            commands.push(format!("mkdir -p {}", shell_word(&self.directory)));
+        }
+        if sources.iter().all(|(_, file)| file.database().is_some()) {
+            commands.push(copy(paths(sources.iter().map(|it| it.1)), ""));
+        } else {
+            commands.extend(sources.iter().map(|(database, file)| {
+                copy(paths([*file]), &Directories::database_name(*database))
+            }));
+        }
+        Some(commands.join(" && "))
+    }
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let directory = shell_word(&self.directory);
+        let (own, others) = (describe(&self.own), describe(&self.others));
+        match self.contents {
+            Contents::Nothing => write!(
+                out,
+                "{directory} has no databases under the server's names, but this host has {others}."
+            ),
+            Contents::Trace => write!(
+                out,
+                "{directory} has no databases, but this host has some that changed after the server's last traces: \
+                 {others}, against {own}."
+            ),
+            Contents::NewDatabases | Contents::UsedDatabases => write!(
+                out,
+                "this host has databases that may be newer than those in {directory}: {others}, against {own}."
+            ),
+        }?;
+        out.write_str(
+            " Zones delete each transit switch that the server lacks, with its ports. A later date does not prove \
+             later data.",
+        )?;
+        if self.is_cluster {
+            out.write_str(" Do not copy the files if the other nodes have a quorum.")?;
+        }
+        out.write_str(" To continue with those files, stop the old servers and this one, ")?;
+        match self.copy_command() {
+            Some(command) => write!(out, "run `{command}`"),
+            None => {
+                let [nb, sb] = IcDatabase::BOTH.map(Directories::database_name);
+                write!(out, "copy them to {directory} as {nb} and {sb}")
+            }
+        }?;
+        write!(
+            out,
+            ", and then `ovn-ic-db-node start`. To continue without them, stop the old servers and run `{}`",
+            move_command(&self.others)
+        )
+    }
+}

@@ -1,0 +1,153 @@
+//! Lists the files in the directories where a host may have interconnection databases, and tells their kinds apart.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result};
+use ic_schemas::IcDatabase;
+
+use super::OTHER_DIRECTORIES;
+use crate::directories::Directories;
+
+/// An entry of a directory. For a symbolic link, all but the path describe its target.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostFile {
+    pub path: PathBuf,
+    pub modified: SystemTime,
+    /// The numbers of the device and the inode.
+    pub id: (u64, u64),
+}
+
+/// The entries of the server's directory and of [`OTHER_DIRECTORIES`], sorted by path.
+#[derive(Debug)]
+pub struct HostFiles {
+    /// The server's directory.
+    pub directory: PathBuf,
+    /// Whether that directory exists.
+    pub has_directory: bool,
+    all: Vec<HostFile>,
+}
+
+/// Returns whether an entry of this name shows that this server has used the directory. `ovn-ctl` creates none of them.
+pub fn is_trace(name: &str) -> bool {
+    ["ovn_ic_zones.json", "ovn_ic_events.jsonl"].contains(&name) || name.starts_with("aside-")
+}
+
+impl HostFile {
+    fn read(path: PathBuf) -> Option<HostFile> {
+        let found = fs::metadata(&path).ok()?;
+        Some(HostFile {
+            modified: found.modified().ok()?,
+            id: (found.dev(), found.ino()),
+            path,
+        })
+    }
+
+    /// Parses what `find -printf '%D %i %T@ %p'` prints.
+    fn parse(entry: &[u8]) -> Option<HostFile> {
+        let mut fields = entry.splitn(4, |it| *it == b' ');
+        let mut text = || std::str::from_utf8(fields.next()?).ok();
+        let (id, date) = ((text()?.parse().ok()?, text()?.parse().ok()?), text()?);
+        let (seconds, fraction) = date.split_once('.').unwrap_or((date, ""));
+        let seconds: i64 = seconds.parse().ok()?;
+        let nanoseconds: u32 = format!("{fraction:0<9.9}").parse().ok()?;
+        let since_epoch = Duration::new(u64::try_from(seconds).unwrap_or(0), nanoseconds);
+        Some(HostFile {
+            path: OsStr::from_bytes(fields.next()?).into(),
+            modified: SystemTime::UNIX_EPOCH.checked_add(since_epoch)?,
+            id,
+        })
+    }
+
+    pub fn directory(&self) -> &Path {
+        self.path.parent().unwrap_or(&self.path)
+    }
+
+    pub fn name(&self) -> String {
+        let name = self.path.file_name().unwrap_or_default();
+        name.to_string_lossy().into_owned()
+    }
+
+    /// Returns the database whose usual name the file has, or `None` for any other name.
+    pub fn database(&self) -> Option<IcDatabase> {
+        let name = self.name();
+        let mut both = IcDatabase::BOTH.into_iter();
+        both.find(|it| Directories::database_name(*it) == name)
+    }
+}
+
+impl HostFiles {
+    pub fn new(directory: &Path, all: Vec<HostFile>) -> HostFiles {
+        let mut files = HostFiles {
+            directory: directory.to_owned(),
+            has_directory: true,
+            all: Vec::new(),
+        };
+        files.add(all);
+        files
+    }
+
+    /// Lists the directories. One that cannot be read counts as empty. Blocks.
+    pub fn read(directory: &Path) -> HostFiles {
+        let directories = OTHER_DIRECTORIES.map(Path::new).into_iter();
+        let entries = directories
+            .chain([directory])
+            .flat_map(|it| fs::read_dir(it).into_iter().flatten().flatten());
+        let all = entries.filter_map(|it| HostFile::read(it.path()));
+        HostFiles {
+            has_directory: directory.exists(),
+            ..HostFiles::new(directory, all.collect())
+        }
+    }
+
+    /// Adds the entries that `ovn-ic-db-node` has listed, each ended by a zero byte. A program in a container does not
+    /// see the host's other directories.
+    pub fn add_listing(&mut self, listing: &[u8]) -> Result<()> {
+        let entries = listing.split(|it| *it == 0).filter(|it| !it.is_empty());
+        let listed: Option<Vec<HostFile>> = entries.map(HostFile::parse).collect();
+        self.add(listed.context("the list of the host's files cannot be read")?);
+        Ok(())
+    }
+
+    fn add(&mut self, files: Vec<HostFile>) {
+        self.all.extend(files);
+        self.all.sort_by(|a, b| a.path.cmp(&b.path));
+        self.all.dedup_by(|a, b| a.path == b.path);
+    }
+
+    /// Returns the file at a path, or `None` if there is none.
+    pub fn get(&self, path: &Path) -> Option<&HostFile> {
+        self.all.iter().find(|it| it.path == path)
+    }
+
+    fn own(&self) -> impl Iterator<Item = &HostFile> {
+        let all = self.all.iter();
+        all.filter(|it| it.directory() == self.directory)
+    }
+
+    pub fn own_databases(&self) -> impl Iterator<Item = &HostFile> {
+        self.own().filter(|it| it.database().is_some())
+    }
+
+    pub fn traces(&self) -> impl Iterator<Item = &HostFile> {
+        self.own().filter(|it| is_trace(&it.name()))
+    }
+
+    /// Returns the databases with the usual names outside the server's directory.
+    pub(super) fn other_databases(&self) -> impl Iterator<Item = &HostFile> {
+        let all = self.all.iter();
+        all.filter(|it| it.directory() != self.directory && it.database().is_some())
+    }
+
+    /// Returns all files that have the name of an interconnection database, or a similar one.
+    pub(super) fn possible_databases(&self) -> impl Iterator<Item = &HostFile> {
+        self.all.iter().filter(|it| {
+            let name = it.name();
+            (name.starts_with("ovn_ic") || name.starts_with("ovn-ic")) && name.ends_with(".db")
+        })
+    }
+}

@@ -1,0 +1,157 @@
+//! Decides whether a start would overlook data that the host has elsewhere.
+//!
+//! A zone deletes each transit switch that the server lacks, and the hold cannot recognize the zones of a standalone
+//! `ovsdb-server`. So the server, `ovn-ic-db-node` and the installers all ask [`Host::decide`] before a start. The files'
+//! dates are all that it knows, so it never chooses between two sets of databases: it leaves that to the operator.
+
+mod conflict;
+mod files;
+
+use std::path::Path;
+use std::time::SystemTime;
+
+use ic_schemas::IcDatabase;
+
+pub use self::conflict::{Conflict, describe, move_command};
+pub use self::files::{HostFile, HostFiles, is_trace};
+use crate::Settings;
+
+/// The default directory of this server.
+pub const DEFAULT_DIRECTORY: &str = "/etc/ovn";
+/// Where Debian, Ubuntu and RHEL keep the databases.
+pub const DISTRIBUTION_DIRECTORY: &str = "/var/lib/ovn";
+/// The directories of `ovn-ctl`: that of the distributions, and that of a build from source.
+pub const OTHER_DIRECTORIES: [&str; 2] = [DISTRIBUTION_DIRECTORY, "/usr/local/etc/ovn"];
+
+/// The program that is about to start the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Starter {
+    /// The server itself, possibly at boot.
+    Server,
+    /// `ovn-ic-db-node start`.
+    Operator,
+    /// An installation, which nobody has asked for a start.
+    Installer,
+}
+
+/// What the server's directory has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Contents {
+    /// Neither a database nor a trace of this server.
+    Nothing,
+    /// A trace, but no database, as after `set-aside`.
+    Trace,
+    /// Databases without a trace, which thus come from another server or from a backup.
+    NewDatabases,
+    /// Databases and a trace.
+    UsedDatabases,
+}
+
+/// The input of the decision.
+#[derive(Debug)]
+pub struct Host {
+    pub files: HostFiles,
+    /// Whether a setting names the directory.
+    pub is_chosen: bool,
+    /// Whether the settings are those of a cluster's node.
+    pub is_cluster: bool,
+    /// Whether a server runs with the directory's databases.
+    pub is_served: bool,
+}
+
+/// Whether the server may start.
+#[derive(Debug)]
+pub enum Decision {
+    Start,
+    /// The server starts, although other files may have later data.
+    Warn(Conflict),
+    Refuse(Conflict),
+}
+
+impl Host {
+    /// Lists the files for a server with these settings and this directory. Blocks.
+    pub fn read(settings: &Settings, directory: &Path, is_served: bool) -> Host {
+        Host {
+            files: HostFiles::read(directory),
+            is_chosen: settings.directories.databases.is_some(),
+            is_cluster: settings.cluster.is_some(),
+            is_served,
+        }
+    }
+
+    pub fn contents(&self) -> Contents {
+        let has_databases = self.files.own_databases().next().is_some();
+        match (has_databases, self.files.traces().next()) {
+            (false, None) => Contents::Nothing,
+            (false, Some(_)) => Contents::Trace,
+            (true, None) => Contents::NewDatabases,
+            (true, Some(_)) => Contents::UsedDatabases,
+        }
+    }
+
+    pub fn decide(&self, starter: Starter) -> Decision {
+        let Some(conflict) = self.conflict() else {
+            return Decision::Start;
+        };
+        let has_databases = self.files.own_databases().next().is_some();
+        let is_refused = match starter {
+            // A server with databases always starts, so that no reboot fails.
+            Starter::Server => !self.is_chosen && !has_databases,
+            Starter::Operator => !self.is_chosen,
+            Starter::Installer => true,
+        };
+        if is_refused {
+            Decision::Refuse(conflict)
+        } else {
+            Decision::Warn(conflict)
+        }
+    }
+
+    /// Returns the files that may have later data than the directory, or `None` if there are none.
+    fn conflict(&self) -> Option<Conflict> {
+        let files = &self.files;
+        if self.is_chosen && files.directory != Path::new(DEFAULT_DIRECTORY) {
+            return None;
+        }
+        let contents = self.contents();
+        let (own, rivals): (Vec<&HostFile>, Vec<&HostFile>) = match contents {
+            Contents::Nothing => (Vec::new(), files.possible_databases().collect()),
+            Contents::Trace => (files.traces().collect(), files.other_databases().collect()),
+            _ if self.is_served => return None,
+            _ => (
+                files.own_databases().collect(),
+                files.other_databases().collect(),
+            ),
+        };
+        let newest: Option<SystemTime> = own.iter().map(|it| it.modified).max();
+        // A copy that has left out the northbound file would serve no switch, whatever the date of the other file is.
+        let is_northbound = |file: &HostFile| file.database() == Some(IcDatabase::Northbound);
+        let lacks_northbound =
+            contents == Contents::NewDatabases && !own.iter().any(|it| is_northbound(it));
+        let counts = |file: &HostFile| {
+            Some(file.modified) > newest || lacks_northbound && is_northbound(file)
+        };
+        // The two databases of a directory belong together.
+        let has_one_that_counts = |file: &&HostFile| {
+            let mut all = rivals.iter();
+            all.any(|it| it.directory() == file.directory() && counts(it))
+        };
+        let others: Vec<HostFile> = rivals
+            .iter()
+            .copied()
+            .filter(has_one_that_counts)
+            .cloned()
+            .collect();
+        (!others.is_empty()).then(|| Conflict {
+            directory: files.directory.clone(),
+            has_directory: files.has_directory,
+            is_cluster: self.is_cluster,
+            contents,
+            own: own.into_iter().cloned().collect(),
+            others,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,187 @@
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use super::*;
+
+/// Returns a host for words such as `lib/nb@5`, which is a file with its date, and `chosen`, `cluster` or `served`.
+fn host(words: &str) -> Host {
+    let file = |word: &str| {
+        let ((directory, name), date) = word
+            .split_once('@')
+            .and_then(|(path, date)| Some((path.split_once('/')?, date.parse().ok()?)))?;
+        let directory = match directory {
+            "etc" => DEFAULT_DIRECTORY,
+            "lib" => OTHER_DIRECTORIES[0],
+            "local" => OTHER_DIRECTORIES[1],
+            _ => "/srv",
+        };
+        let name = match name {
+            "nb" => "ovn_ic_nb_db.db",
+            "sb" => "ovn_ic_sb_db.db",
+            "zones" => "ovn_ic_zones.json",
+            other => other,
+        };
+        Some(HostFile {
+            path: Path::new(directory).join(name),
+            modified: SystemTime::UNIX_EPOCH + Duration::from_secs(date),
+            id: (0, 0),
+        })
+    };
+    let chosen = words.split(' ').find_map(|it| it.strip_prefix("chosen="));
+    let directory = Path::new(chosen.unwrap_or(DEFAULT_DIRECTORY));
+    Host {
+        files: HostFiles::new(directory, words.split(' ').filter_map(file).collect()),
+        is_chosen: chosen.is_some(),
+        is_cluster: words.contains("cluster"),
+        is_served: words.contains("served"),
+    }
+}
+
+fn conflict(words: &str) -> Conflict {
+    host(words).conflict().expect(words)
+}
+
+#[test]
+fn files_decide_who_may_start_the_server() {
+    // The columns are for the server, `ovn-ic-db-node` and an installer.
+    const START: &str = "start start start";
+    const REFUSE: &str = "refuse refuse refuse";
+    const ONLY_SERVER: &str = "warn refuse refuse";
+    const NO_INSTALLER: &str = "warn warn refuse";
+    for (words, expected) in [
+        // The directory was never used.
+        ("", START),
+        ("etc/ovn-ic-db.env@1 lib/ovnnb_db.db@1", START),
+        ("lib/ovn_ic_nb_db.db.backup1@1 lib/zones@1", START),
+        ("lib/nb@0", REFUSE),
+        ("local/sb@1", REFUSE),
+        ("etc/ovn_ic_nb.db@1", REFUSE),
+        ("lib/ovn-ic-sb.db@1", REFUSE),
+        ("local/ovn_ic.db@1", REFUSE),
+        ("etc/ovn_ic_nb_db.db.backup1@9 lib/nb@1", REFUSE),
+        ("etc/ovn_ic_zones.json.new@9 lib/nb@1", REFUSE),
+        ("lib/nb@1 served", REFUSE),
+        // The directory has only traces.
+        ("etc/zones@5 lib/nb@4 lib/sb@5", START),
+        ("etc/zones@5 lib/nb@4 lib/sb@6", REFUSE),
+        ("etc/zones@5 etc/aside-1@7 local/nb@6", START),
+        ("etc/ovn_ic_events.jsonl@5 local/nb@6", REFUSE),
+        ("etc/zones@5 etc/ovn_ic_nb.db@9", START),
+        // The directory has databases.
+        ("etc/nb@3 etc/sb@5 lib/nb@4 lib/sb@5", START),
+        ("etc/nb@3 etc/sb@5 lib/nb@6", ONLY_SERVER),
+        ("etc/nb@3 etc/sb@5 etc/zones@9 local/sb@6", ONLY_SERVER),
+        ("etc/nb@3 etc/sb@5 lib/nb@6 served", START),
+        ("etc/nb@3 etc/sb@5 lib/ovn_ic_nb.db@6", START),
+        ("etc/nb@5 lib/nb@1 lib/sb@1", START),
+        ("etc/sb@5 lib/nb@1 lib/sb@5", ONLY_SERVER),
+        ("etc/sb@5 etc/zones@5 lib/nb@1", START),
+        // A setting names the directory.
+        ("chosen=/etc/ovn lib/nb@1", NO_INSTALLER),
+        ("chosen=/etc/ovn/ etc/nb@1 lib/nb@2", NO_INSTALLER),
+        ("chosen=/srv lib/nb@1 etc/nb@1", START),
+        ("chosen=/srv srv/nb@1 lib/nb@2", START),
+        ("chosen=/var/lib/ovn lib/nb@1 local/nb@2", START),
+    ] {
+        let decide = |starter| match host(words).decide(starter) {
+            Decision::Start => "start",
+            Decision::Warn(_) => "warn",
+            Decision::Refuse(_) => "refuse",
+        };
+        let actual = [Starter::Server, Starter::Operator, Starter::Installer].map(decide);
+        assert_eq!(actual.join(" "), expected, "{words}");
+    }
+}
+
+#[test]
+fn only_the_plain_databases_of_a_package_are_copied_by_its_replacement() {
+    for (words, expected) in [
+        ("lib/nb@1 lib/sb@1", true),
+        ("lib/nb@2 lib/ovn_ic_nb_copy.db@3 local/nb@1", true),
+        ("lib/nb@1 local/nb@2", false),
+        ("lib/ovn_ic_nb.db@1", false),
+        ("lib/ovn_ic.db@1", false),
+        ("lib/nb@2 etc/zones@1", false),
+    ] {
+        let actual = conflict(words).is_first_move_from_distribution();
+        assert_eq!(actual, expected, "{words}");
+    }
+}
+
+#[test]
+fn message_has_the_dates_and_first_warns_a_member() {
+    let text = conflict("etc/nb@1 lib/nb@0 lib/sb@60 local/sb@1 cluster").to_string();
+    let mut rest = &text[..];
+    for part in [
+        "/var/lib/ovn/ovn_ic_sb_db.db (1970-01-01 00:01:00 UTC), against /etc/ovn/ovn_ic_nb_db.db (1970",
+        "does not prove later data",
+        "Do not copy",
+        "`cp --backup=numbered -p /var/lib/ovn/ovn_ic_nb_db.db /var/lib/ovn/ovn_ic_sb_db.db /etc/ovn/`",
+        "mv --backup=numbered",
+    ] {
+        rest = rest.split_once(part).expect(&text).1;
+    }
+    assert!(!text.contains("/usr/local"), "{text}");
+    assert!(!conflict("lib/nb@1").to_string().contains("quorum"));
+    assert!(!conflict("lib/ovn_ic.db@1").to_string().contains("`cp"));
+}
+
+/// Returns a host with the files below `root`, listed as `ovn-ic-db-node` does.
+fn listed(root: &Path) -> Host {
+    let mut find = Command::new("find");
+    let directories = ["/etc/ovn", OTHER_DIRECTORIES[0], OTHER_DIRECTORIES[1]];
+    find.args(directories.map(|it| root.join(&it[1..])));
+    find.args(["-mindepth", "1", "-printf", r"%D %i %T@ %p\0"]);
+    let mut files = HostFiles::new(&root.join("etc/ovn"), Vec::new());
+    files.has_directory = files.directory.exists();
+    let listing = find.output().expect("find").stdout;
+    files.add_listing(&listing).expect("a listing");
+    Host { files, ..host("") }
+}
+
+#[test]
+fn each_printed_command_ends_the_refusal() {
+    for words in [
+        "lib/nb@1 lib/sb@2 local/nb@3 local/sb@1",
+        "etc/ovn_ic_nb.db@1 etc/ovn-ic'$x'south.db@2 etc/ovn_ic.db@3",
+        "etc/zones@1 lib/nb@2 local/nb@3",
+        "etc/nb@2 etc/sb@2 lib/nb@1 lib/sb@3 local/nb@4",
+        "etc/sb@5 lib/nb@1 lib/sb@5",
+    ] {
+        for verb in ["cp ", "mv "] {
+            let root = tempfile::Builder::new().prefix("a b").tempdir();
+            let root = root.expect("a directory");
+            let all = host(words).files;
+            for file in all.possible_databases().chain(all.traces()) {
+                let path = root.path().join(file.path.strip_prefix("/").expect("root"));
+                fs::create_dir_all(path.parent().expect("a parent")).expect("made");
+                let created = fs::File::create(path).expect("a file");
+                let fraction = Duration::from_nanos(123_456_789);
+                created.set_modified(file.modified + fraction).expect("set");
+            }
+            let before = listed(root.path());
+            let text = before.conflict().expect(words).to_string();
+            let command = text.split('`').find(|it| it.contains(verb)).expect(&text);
+            let mut bash = Command::new("bash");
+            bash.args(["-ec", &command.replace("/var/backups", "backups")]);
+            assert!(bash.current_dir(&root).status().expect("bash").success());
+            let after = listed(root.path());
+            assert!(after.conflict().is_none(), "{command}: {after:?}");
+            let has_northbound = after.files.directory.join("ovn_ic_nb_db.db").exists();
+            assert!(has_northbound || verb == "mv ", "{command}");
+        }
+    }
+}
+
+#[test]
+fn listed_file_equals_the_one_that_is_read() {
+    let root = tempfile::tempdir().expect("a directory");
+    let path = root.path().join("etc/ovn/ovn_ic_nb_db.db");
+    fs::create_dir_all(root.path().join("etc/ovn")).expect("made");
+    fs::write(&path, "").expect("written");
+    let mut files = HostFiles::read(&root.path().join("etc/ovn"));
+    let read = files.get(&path).expect("the file");
+    assert_eq!(listed(root.path()).files.get(&path), Some(read));
+    assert!(files.add_listing(b"1 2 soon /a\0").is_err());
+}

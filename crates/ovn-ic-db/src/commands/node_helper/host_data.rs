@@ -1,0 +1,81 @@
+//! `data`: tells `ovn-ic-db-node start` and the installers whether the host's files allow a start.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, bail};
+use ic_schemas::IcDatabase;
+use ic_settings::Settings;
+use ic_settings::config::{database_directory, with_values};
+use ic_settings::directories::Directories;
+use ic_settings::directories::host_data::{Contents, Decision, Host, HostFiles, Starter};
+use ic_settings::file::Values;
+use ovsdb_daemon::program;
+
+use super::{SCRIPT, edit, read, start, warn};
+use crate::lock_file;
+
+/// Returns the files of the host, for a server with these settings. `listing` comes from the script.
+pub fn files(values: &Values, listing: &[u8]) -> Result<HostFiles> {
+    let mut files = HostFiles::read(&database_directory(values)?);
+    files.add_listing(listing)?;
+    Ok(files)
+}
+
+fn is_served(directory: &Path) -> bool {
+    let file: PathBuf = directory.join(Directories::database_name(IcDatabase::Southbound));
+    matches!(lock_file::holder(&file), Ok(Some(_)))
+}
+
+/// Fails if the start is refused, and otherwise returns the caller's next step:
+///
+/// - `serve`: nothing needs to be done.
+/// - `take-over`: the databases are those of other servers, whose options are to be taken over.
+/// - `ask`: the server starts empty, which the operator should confirm.
+/// - `copy`: only for the caller `first-install`, which may copy the databases of the package that it replaces.
+pub fn next_step(
+    path: &Path,
+    caller: &str,
+    variables: &[&str],
+    listing: &[u8],
+) -> Result<&'static str> {
+    let config = read(path)?;
+    let starter = if caller == "start" {
+        // An invalid line may be the one that names the directory.
+        config.check_syntax()?;
+        Starter::Operator
+    } else {
+        Starter::Installer
+    };
+    let values = start::server_values(&config, variables)?;
+    let files = files(&values, listing)?;
+    let host = Host {
+        is_chosen: with_values(&values, |it| Settings::database_folder(&None, it))?.is_some(),
+        // Invalid settings are reported by the check that follows.
+        is_cluster: edit::resolve(&values).map_or(true, |it| it.cluster.is_some()),
+        is_served: is_served(&files.directory),
+        files,
+    };
+    match host.decide(starter) {
+        Decision::Refuse(it)
+            if caller == "first-install" && it.is_first_move_from_distribution() =>
+        {
+            return Ok("copy");
+        }
+        Decision::Refuse(conflict) => bail!("{conflict}"),
+        Decision::Warn(conflict) => warn(&conflict.to_string()),
+        Decision::Start => {}
+    }
+    Ok(match host.contents() {
+        Contents::NewDatabases => "take-over",
+        Contents::Nothing if starter == Starter::Operator && !host.is_cluster => {
+            let notice = format!(
+                "{} has no databases, so the server starts empty. If it replaces a server with files elsewhere, copy \
+                 them there first, or the zones delete their transit switches",
+                host.files.directory.display()
+            );
+            program::fail_as(SCRIPT, &notice, std::process::ExitCode::SUCCESS);
+            if host.is_chosen { "serve" } else { "ask" }
+        }
+        _ => "serve",
+    })
+}

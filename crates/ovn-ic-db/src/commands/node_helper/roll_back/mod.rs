@@ -1,0 +1,90 @@
+//! `roll-back`: examines the node, and gives `ovn-ic-db-node roll-back` the steps of its way back to `ovsdb-server`.
+
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use ic_guard::judge::RulesCache;
+use ic_guard::rules::Mode;
+use ic_schemas::IcDatabase;
+use ic_settings::tls_rows::TlsConfig;
+use ic_settings::tls_rows::demand::{self, PlainClients};
+use ic_settings::{RowAuthority, Settings};
+use ovsdb_engine::Version;
+use ovsdb_server::admission::Plaintext;
+
+use self::plan::{Databases, Node, Services};
+use super::container::Container;
+use super::migration::{self, options::Options};
+use super::{edit, host_data, read, start};
+use crate::preflight::files::ExistingFile;
+
+/// Returns the steps, one on each line. Changes nothing.
+///
+/// `facts` has the words of [`Services::parse`], and `options` those of `ovn-ctl`. The first line of `input` describes
+/// our container, and the rest lists the host's files.
+pub fn steps(
+    path: &Path,
+    facts: &str,
+    options: &str,
+    variables: &[&str],
+    input: &[u8],
+) -> Result<Vec<String>> {
+    let line_end = input.iter().position(|it| *it == b'\n');
+    let (description, listing) = input.split_at(line_end.map_or(0, |it| it + 1));
+    let mut config = read(path)?;
+    config.check_syntax()?;
+    if let Some(container) = Container::parse(description)? {
+        // Settings that are lost or contradict each other must not block the way back.
+        let _ = container.add_settings(path, &mut config.file, &[]);
+    }
+    let values = start::server_values(&config, variables)?;
+    let files = host_data::files(&values, listing)?;
+    let options = Options::parse(options);
+    let old_file = |database| options.get(database, "db-ic-DB-file").map(PathBuf::from);
+    let node = Node {
+        services: Services::parse(facts)?,
+        databases: examine(&files.directory, edit::resolve(&values).ok().as_ref()),
+        old_files: IcDatabase::BOTH.map(old_file),
+        files,
+    };
+    Ok(node.plan()?.iter().map(ToString::to_string).collect())
+}
+
+/// Reads the databases. `settings` is `None` if they are invalid. Blocks.
+fn examine(directory: &Path, settings: Option<&Settings>) -> Databases {
+    let tls = settings.and_then(|it| it.tls.as_ref());
+    let mut found = Databases {
+        refuses_plaintext: tls.is_some_and(|it| it.plaintext == Plaintext::Refuse),
+        ..Databases::default()
+    };
+    for file in ExistingFile::all(directory) {
+        let addresses = file.member().map(migration::addresses).unwrap_or_default();
+        let tls_address = addresses.into_iter().find(|it| it.starts_with("ssl:"));
+        found.tls_address = found.tls_address.or(tls_address);
+        match &file.contents {
+            Err(problem) => found.damage = Some((file.path.clone(), problem.to_string())),
+            Ok(contents) => {
+                let Some(version) = &contents.version else {
+                    continue;
+                };
+                found.is_guard_enforcing |=
+                    RulesCache::default().rules_of(version).mode() == Mode::Enforce;
+                found.refuses_plaintext |=
+                    settings.is_some_and(|it| rows_refuse_plaintext(file.database, it, version));
+            }
+        }
+    }
+    found
+}
+
+fn rows_refuse_plaintext(database: IcDatabase, settings: &Settings, version: &Version) -> bool {
+    let rows = TlsConfig::read(database, version.clone());
+    let demand = demand::of(rows.targets(), settings.port(database));
+    rows.has_ssl_row
+        && settings.row_authority == RowAuthority::Full
+        && demand.is_some_and(|it| it != PlainClients::Everywhere)
+}

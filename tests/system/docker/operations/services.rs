@@ -1,0 +1,56 @@
+//! From a distribution's service to the container, and back.
+
+use anyhow::Result;
+use test_harness::manual::Site;
+
+use crate::docker::mistakes::NodeHost;
+use crate::docker::operations::prepared_hosts;
+
+pub const TO_CONTAINER: &str = "upgrade.md#move-to-the-container";
+pub const TO_SERVICE: &str = "upgrade.md#return-to-the-service";
+
+/// Prints all that a command could change.
+const STATE: &str = "state() { systemctl is-enabled ovn-ic-db || :; docker inspect -f {{.State.StartedAt}} ovn-ic-db || :
+    find /etc/ovn /var/lib/ovn /var/backups -path '*/ovn_ic_*'; }";
+/// Runs the command that the last refusal has printed, and that contains a word.
+const FOLLOW: &str = r#"follow() { tr '`' '\n' </var/backups/said | grep -- "$1" | bash -e; }"#;
+
+fn script(site: &Site, script: &str) -> Result<()> {
+    site.script(&format!("{STATE}\n{FOLLOW}\n{script}"))
+        .map(drop)
+}
+
+#[test]
+fn no_move_serves_missing_or_outdated_data() -> Result<()> {
+    let site = prepared_hosts()?;
+    script(
+        &site,
+        "echo n | exits 1 'starts empty' script -qec 'ovn-ic-db-node start' /dev/null
+        exits 1 'neither a container' ovn-ic-db-node roll-back",
+    )?;
+    site.start_old_service('A')?;
+    script(
+        &site,
+        "ovn-ic-nbctl ts-add first; before=$(state)
+        exits 1 /var/lib/ovn/ovn_ic_nb_db.db ovn-ic-db-node start; [ \"$before\" = \"$(state)\" ]",
+    )?;
+    site.follow_on("A", TO_CONTAINER)?;
+    script(
+        &site,
+        "ovn-ic-db-node set | grep -x OVN_IC_DB_LISTEN=0.0.0.0; ovn-ic-nbctl ts-add second
+        systemctl enable ovn-ic-db; exits 0 'now disabled' ovn-ic-db-node start --if-changed
+        ovn-ic-db-node stop; touch /var/lib/ovn/ovn_ic_sb_db.db; before=$(state)
+        exits 1 'may be newer' ovn-ic-db-node start
+        exits 1 'newer than both' ovn-ic-db-node roll-back; [ \"$before\" = \"$(state)\" ]
+        follow 'mv --backup'",
+    )?;
+    site.follow_on("A", TO_SERVICE)?;
+    script(
+        &site,
+        "ovn-ic-nbctl list Transit_Switch first second; systemctl is-enabled ovn-ic-db; before=$(state)
+        ovn-ic-db-node roll-back; [ \"$before\" = \"$(state)\" ]
+        ovn-ic-nbctl ts-add third; systemctl stop ovn-ic-db; ovn-ic-db-node unset OVN_IC_DB_LISTEN
+        exits 1 'has no databases' ovn-ic-db-node start; follow 'cp --backup'
+        exits 0 OVN_IC_DB_LISTEN=0.0.0.0 ovn-ic-db-node start; ovn-ic-nbctl list Transit_Switch first second third",
+    )
+}
