@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail};
 use ic_client::exit;
-use ic_files::inspection::{Problem, latest_version, readable_log, recover};
+use ic_files::inspection::{Problem, inspect, latest_version, readable_log, recover};
 use ic_files::local_file::is_clustered;
-use ic_files::repair::{advice, cut_standalone_file, dropped_entries, request_path};
+use ic_files::repair::{advice, cut, cut_standalone_file, dropped_entries, request_path};
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_file::Lock;
@@ -29,6 +29,7 @@ pub fn main(flags: &RepairFlags) -> ExitCode {
 }
 
 const NOT_DAMAGED: &str = "needs no repair; nothing was changed";
+const REMOVED_INCOMPLETE: &str = "removed an incomplete record";
 const HOLD_NOTE: &str = "\n  Zones that have seen newer data are held back. Start the server, and restore a backup or add the \
                          missing transit switches. Do not restart any ovn-ic before that, or its zone loses its ports on them.";
 
@@ -62,7 +63,7 @@ fn repair_standalone(path: &Path) -> anyhow::Result<String> {
     let (what, lost) = match &recovered.damage {
         Some(damage) => (damage.fault.to_string(), damage.lost.to_string()),
         None => (
-            "removed an incomplete record".to_owned(),
+            REMOVED_INCOMPLETE.to_owned(),
             file.torn.iter().map(ToString::to_string).collect(),
         ),
     };
@@ -82,7 +83,7 @@ fn request_repair(path: &Path) -> anyhow::Result<String> {
     let (log, offset) = readable_log(path).map_err(unusable)?;
     let rows = row_count(latest_version(&log).as_ref());
     let Some(offset) = offset else {
-        return Ok(format!("{NOT_DAMAGED}\n  kept: {rows} rows"));
+        return remove_incomplete_write(path, &format!("kept: {rows} rows"));
     };
     if log.servers().is_none_or(|servers| servers.len() == 1) {
         bail!("the readable part names no other member; {}", advice(path));
@@ -104,6 +105,22 @@ fn request_repair(path: &Path) -> anyhow::Result<String> {
          If they wait for a node that is lost permanently, and `ovn-ic-db status` shows a quorum on no other node, see \
          docs/user/lost-majority.md.",
         log.entries.last().index
+    ))
+}
+
+/// Removes an incomplete last write from the file of a stopped member. Its server would do the same, but after a rollback
+/// `ovsdb-tool check-cluster` rejects the file.
+fn remove_incomplete_write(path: &Path, kept: &str) -> anyhow::Result<String> {
+    let find_torn = || inspect(path, &|_| {}).ok()?.torn;
+    // A running server may be writing that record, so only what is found under the lock counts.
+    let lock = find_torn().and_then(|_| Lock::acquire(path).ok());
+    let Some((lock, torn)) = lock.and_then(|lock| Some((lock, find_torn()?))) else {
+        return Ok(format!("{NOT_DAMAGED}\n  {kept}"));
+    };
+    let copy = cut(&lock, torn.offset)?;
+    Ok(format!(
+        "repaired: {REMOVED_INCOMPLETE}\n  {kept}\n  only in the copy {}: {torn}",
+        copy.display()
     ))
 }
 
