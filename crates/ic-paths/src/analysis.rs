@@ -3,6 +3,7 @@
 //! The derived data is computed on demand from the changed rows, and cached until the next change. A changed route
 //! therefore does not cause a scan of other zones' routes.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub struct Analysis {
     pub(crate) issues: Option<Arc<[Issue]>>,
     /// What held for all paths when the issues were last found.
     pub(crate) reach: Reach,
+    /// See [`Analysis::examined_rows`].
+    examined_rows: Cell<usize>,
 }
 
 impl Deref for Analysis {
@@ -78,6 +81,15 @@ impl Analysis {
         if !std::mem::take(&mut self.fleeting).is_empty() {
             (self.link_issues, self.issues) = (None, None);
         }
+    }
+
+    /// Returns about how many rows all traces so far have examined. This measures their work on any machine.
+    pub fn examined_rows(&self) -> usize {
+        self.examined_rows.get()
+    }
+
+    pub(crate) fn count_examined(&self, rows: usize) {
+        self.examined_rows.update(|it| it.saturating_add(rows));
     }
 
     /// Returns what held for the paths between all zones at the last call of [`Analysis::issues`].

@@ -186,7 +186,8 @@ impl Analysis {
     /// Returns the routes of other zones to a destination on a router's switches, by prefix, the longest first.
     fn offers<'a>(&'a self, site: Site<'a>, target: IpNet) -> impl Iterator<Item = Vec<&'a Route>> {
         self.routes.around(target).rev().map(move |prefix| {
-            let routes = self.routes.at(prefix);
+            self.count_examined(1);
+            let routes = self.routes.at(prefix).inspect(|_| self.count_examined(1));
             routes
                 .filter(|it| it.zone != site.zone && self.sees(site, it))
                 .collect()

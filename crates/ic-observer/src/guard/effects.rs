@@ -12,6 +12,8 @@ use ipnet::IpNet;
 const MAX_NAMED: usize = 10;
 /// Maximum number of paths that are traced. A sentence says so if there are more.
 const MAX_TRACES: usize = 2_000;
+/// Number of examined rows after which no further path is traced. Each trace examines the ports and routes of its source.
+const MAX_EXAMINED_ROWS: usize = 400_000;
 
 /// The rows of the southbound database.
 pub type Rows = HashMap<RowId, Row>;
@@ -174,19 +176,31 @@ fn lost_paths(
     });
     let traced = (MAX_TRACES / sources.len().max(1)).max(1);
     let mut lost: BTreeMap<(&str, Vec<&str>), Vec<IpNet>> = BTreeMap::new();
+    let mut untraced = targets.len();
     for (zone, prefix) in targets.iter().take(traced) {
         let has_path = |analysis: &mut Analysis, from| {
             analysis
                 .trace(0, from, &prefix.to_string())
                 .is_ok_and(|it| it.has_path)
         };
-        let others = sources.iter().copied().filter(|it| it != zone);
-        let losers: Vec<_> = others
-            .filter(|it| has_path(&mut before, it) && !has_path(&mut after, it))
-            .collect();
-        if !losers.is_empty() {
+        let (mut losers, mut is_complete) = (Vec::new(), true);
+        for from in sources.iter().copied().filter(|it| it != zone) {
+            if before.examined_rows() + after.examined_rows() > MAX_EXAMINED_ROWS {
+                is_complete = false;
+                break;
+            }
+            if has_path(&mut before, from) && !has_path(&mut after, from) {
+                losers.push(from);
+            }
+        }
+        // Beside a complete list of zones, a partial one would suggest that the others keep their path.
+        if !losers.is_empty() && (is_complete || lost.is_empty()) {
             lost.entry((zone, losers)).or_default().push(*prefix);
         }
+        if !is_complete {
+            break;
+        }
+        untraced -= 1;
     }
     let sentences = lost.iter().map(|((zone, losers), subnets)| {
         format!(
@@ -196,7 +210,7 @@ fn lost_paths(
             short_name(zone)
         )
     });
-    let untraced = targets.len().checked_sub(traced).filter(|count| *count > 0);
+    let untraced = (untraced > 0).then_some(untraced);
     sentences
         .chain(untraced.map(|count| {
             format!(
@@ -205,4 +219,44 @@ fn lost_paths(
             )
         }))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_rows::testing::rows::changes;
+
+    use super::*;
+
+    /// Returns zones that each have a port and a subnet on every switch.
+    fn rows(zones: &[usize], switches: usize) -> Rows {
+        let mut text = String::new();
+        for zone in zones {
+            text += &format!("zone az{zone}\ngateway az{zone} gw{zone} 192.168.0.{zone}\n");
+        }
+        for n in 1..=switches {
+            text += &format!("datapath ts{n} {n}\n");
+            for zone in zones {
+                let address = format!("100.64.{n}.{zone}");
+                text += &format!("port az{zone} ts{n} {address} gw{zone}\n");
+                text += &format!("route az{zone} ts{n} 10.{zone}.{n}.1/24 {address}\n");
+            }
+        }
+        let rows = changes(&text).into_iter();
+        rows.filter_map(|(id, row)| Some((id, row?))).collect()
+    }
+
+    #[test]
+    fn large_interconnection_is_traced_only_in_part() {
+        let harms = |switches| effects(&rows(&[1, 2, 3], switches), &rows(&[1, 3], switches)).harms;
+        let cut = "this cuts the path from az1, az3 to 10.2.1.0/24, 10.2.2.0/24";
+        assert_eq!(harms(2), [format!("{cut} of az2")]);
+        // These 500 paths are far fewer than `MAX_TRACES`.
+        let harms = harms(250);
+        assert_eq!(harms.len(), 2, "{harms:?}");
+        assert!(harms[0].starts_with(cut), "{harms:?}");
+        assert!(
+            harms[1].starts_with("this may cut the paths to "),
+            "{harms:?}"
+        );
+    }
 }

@@ -150,6 +150,7 @@ proptest! {
         prop_assert_eq!(format!("{analysis:?}"), {
             let mut empty = Analysis::default();
             empty.issues();
+            empty.count_examined(analysis.examined_rows());
             format!("{empty:?}")
         });
     }

@@ -130,6 +130,7 @@ impl Analysis {
             Endpoint::Network(network) => {
                 if network.prefix_len() == network.max_prefix_len() {
                     let claim = Clash::Address(network.addr());
+                    self.count_examined(self.topology.switches.len());
                     let all = self
                         .topology
                         .switches
@@ -199,33 +200,38 @@ impl Analysis {
         if let Endpoint::Zone(zone) = to.endpoint {
             switches.extend(self.topology.routed(zone).map(|port| port.switch.as_str()));
         }
-        let is_near = |site: &Site| {
-            let mut ports = self.topology.routed(site.zone);
-            ports.any(|it| {
-                site.router.is_none_or(|own| own == it.router)
-                    && switches.contains(it.switch.as_str())
-            })
-        };
-        // The owner of a longer prefix can be a spoke, which reaches the destination through a hub.
-        let is_related = |site: &Site| {
-            let mut ports = self.topology.routed(site.zone);
-            is_near(site)
-                || ports.any(|it| {
-                    self.topology
-                        .joined
-                        .with(&it.switch)
-                        .any(|it| switches.contains(it))
-                })
-        };
-        if sites.iter().any(|(_, site)| is_related(site)) {
-            sites.retain(|(_, site)| is_related(site));
+        let (mut near, mut related) = (BTreeSet::new(), BTreeSet::new());
+        for zone in BTreeSet::from_iter(sites.iter().map(|(_, site)| site.zone)) {
+            for port in self.topology.routed(zone) {
+                self.count_examined(1);
+                if switches.contains(port.switch.as_str()) {
+                    near.extend([Site::of(port), Site::whole(zone)]);
+                    related.insert(zone);
+                }
+            }
+            // The owner of a longer prefix can be a spoke, which reaches the destination through a hub.
+            let joined = self
+                .topology
+                .routed(zone)
+                .flat_map(|it| self.topology.joined.with(&it.switch));
+            let mut joined = joined.inspect(|_| self.count_examined(1));
+            if !switches.is_empty()
+                && !related.contains(&zone)
+                && joined.any(|it| switches.contains(it))
+            {
+                related.insert(zone);
+            }
+        }
+        if !related.is_empty() {
+            sites.retain(|(_, site)| related.contains(&site.zone));
         }
         let longest = sites.iter().map(|(length, _)| *length).max();
         let sites = sites
             .into_iter()
             .filter(|(length, _)| Some(*length) == longest);
-        let sites: BTreeSet<(bool, Site)> =
-            sites.map(|(_, site)| (!is_near(&site), site)).collect();
+        let sites: BTreeSet<(bool, Site)> = sites
+            .map(|(_, site)| (!near.contains(&site), site))
+            .collect();
         sites
             .into_iter()
             .map(|(_, site)| site)
@@ -341,7 +347,8 @@ impl Analysis {
             .zones
             .get(&zone)
             .into_iter()
-            .flat_map(|rows| &rows.routes);
+            .flat_map(|rows| &rows.routes)
+            .inspect(|_| self.count_examined(1));
         let routes = ids.filter_map(|id| self.routes.get(id));
         let routes = routes.filter(|route| !self.is_left_over(route));
         let routes = routes.filter_map(|route| Some((route.origin, route.offered_prefix()?)));
