@@ -239,7 +239,6 @@ BENCH_FLAGS ?=
 bench: packages release ## throughput, latency and memory, compared with ovsdb-server (REFERENCE, BENCH_FLAGS)
 	$(CARGO) run --release -p ovn-ic-db-bench -- --reference $(REFERENCE) $(BENCH_FLAGS)
 	$(CARGO) run --release -p ovn-ic-db-bench --bin status-bench
-	$(CARGO) bench -p ic-observer --bench thousand_zones
 
 FAULT_ROUNDS ?= 10
 # With `slow-disks`, only their table is measured.
