@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ovsdb_net::address::Host;
 use ovsdb_raft::wire::ClusterId;
 
+use crate::LocalFileState;
 use crate::conflict::are_majority;
 use crate::decision::Decision;
 use crate::lineage::replaces;
@@ -39,8 +40,7 @@ pub(super) struct ClusterChoice<'a> {
     pub(super) nodes: &'a BTreeSet<Host>,
     /// The node that `LEADER_IP` names.
     pub(super) leader: Option<&'a Host>,
-    /// Whether the node has been a member, and may have been removed.
-    pub(super) was_removed: bool,
+    pub(super) file: LocalFileState,
     pub(super) members: Vec<KnownMember>,
 }
 
@@ -57,8 +57,16 @@ impl ClusterChoice<'_> {
         };
         self.members
             .retain(|member| cluster.is_none() || member.cluster == cluster);
-        if self.was_removed && is_unwanted(&self.members) {
+        let was_member = matches!(self.file, LocalFileState::Left | LocalFileState::Damaged);
+        if was_member && is_unwanted(&self.members) {
             return Decision::Wait(WaitReason::Removed(self.own.clone()));
+        }
+        // Once this node reports that it joins, any leader adds it, even one that has only just started and does not
+        // list it. So a member without a leader must not decide: it may have missed its own removal.
+        let invites =
+            |it: &KnownMember| it.is_connected && it.has_leader && it.lists_own != Some(false);
+        if self.file == LocalFileState::Left && !self.members.iter().any(invites) {
+            return Decision::Wait(WaitReason::NoLeaderToRejoin);
         }
         let (connected, disconnected): (Vec<KnownMember>, Vec<KnownMember>) = self
             .members

@@ -314,7 +314,7 @@ impl Bootstrap {
                 own: &self.own,
                 nodes: &self.nodes,
                 leader: self.leader.as_ref(),
-                was_removed: matches!(self.file, LocalFileState::Left | LocalFileState::Damaged),
+                file: self.file,
                 members: self.members().collect(),
             };
             return choice.decide();

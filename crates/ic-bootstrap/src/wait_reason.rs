@@ -42,6 +42,8 @@ pub enum WaitReason {
     StandaloneServers(Vec<Host>),
     /// This node was removed from its cluster, and no member lists it.
     Removed(Host),
+    /// This node has left its cluster, and no member that lists it has a leader.
+    NoLeaderToRejoin,
     /// There are several clusters with data.
     Several(Vec<(ClusterId, Vec<Host>)>),
 }
@@ -140,6 +142,9 @@ impl fmt::Display for WaitReason {
             WaitReason::Removed(own) => write!(
                 out,
                 "this node is no longer a member, and no member lists it in NODE_IPS; to let it join again, run `ovn-ic-db cluster add {own}` on a member"
+            ),
+            WaitReason::NoLeaderToRejoin => out.write_str(
+                "this node has left its cluster, and joins again only through a member that lists it and has a leader",
             ),
             WaitReason::Several(clusters) => {
                 out.write_str("not joining: several clusters with data: ")?;
