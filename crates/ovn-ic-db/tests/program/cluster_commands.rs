@@ -112,6 +112,19 @@ fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
 }
 
 #[test]
+fn removal_of_a_running_member_waits_until_it_has_left() -> Result<()> {
+    let cluster = start_three(Some(2_000))?;
+    let started = std::time::Instant::now();
+    cluster.wait(0, "cluster remove --force @2", 0, "")?;
+    // On a stalled machine, the command may run out of time, which is the election timer and 2 s.
+    if started.elapsed().as_secs() < 4 {
+        cluster.expect(2, "cluster ok-to-stop", 3, "not a working member")?;
+    }
+    cluster.wait(2, "cluster ok-to-stop", 3, "not a working member")?;
+    Ok(())
+}
+
+#[test]
 fn standalone_server_has_no_members_to_change() -> Result<()> {
     let program = Node::started()?;
     for line in [

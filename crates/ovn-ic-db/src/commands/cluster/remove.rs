@@ -11,8 +11,10 @@ use ovsdb_daemon::program;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
+use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
 
 use super::local_members::{LocalMembers, canonical, check_has_leader, find_member_to_remove};
 use super::permissions;
@@ -23,16 +25,24 @@ use crate::command_line::RemoveMemberFlags;
 const KICK: &str = "cluster/kick";
 /// Maximum number of zones that a warning names. Further ones are counted.
 const MAX_NAMED_ZONES: usize = 10;
+/// Time beyond the election timer within which a removed member leaves. The command does not wait any longer.
+const LEAVE_MARGIN: Duration = Duration::from_secs(2);
+/// Pause between two queries to a removed member.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The removal of the member from the cluster of one database.
 struct Removal {
     database: IcDatabase,
+    id: ServerId,
     /// The member's Raft address.
     address: String,
     /// Whether it is this machine's member.
     is_local: bool,
     /// The time after which it is certain that the other members answer. `None` if the quorum does not depend on it.
     detection_time: Option<Duration>,
+    /// The time within which the member notices its removal. `None` if it does not answer, or if the remaining members
+    /// cannot commit the removal.
+    leave_time: Option<Duration>,
 }
 
 /// Runs the command. Returns the result for JSON output.
@@ -42,7 +52,7 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
     // Another member may have failed a moment ago. That only matters if the one to remove is part of the quorum.
     let doubts = found.iter().filter_map(|removal| removal.detection_time);
     if let Some(time) = doubts.max() {
-        tokio::time::sleep(time).await;
+        sleep(time).await;
         found = plan(local, flags).await?;
     }
     if found.is_empty() {
@@ -60,9 +70,9 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
         .map(|removal| removal.database.database())
         .collect();
     let removed: Vec<String> = found.iter().map(|it| client_host(&it.address)).collect();
-    for removal in found {
+    for removal in &found {
         let name = removal.database.database();
-        remove_and_revoke(local, &removal, host)
+        remove_and_revoke(local, removal, host)
             .await
             .context(name)?;
         print_step(
@@ -78,14 +88,52 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
     );
     let event = format!("removed member {host}");
     let host = canonical(host);
-    local
-        .announce(&event, |view| {
-            view.members
-                .iter()
-                .all(|member| !removed.contains(&member.host))
-        })
-        .await;
+    let announce = local.announce(&event, |view| {
+        view.members
+            .iter()
+            .all(|member| !removed.contains(&member.host))
+    });
+    tokio::join!(announce, wait_until_left(local, flags, &found));
     Ok(json!({"removed": host, "databases": names}))
+}
+
+/// Waits until a running member has left. It trusts the notice of its removal only when the heartbeats have stopped for
+/// an election timer, and until then says that the quorum needs it. If it cannot be asked, the whole time passes.
+async fn wait_until_left(local: &LocalMembers, flags: &RemoveMemberFlags, removals: &[Removal]) {
+    let Some(limit) = removals.iter().filter_map(|it| it.leave_time).max() else {
+        return;
+    };
+    let wait = async {
+        let seconds = limit.as_millis().div_ceil(1000);
+        let mut notice = Some(format!(
+            "Waiting up to {seconds} s until {} has noticed its removal.\n",
+            flags.host
+        ));
+        for removal in removals.iter().filter(|it| it.leave_time.is_some()) {
+            while !has_left(local, removal).await {
+                if let Some(notice) = notice.take() {
+                    print_step(&flags.local, &notice);
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    };
+    // The member is removed in any case.
+    let _ = timeout(limit, wait).await;
+}
+
+/// Returns whether a removed member says that it has left.
+async fn has_left(local: &LocalMembers, removal: &Removal) -> bool {
+    let statuses = if removal.is_local {
+        Vec::from_iter(local.status(removal.database).await)
+    } else {
+        local.others(removal.database).await
+    };
+    // A node that was restarted meanwhile has a new ID.
+    statuses.iter().any(|it| {
+        it.address == removal.address
+            && (it.state == MemberState::Left || it.server_id != removal.id)
+    })
 }
 
 /// Returns a warning about the zones that are not known to reach another member, or `None` if there are none.
@@ -179,17 +227,23 @@ async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result
         };
         check_is_only_match(&status, &flags.host, &member.address)?;
         check(&status).context(database.database())?;
+        let remaining = quorum::check_without(&status, &reports, member.id);
+        let is_answering = quorum::is_answering(&status, &reports, member);
+        let leave_time = (is_answering && remaining.is_ok())
+            .then(|| Duration::from_millis(status.election_timer) + LEAVE_MARGIN);
         if !flags.force {
-            quorum::check_without(&status, &reports, member.id).with_context(|| {
+            remaining.with_context(|| {
                 format!("{}: {} was not removed", database.database(), flags.host)
             })?;
         }
-        let may_be_needed = !flags.force && quorum::is_answering(&status, &reports, member);
+        let may_be_needed = !flags.force && is_answering;
         found.push(Removal {
             database,
+            id: member.id,
             address: member.address.clone(),
             is_local: member.id == status.server_id,
             detection_time: may_be_needed.then(|| quorum::detection_time(&status)),
+            leave_time,
         });
     }
     Ok(found)
