@@ -1,37 +1,97 @@
-//! Selects the most complete and up-to-date view among the servers' replies.
+//! Selects the view to show among the servers' replies.
+//!
+//! A view speaks of its own server as "this node". On a node, another server's view is therefore only used if it has
+//! nothing of that kind to say, and knows at least as much about the local node as that node itself.
 
 use std::cmp::Reverse;
 
-use ic_view::view::View;
+use ic_view::view::{Finding, FindingKind, Subject, View, is_starting};
 
-/// Returns the best view with its server: of a member before a standalone server, of a server that has leaders before
-/// one that has none, then the one with the newest data. The first of equal ones wins.
+/// Returns the best view with its server: of a member before a standalone server, of a server that takes part in its
+/// cluster before one that does not, of a server that has leaders before one that has none, then the one with the newest
+/// data. The first of equal ones wins.
 pub fn best<S>(views: Vec<(S, View)>) -> Option<(S, View)> {
     let ranked = views.into_iter().rev();
     ranked.max_by_key(|(_, view)| rank(view))
 }
 
-/// Whether the server is clustered, the databases with a leader, the number of log entries that it lacks, and the number
-/// of its events: a server that has joined later lacks the earlier ones.
-fn rank(view: &View) -> (bool, usize, Reverse<u64>, usize) {
+/// Whether the server is clustered and takes part, the databases with a leader, the number of log entries that it lacks,
+/// and the number of its events: a server that has joined later lacks the earlier ones.
+fn rank(view: &View) -> (bool, bool, usize, Reverse<u64>, usize) {
     let served = view.databases.iter().filter(|database| database.served);
     let member = view
         .members
         .iter()
         .find(|member| member.host == view.server);
     let lag = member.and_then(|member| member.lag).unwrap_or(0);
-    let is_clustered = view.databases.iter().any(|database| database.clustered);
     (
-        is_clustered,
+        is_clustered(view),
+        !is_outside(view),
         served.count(),
         Reverse(lag),
         view.events.len(),
     )
 }
 
+/// Returns whether the view of another node may be shown on the node whose own view is `local`.
+pub fn can_replace(other: &View, local: &View) -> bool {
+    let is_settled_outside = local.is_removed()
+        || about(local, &local.server).any(|it| it.kind == FindingKind::DecisionNeeded);
+    let is_behind = about(other, &other.server).any(|it| it.kind == FindingKind::MemberBehind);
+    if is_settled_outside || !other.is_served() || is_outside(other) || is_behind {
+        return false;
+    }
+    // A standalone server calls itself by its host name, which the members do not know.
+    let knows_node = !is_clustered(local)
+        || other.members.iter().any(|it| it.host == local.server)
+        || about(other, &local.server).next().is_some();
+    let mut faults = local
+        .findings
+        .iter()
+        .filter(|it| is_about(it, &local.server));
+    knows_node && faults.all(|own| about(other, &local.server).any(|it| it.kind == own.kind))
+}
+
+/// Returns what must be said of the local node before another node's view, or `None` if it serves as a member.
+pub fn local_state(local: &View) -> Option<String> {
+    let unserved = local.databases.iter().find(|it| !it.served);
+    Some(if is_starting(&local.databases) {
+        "This node's server is starting.".to_owned()
+    } else if !is_clustered(local) {
+        "This node runs a standalone server.".to_owned()
+    } else if is_outside(local) {
+        local.verdict.text.to_string()
+    } else {
+        format!("This node reaches no leader of {}.", unserved?.name)
+    })
+}
+
+fn is_clustered(view: &View) -> bool {
+    view.databases.iter().any(|database| database.clustered)
+}
+
+/// Returns whether a view's server was removed, or waits to join or for a decision.
+fn is_outside(view: &View) -> bool {
+    let kinds = [FindingKind::MemberJoining, FindingKind::DecisionNeeded];
+    view.is_removed() || about(view, &view.server).any(|it| kinds.contains(&it.kind))
+}
+
+/// Returns the findings about a node, including pending and accepted ones.
+fn about<'a>(view: &'a View, host: &'a str) -> impl Iterator<Item = &'a Finding> {
+    let all = view.findings.iter().chain(&view.pending);
+    let all = all.chain(view.accepted_findings());
+    all.filter(move |it| is_about(it, host))
+}
+
+fn is_about(finding: &Finding, host: &str) -> bool {
+    let mut subjects = finding.subjects.iter();
+    subjects.any(|it| matches!(it, Subject::Member(member) if member == host))
+}
+
 #[cfg(test)]
 mod tests {
-    use ic_view::view::{Database, Member};
+    use ic_view::text::Text;
+    use ic_view::view::{Database, Member, Severity};
 
     use super::*;
 
@@ -69,5 +129,57 @@ mod tests {
             Some(1)
         );
         assert_eq!(best(&[(lost, None), (led, None), (led, Some(0))]), Some(1));
+    }
+
+    /// Returns the view of a member of a cluster whose only listed member is `a`. `own` is a finding about its server.
+    fn member(server: &str, served: bool, own: Option<FindingKind>) -> View {
+        let mut view = view([served; 2], None);
+        view.server = server.to_owned();
+        for database in &mut view.databases {
+            database.clustered = true;
+        }
+        view.findings.extend(own.map(|kind| Finding {
+            key: String::new(),
+            number: 1,
+            kind,
+            severity: Severity::Critical,
+            since: 0,
+            what: Text::new(),
+            remedy: Text::new(),
+            effect: Text::new(),
+            evidence: Text::new(),
+            commands: Vec::new(),
+            subjects: vec![Subject::Member(server.to_owned())],
+            fingerprint: Vec::new(),
+        }));
+        view
+    }
+
+    #[test]
+    fn view_of_another_node_must_not_misrepresent_the_local_one() {
+        use FindingKind::{DecisionNeeded, DiskFull, MemberJoining};
+        let healthy = member("b", true, None);
+        let cut_off = member("a", false, None);
+        assert!(can_replace(&healthy, &cut_off));
+        assert!(local_state(&cut_off).is_some_and(|it| it.contains("no leader")));
+        assert_eq!(local_state(&healthy), None);
+        for other in [
+            member("b", false, None),
+            member("b", false, Some(MemberJoining)),
+            member("b", true, Some(DecisionNeeded)),
+        ] {
+            assert!(!can_replace(&other, &cut_off), "{other:?}");
+        }
+        for local in [
+            member("c", false, None),
+            member("a", false, Some(MemberJoining)),
+            member("a", true, Some(DecisionNeeded)),
+            member("a", true, Some(DiskFull)),
+        ] {
+            assert!(!can_replace(&healthy, &local), "{local:?}");
+        }
+        let waiting = member("b", false, Some(MemberJoining));
+        let chosen = best(vec![("waiting", waiting), ("survivor", cut_off)]);
+        assert_eq!(chosen.map(|(name, _)| name), Some("survivor"));
     }
 }

@@ -23,6 +23,17 @@ pub struct ServerFailure {
     pub why: String,
 }
 
+impl ServerFailure {
+    /// Returns the sentence about this machine's server, which has not replied.
+    pub(super) fn as_local_state(&self) -> String {
+        if is_stopped_here(self) {
+            return "No server runs on this node.".to_owned();
+        }
+        let why = uncapitalized(&self.why);
+        format!("This node's server does not answer ({why}).")
+    }
+}
+
 /// Why there is no view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoReply {

@@ -14,7 +14,7 @@ use futures_util::stream::FuturesUnordered;
 use ic_protocol::methods::{INTERCONNECTION, MAX_TEXT, RECORD, STOPPED};
 use ic_schemas::IcDatabase;
 use ic_settings::Environment;
-use ic_view::view::{FindingKind, View, is_starting};
+use ic_view::view::{View, is_starting};
 use ovsdb_daemon::program;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client};
@@ -31,7 +31,8 @@ pub use failure::NoReply;
 /// Time to wait until a server has added an event. Servers without a reply are ignored, as the change is already made.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum time to wait for further views after the first one. A node that is down does not delay the others.
+/// Maximum time to wait for further views after the first one, once this machine's server has replied. A node that is
+/// down does not delay the others.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum time to wait until the view contains a change. A server makes a new view about once a second.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -56,6 +57,18 @@ pub struct ViewReply {
     pub view: View,
     /// The address of the server's southbound database. `None` for a view that was made from rows.
     pub server: Option<Address>,
+    /// The state of this machine's node, if it does not serve and the view is that of another node.
+    pub local_state: Option<String>,
+}
+
+impl ViewReply {
+    /// Returns the lines that `status` and `doctor` show before the view. They are empty if there is nothing to add.
+    pub fn preface(&self) -> String {
+        self.local_state.as_ref().map_or_else(String::new, |state| {
+            let text = format!("{state} The following is the view of {}.", self.view.server);
+            ic_terminal::paragraph(&ovsdb_util::text::line(&text))
+        })
+    }
 }
 
 /// What a server has replied.
@@ -101,7 +114,11 @@ impl ViewQuery {
         }
         let view = rows::read_view(&self.servers, zone, self.limit).await;
         let view = view.map_err(NoReply::Rows)?;
-        Ok(ViewReply { view, server: None })
+        Ok(ViewReply {
+            view,
+            server: None,
+            local_state: None,
+        })
     }
 
     /// Returns the best view that one of `servers` has made itself. `None` if only servers without a view reply.
@@ -180,40 +197,49 @@ impl ViewQuery {
         let mut replies: FuturesUnordered<_> = calls
             .map(|(position, (server, call))| async move { (position, server, read(call).await) })
             .collect();
+        let local = servers.iter().position(|it| matches!(it, Address::Unix(_)));
+        let (mut awaits_local, mut has_local_failed) = (local.is_some(), false);
         // Each call has its own timeout.
         let mut end = Instant::now() + self.limit + OTHERS_TIMEOUT;
         while let Ok(Some((position, server, reply))) = timeout_at(end, replies.next()).await {
+            let is_local = local == Some(position);
             match reply {
-                ServerReply::View(view) => {
-                    views.push((position, server, *view));
-                    end = end.min(Instant::now() + OTHERS_TIMEOUT);
-                }
+                ServerReply::View(view) => views.push((position, server, *view)),
                 ServerReply::Unsupported => has_other_servers = true,
-                ServerReply::Failure(why) => failures[position].why = why,
+                ServerReply::Failure(why) => {
+                    failures[position].why = why;
+                    has_local_failed |= is_local;
+                }
+            }
+            awaits_local &= !is_local;
+            if !awaits_local && !views.is_empty() {
+                end = end.min(Instant::now() + OTHERS_TIMEOUT);
             }
         }
         // Of equal views, the one of the first server counts.
         views.sort_by_key(|(position, ..)| *position);
-        // The good view of the others must not hide from an operator that this machine's server was removed, or
-        // cannot join.
-        let is_outside_here = |(_, server, view): &(usize, Address, View)| {
-            let waits = view
-                .findings
-                .iter()
-                .any(|it| it.kind == FindingKind::MemberJoining);
-            matches!(server, Address::Unix(_)) && (view.is_removed() || waits)
+        let own = views.iter().find(|(position, ..)| local == Some(*position));
+        let local_state = match own {
+            Some((_, _, own)) => choice::local_state(own),
+            None => local
+                .filter(|_| has_local_failed)
+                .map(|it| failures[it].as_local_state()),
         };
-        if views.iter().any(is_outside_here) {
-            views.retain(is_outside_here);
-        }
+        let is_eligible = |(position, _, view): &(usize, Address, View)| {
+            local == Some(*position) || own.is_none_or(|(_, _, own)| choice::can_replace(view, own))
+        };
+        let eligible: Vec<bool> = views.iter().map(is_eligible).collect();
         let views = views
             .into_iter()
-            .map(|(_, server, view)| (server, view))
-            .collect();
-        if let Some((server, view)) = choice::best(views) {
-            let view = self.with_whole_zone(&server, view, zone).await;
-            let server = Some(server);
-            return Ok(Some(ViewReply { view, server }));
+            .zip(eligible)
+            .filter(|(_, is_eligible)| *is_eligible);
+        let views = views.map(|((_, server, view), _)| (server, view));
+        if let Some((server, view)) = choice::best(views.collect()) {
+            return Ok(Some(ViewReply {
+                view: self.with_whole_zone(&server, view, zone).await,
+                local_state: local_state.filter(|_| !matches!(server, Address::Unix(_))),
+                server: Some(server),
+            }));
         }
         if has_other_servers {
             return Ok(None);

@@ -22,7 +22,7 @@ use crate::screen_output::{print_json, print_screen};
 /// Accepts a finding. Returns the exit status.
 pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
-    let (view, ..) = zones::view(&query, &flags.zones)?;
+    let view = zones::view(&query, &flags.zones)?.0.view;
     let finding = find_finding(&view, &flags.key).map_err(exit::failure)?;
     let key = finding.key.as_str();
     let former = view.accepted.iter().find(|it| it.key == key);

@@ -34,7 +34,8 @@ pub fn main(flags: &DoctorFlags) -> Result<ExitCode, ExitCode> {
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
 fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(&flags.query)?;
-    let (view, is_complete, mut further) = zones::view(&query, &flags.zones)?;
+    let (reply, is_complete, mut further) = zones::view(&query, &flags.zones)?;
+    let (preface, view) = (reply.preface(), reply.view);
     match flags.query.format {
         OutputFormat::Text => {
             let answers = roll_call.map(RollCall::text).unwrap_or_default();
@@ -42,7 +43,7 @@ fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> Result<ExitCode, E
             let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
             further.retain(|it| !(has_zones && it.is_about_zones()));
             flags.query.servers.fill_in(&mut further, &view.members);
-            print_screen(&(answers + &ic_terminal::doctor(&view, &further, is_complete)))
+            print_screen(&(preface + &answers + &ic_terminal::doctor(&view, &further, is_complete)))
         }
         OutputFormat::Json => print_json(&json!({
             "findings": view.findings, "pending": view.pending, "accepted": view.accepted,

@@ -28,9 +28,9 @@ pub fn main(flags: &StatusFlags) -> Result<ExitCode, ExitCode> {
 
 fn show_view(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(flags)?;
-    let view = query.run(None)?.view;
-    print_screen(&ic_terminal::status(&view));
-    if !view.is_served() {
+    let reply = query.run(None)?;
+    print_screen(&(reply.preface() + &ic_terminal::status(&reply.view)));
+    if !reply.view.is_served() {
         return Ok(ExitCode::FAILURE);
     }
     program::block_on(query.check_northbound())

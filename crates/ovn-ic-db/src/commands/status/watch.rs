@@ -113,7 +113,7 @@ async fn watch(query: &ViewQuery) -> io::Result<String> {
         }
         fit_screens();
         status = match &reply {
-            Some(Ok(reply)) => ic_terminal::status(&reply.view),
+            Some(Ok(reply)) => reply.preface() + &ic_terminal::status(&reply.view),
             Some(Err(failure)) => failure.screen(),
             None => String::new(),
         };
