@@ -124,11 +124,11 @@ pub fn run(
     outcome
 }
 
-/// Logs the reason for the program's failure. Prints it to standard error as well if the console's log level hides it.
+/// Logs the reason for the program's failure. Prints it to standard error as well if the console's log lacks it.
 pub fn fail_logged(logging: &Logging, error: &anyhow::Error) -> ExitCode {
     tracing::error!("{error:#}");
     crate::logging::flush();
-    if !logging.console_shows_errors() {
+    if !logging.console_shows_errors() || !logging.has_console_thread() {
         return fail(&format!("{error:#}"), ExitCode::FAILURE);
     }
     ExitCode::FAILURE

@@ -1,5 +1,6 @@
 //! The tokio runtimes of a server.
 
+use std::fmt::Display;
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -13,6 +14,9 @@ use crate::settings::{SettingError, Sources};
 const KEEP_ALIVE: Duration = Duration::from_secs(12);
 /// Time between the empty jobs that keep a blocking thread from ending. The thread thus outlasts a stall of 10 s.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// Maximum number of workers of a runtime, unless `TOKIO_WORKER_THREADS` is set. Each thread takes memory and a process
+/// ID, and a database executes its writes one at a time anyway.
+const MAX_DEFAULT_WORKERS: usize = 4;
 /// Maximum of `TOKIO_WORKER_THREADS`. tokio allocates the queues of all threads before it starts the first one.
 const MAX_WORKER_THREADS: usize = 4096;
 
@@ -35,6 +39,25 @@ fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
+/// Returns the default number of workers for so many processors.
+fn default_workers(processors: usize) -> usize {
+    processors.clamp(1, MAX_DEFAULT_WORKERS)
+}
+
+fn lack_of_threads(cause: impl Display) -> io::Error {
+    io::Error::other(format!(
+        "cannot start the server's threads: {cause}; raise the limit of processes (ulimit -u, TasksMax or \
+         --pids-limit), or lower TOKIO_WORKER_THREADS"
+    ))
+}
+
+/// Checks that the system can start another thread.
+fn check_free_thread() -> io::Result<()> {
+    let thread = std::thread::Builder::new().spawn(|| ());
+    drop(thread.map_err(lack_of_threads)?.join());
+    Ok(())
+}
+
 /// A runtime that keeps working while the host or the container has no free process ID.
 ///
 /// If tokio cannot start a thread for a blocking job, it queues the job for the runtime's other blocking threads, and
@@ -50,7 +73,11 @@ struct ServerRuntime {
 
 impl ServerRuntime {
     fn start(builder: &mut Builder) -> io::Result<ServerRuntime> {
-        let runtime = builder.enable_all().thread_keep_alive(KEEP_ALIVE).build()?;
+        let built = builder.enable_all().thread_keep_alive(KEEP_ALIVE).build();
+        let runtime = built.map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => lack_of_threads(error),
+            _ => error,
+        })?;
         let (stop, stopped) = mpsc::channel();
         let keeper = move || {
             loop {
@@ -60,8 +87,12 @@ impl ServerRuntime {
                 }
             }
         };
+        // tokio would panic if the keeper got no thread.
+        check_free_thread()?;
         panics::catch(|| drop(runtime.spawn_blocking(keeper)))
-            .ok_or_else(|| io::Error::other("cannot start a thread"))?;
+            .ok_or_else(|| lack_of_threads("the system has refused one"))?;
+        // Without a second one, the files would wait to be loaded, and nothing would say why.
+        check_free_thread()?;
         Ok(ServerRuntime {
             _stop_keeper: stop,
             runtime,
@@ -80,12 +111,12 @@ pub struct Threads {
 impl Threads {
     /// Creates one runtime with a thread for each processor but one, which is left to the threads that write files.
     /// Otherwise these would interrupt a thread while other sessions wait for it, which more than doubles the longest
-    /// wait on two CPUs. `workers` sets another number.
+    /// wait on two CPUs. There are at most `MAX_DEFAULT_WORKERS`, unless `workers` sets another number.
     ///
     /// # Errors
     /// If the system cannot create the threads.
     pub fn of_server(workers: Option<usize>) -> io::Result<Threads> {
-        let workers = workers.unwrap_or_else(|| 1.max(processors() - 1));
+        let workers = workers.unwrap_or_else(|| default_workers(processors() - 1));
         Ok(Threads {
             main: ServerRuntime::start(Builder::new_multi_thread().worker_threads(workers))?,
             overflow: None,
@@ -93,7 +124,7 @@ impl Threads {
     }
 
     /// Creates the runtimes of a cluster member: a main one with a single thread, and one for the sessions of many
-    /// clients with `workers` threads, or else one for each processor.
+    /// clients with `workers` threads, or else one for each processor, up to `MAX_DEFAULT_WORKERS`.
     ///
     /// A clustered transaction passes through many short tasks, one after the other. To wake another thread for the
     /// next task costs more than most of these tasks. With one runtime for all, a lone client of a cluster is a few
@@ -104,7 +135,7 @@ impl Threads {
     /// If the system cannot create the threads.
     pub fn of_member(workers: Option<usize>) -> io::Result<Threads> {
         let mut overflow = Builder::new_multi_thread();
-        overflow.worker_threads(workers.unwrap_or_else(processors));
+        overflow.worker_threads(workers.unwrap_or_else(|| default_workers(processors())));
         Ok(Threads {
             main: ServerRuntime::start(Builder::new_multi_thread().worker_threads(1))?,
             overflow: Some(ServerRuntime::start(overflow.thread_name("overflow"))?),
@@ -145,7 +176,15 @@ mod tests {
         let server = Threads::of_server(None).expect("runtime");
         assert!(server.overflow_runtime().is_none());
         let all = server.run(async { workers(&Handle::current()) });
-        assert_eq!(1.max(workers(&overflow) - 1), all);
+        assert_eq!(all, default_workers(processors() - 1));
+        assert_eq!(workers(&overflow), default_workers(processors()));
+    }
+
+    #[test]
+    fn only_the_default_number_of_workers_is_capped() {
+        assert_eq!([0, 1, 2, 4, 128].map(default_workers), [1, 1, 2, 4, 4]);
+        let server = Threads::of_server(Some(6)).expect("runtime");
+        assert_eq!(server.main.runtime.metrics().num_workers(), 6);
     }
 
     #[test]

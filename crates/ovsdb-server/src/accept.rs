@@ -113,6 +113,8 @@ impl Service {
                 }
             }
         };
-        (id, tokio::spawn(panics::contain(session)))
+        let (service, session) = (self.clone(), panics::contain(session));
+        let task = async move { service.session_threads.apply(session).await };
+        (id, tokio::spawn(task))
     }
 }

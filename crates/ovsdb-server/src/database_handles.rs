@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ovsdb::Error;
+use ovsdb_util::blocking::run_blocking;
 use ovsdb_util::ticks;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -56,14 +57,12 @@ impl DatabaseHandle {
             },
             DatabaseHandle::Standalone(database) => {
                 let (sender, receiver) = oneshot::channel();
-                let database = database.clone();
-                let started = tokio::task::spawn_blocking(move || {
+                run_blocking(|| {
                     database.compact(move |result| {
                         // The caller may have been cancelled.
                         let _ = sender.send(result);
                     });
                 });
-                started.await.map_err(|error| error.to_string())?;
                 match receiver.await {
                     Ok(result) => result.map_err(|error| error.to_string()),
                     Err(_) => Err("the compaction was given up".to_owned()),

@@ -11,11 +11,11 @@ use std::sync::{Arc, OnceLock};
 
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::Version;
-use ovsdb_util::LogRateLimiter;
+use ovsdb_util::{LogRateLimiter, ThreadLimit};
 use parking_lot::{Mutex, RwLock};
 use rustc_hash::FxHashMap;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tracing::Span;
 
 use crate::abandonment::AbandonmentCheck;
@@ -33,7 +33,7 @@ use crate::program_methods::{MethodHandler, ProgramMethods};
 use crate::report::{ContextProvider, Rate, SessionRegistry};
 use crate::resume_check::ResumeCheck;
 use crate::server_database::{self, Model, Rows, Status};
-use sessions::SessionHandle;
+use sessions::{MAX_LONG_READS, SessionHandle};
 
 pub use clients::ClientSession;
 pub(crate) use first_reply::LEADER_TIMEOUT;
@@ -111,6 +111,9 @@ pub struct Service {
     conditional_monitoring: AtomicBool,
     /// Runtime for the sessions above [`MAX_LOCAL_SESSIONS`](sessions::MAX_LOCAL_SESSIONS), if set.
     overflow_runtime: OnceLock<Handle>,
+    pub(crate) session_threads: ThreadLimit,
+    /// Turns for read-only transactions that scan many rows.
+    pub(crate) long_reads: Arc<Semaphore>,
     /// Notified when a database is added, removed or changed.
     database_changes: Arc<Notify>,
 }
@@ -161,6 +164,8 @@ impl Service {
             move_check: OnceLock::new(),
             conditional_monitoring: AtomicBool::new(true),
             overflow_runtime: OnceLock::new(),
+            session_threads: sessions::thread_limit(),
+            long_reads: Arc::new(Semaphore::new(MAX_LONG_READS)),
             database_changes,
         };
         let name = server_database::NAME;

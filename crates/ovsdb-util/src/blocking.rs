@@ -1,7 +1,8 @@
 //! Support for work that is too long for an async task.
 //!
 //! Tasks share threads, and all tasks of a member run on the same one. While one of them is busy, the member sends no
-//! heartbeats.
+//! heartbeats. Long work takes a thread of its own, so tasks whose number depends on the clients need a
+//! [`ThreadLimit`](crate::ThreadLimit).
 
 use std::time::{Duration, Instant};
 
@@ -38,15 +39,34 @@ impl TimeSlice {
 /// Does work on `bytes` bytes. If that is long, other tasks continue meanwhile.
 pub fn block_if_large<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes >= MIN_BLOCKING_BYTES {
-        run_blocking(work)
+        compute(work)
     } else {
         work()
     }
 }
 
+/// Returns whether work on `rows` rows is long.
+pub fn are_many_rows(rows: usize) -> bool {
+    rows >= MIN_BLOCKING_BYTES / BYTES_PER_ROW
+}
+
 /// Does work on `rows` rows. If that is long, other tasks continue meanwhile.
 pub fn block_if_many_rows<T>(rows: usize, work: impl FnOnce() -> T) -> T {
-    block_if_large(rows.saturating_mul(BYTES_PER_ROW), work)
+    if are_many_rows(rows) {
+        compute(work)
+    } else {
+        work()
+    }
+}
+
+/// Does work that keeps a CPU busy, while other tasks continue.
+fn compute<T>(work: impl FnOnce() -> T) -> T {
+    run_blocking(|| {
+        // tokio has just woken a thread to replace this one. If all CPUs are busy, the work may end before that thread
+        // runs. The next work would then find no idle thread and start another one, dozens of times in a time slice.
+        std::thread::yield_now();
+        work()
+    })
 }
 
 /// Locks a mutex that other threads may hold during long work.

@@ -1,5 +1,5 @@
 //! Shared utilities: counters, escaping of untrusted text, long-running work that must not delay other tasks,
-//! periodic timers, the effect of panics, and limits on the file descriptors and log lines that a peer can consume.
+//! periodic timers, the effect of panics, and limits on the threads, file descriptors and log lines that a peer can consume.
 
 pub mod blocking;
 pub mod counters;
@@ -7,8 +7,10 @@ pub mod descriptors;
 mod log_rate_limiter;
 pub mod panics;
 pub mod text;
+mod thread_limit;
 pub mod ticks;
 mod token_bucket;
 
 pub use log_rate_limiter::LogRateLimiter;
+pub use thread_limit::ThreadLimit;
 pub use token_bucket::TokenBucket;

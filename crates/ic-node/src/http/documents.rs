@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use ovsdb_util::ThreadLimit;
 use ovsdb_util::panics::catch_blocking;
 use tokio::sync::Mutex;
 
@@ -11,6 +12,9 @@ use crate::view::{InterconnectionHandle, json};
 
 /// Maximum age of the cached page. Ages and measurements on the page change even without an update.
 const MAX_PAGE_AGE: Duration = Duration::from_secs(1);
+
+/// The threads for traces and API requests. Most of these lock the observer, so further threads would only wait.
+static THREADS: ThreadLimit = ThreadLimit::new(2);
 
 /// The last rendered page, with its update number and time. The first reader renders it, and the others get the same
 /// bytes.
@@ -68,7 +72,7 @@ impl TraceRequest {
         handle: &InterconnectionHandle,
     ) -> Result<Bytes, String> {
         let (TraceRequest { from, to }, handle) = (self, handle.clone());
-        let made = catch_blocking(move || {
+        let made = THREADS.catch_blocking(move || {
             let result = handle.trace(&from, &to);
             let query = ic_page::TraceQuery { from, to, result };
             ic_page::with_trace(&String::from_utf8_lossy(&html), &query).into()
@@ -134,7 +138,7 @@ impl ApiRequest {
     /// If it cannot be made.
     pub async fn answer(self, handle: &InterconnectionHandle) -> Result<ApiAnswer, String> {
         let handle = handle.clone();
-        let made = catch_blocking(move || match self {
+        let made = THREADS.catch_blocking(move || match self {
             ApiRequest::View => handle.json().map(ApiAnswer::Json),
             ApiRequest::Zone(name) => match handle.zone(&name) {
                 Some(view) => json(&view).map(ApiAnswer::Json),

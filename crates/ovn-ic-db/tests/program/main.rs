@@ -46,6 +46,7 @@ mod start_screen;
 mod status;
 mod switches;
 mod terminal;
+mod threads;
 mod tls;
 mod trace;
 mod two_zones;

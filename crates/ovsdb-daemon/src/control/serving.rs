@@ -11,7 +11,7 @@ use ovsdb::jsonrpc::limits::MAX_CONTROL_REQUEST;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::message_log;
-use ovsdb_util::panics;
+use ovsdb_util::{ThreadLimit, panics};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -22,6 +22,8 @@ use crate::control::format::ReplyFormat;
 
 /// Maximum time to finish commands and replies when the server stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum number of threads that the clients of one socket occupy. Further commands wait.
+const MAX_THREADS: usize = 4;
 
 /// Serves a control socket until `shutdown` is done. Then it waits for replies in progress, such as the one to
 /// `exit`.
@@ -32,6 +34,7 @@ pub async fn serve(
 ) -> io::Result<()> {
     let (stop, stopped) = watch::channel(false);
     let mut clients = JoinSet::new();
+    let threads = Arc::new(ThreadLimit::new(MAX_THREADS));
     // Further connections are closed at once.
     let max_clients = ovsdb_util::descriptors::shares().control;
     tokio::pin!(shutdown);
@@ -45,7 +48,8 @@ pub async fn serve(
                 }
                 Ok(connection) => {
                     let client = serve_client(connection, commands.clone(), stopped.clone());
-                    clients.spawn(panics::contain(client.in_current_span()));
+                    let (threads, client) = (threads.clone(), panics::contain(client.in_current_span()));
+                    clients.spawn(async move { threads.apply(client).await });
                 }
                 Err(error) => break Err(error),
             },

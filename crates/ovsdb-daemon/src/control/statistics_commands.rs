@@ -7,8 +7,8 @@ use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::memory_stats::{self, MemoryStats};
 use ovsdb_server::service::Service;
+use ovsdb_util::ThreadLimit;
 use ovsdb_util::counters::{Counter, CounterLabel, Histogram, LabeledCounters};
-use ovsdb_util::panics;
 
 use crate::control::coverage;
 use crate::control::coverage::Totals;
@@ -63,7 +63,10 @@ pub fn register(
 
 async fn memory(sources: StatisticsSources) -> CommandOutput {
     // It reads every row, which takes long for a large database.
-    let stats = panics::catch_blocking(move || sources.memory_stats()).await?;
+    static THREADS: ThreadLimit = ThreadLimit::new(1);
+    let stats = THREADS
+        .catch_blocking(move || sources.memory_stats())
+        .await?;
     Ok(memory_stats::line(&stats))
 }
 

@@ -147,6 +147,11 @@ impl Logging {
         (Logging { sinks, openers }, subscriber)
     }
 
+    /// Returns whether lines can reach the console, which takes a thread.
+    pub(crate) fn has_console_thread(&self) -> bool {
+        self.sinks.console.queue.has_thread()
+    }
+
     /// See [`flush`].
     fn flush(&self) -> bool {
         let wait = || self.sinks.wait(FLUSH_TIMEOUT, LINE_TIMEOUT);

@@ -123,6 +123,11 @@ impl LineQueue {
         self.start_thread(&mut self.queue.state.lock());
     }
 
+    /// Returns whether the writing thread has started. Lines are dropped until then.
+    pub(crate) fn has_thread(&self) -> bool {
+        self.queue.state.lock().has_thread
+    }
+
     /// Starts the writing thread if there is none. Returns whether there is one.
     fn start_thread(&self, state: &mut State) -> bool {
         if !state.has_thread {

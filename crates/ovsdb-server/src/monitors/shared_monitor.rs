@@ -8,6 +8,7 @@ use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::{Changes, Monitor, PastCommit, Version};
 use ovsdb_util::blocking::{self, block_if_many_rows};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::update_cache::{Update, UpdateCache};
 use super::{Sight, Viewer};
@@ -42,9 +43,29 @@ pub(crate) struct SharedMonitor {
     /// Account for the updates and the initial data.
     account: Arc<Account>,
     state: Mutex<State>,
+    /// Whether the holder of `state` is encoding updates, which can take long.
+    is_encoding: AtomicBool,
+    encoded: Notify,
     has_many_subscribers: AtomicBool,
     /// Cached initial data, which sessions that subscribe at the same time share.
     initial: tokio::sync::Mutex<Initial>,
+}
+
+/// Marks a monitor as encoding updates until it is dropped.
+struct Encoding<'a>(&'a SharedMonitor);
+
+impl Encoding<'_> {
+    fn begin(shared: &SharedMonitor) -> Encoding<'_> {
+        shared.is_encoding.store(true, Ordering::SeqCst);
+        Encoding(shared)
+    }
+}
+
+impl Drop for Encoding<'_> {
+    fn drop(&mut self) {
+        self.0.is_encoding.store(false, Ordering::SeqCst);
+        self.0.encoded.notify_waiters();
+    }
 }
 
 impl SharedMonitor {
@@ -64,6 +85,8 @@ impl SharedMonitor {
                 recent: UpdateCache::after(sequence),
                 has_new_updates: false,
             }),
+            is_encoding: AtomicBool::new(false),
+            encoded: Notify::new(),
             has_many_subscribers: AtomicBool::new(false),
             initial: tokio::sync::Mutex::default(),
         }
@@ -81,6 +104,20 @@ impl SharedMonitor {
     /// Returns whether the monitor was parsed with this schema.
     pub(crate) fn fits(&self, schema: &Arc<Schema>) -> bool {
         Arc::ptr_eq(&self.schema, schema)
+    }
+
+    /// Returns whether [`catch_up`](Self::catch_up) would now have to wait while another task encodes updates.
+    pub(crate) fn is_encoding(&self) -> bool {
+        self.is_encoding.load(Ordering::SeqCst)
+    }
+
+    /// Waits without a thread until the updates that are being encoded are done. It does not wait for later ones, which
+    /// may follow without a pause.
+    pub(crate) async fn wait_for_encoding(&self) {
+        let encoded = self.encoded.notified();
+        if self.is_encoding() {
+            encoded.await;
+        }
     }
 
     /// Encodes the updates up to `now`. Returns whether subscribers must be notified of any.
@@ -102,6 +139,7 @@ impl SharedMonitor {
             state.last = now.clone();
             return;
         }
+        let _encoding = Encoding::begin(self);
         let commits = database.with_history(|history| {
             let commits = history.after_sequence(old.sequence())?;
             Some(commits.cloned().collect::<Vec<_>>())

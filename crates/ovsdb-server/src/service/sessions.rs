@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ovsdb_util::ThreadLimit;
 use parking_lot::MutexGuard;
 use tokio::runtime::Handle;
 
@@ -18,6 +19,18 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum number of sessions on the service's own runtime. Further ones use the overflow runtime, if set.
 pub(super) const MAX_LOCAL_SESSIONS: usize = 8;
+
+/// Number of threads that sessions may occupy besides the workers, for long work and while they wait for a lock. When all
+/// are taken, the other sessions wait too, as they do behind any long request in `ovsdb-server`.
+const MAX_BLOCKING_SESSIONS: usize = 8;
+/// Maximum number of read-only transactions that scan many rows at the same time. Further ones wait, and so leave
+/// threads for short requests.
+pub(super) const MAX_LONG_READS: usize = MAX_BLOCKING_SESSIONS / 2;
+
+/// Returns the limit for the sessions of a service in the current runtime.
+pub(super) fn thread_limit() -> ThreadLimit {
+    ThreadLimit::new(Handle::current().metrics().num_workers() + MAX_BLOCKING_SESSIONS)
+}
 
 pub(super) struct SessionHandle {
     mailbox: Arc<Mailbox>,
@@ -68,7 +81,10 @@ impl Service {
     /// Sets the runtime for TLS handshakes and for sessions above `MAX_LOCAL_SESSIONS`. Only the first call
     /// has an effect.
     pub fn set_overflow_runtime(&self, runtime: Handle) {
-        let _ = self.overflow_runtime.set(runtime);
+        let workers = runtime.metrics().num_workers();
+        if self.overflow_runtime.set(runtime).is_ok() {
+            self.session_threads.raise_by(workers);
+        }
     }
 
     /// Removes a session that has ended, and passes its locks on to the next owners.

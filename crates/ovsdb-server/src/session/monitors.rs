@@ -16,7 +16,7 @@ use super::{Request, Session};
 use crate::database::Committed;
 use crate::job::JobKey;
 use crate::memory::{Account, Reservation, Share, SharedBuffer, metered};
-use crate::monitors::{Sight, Subscription, Viewer};
+use crate::monitors::{SharedMonitor, Sight, Subscription, Viewer};
 use crate::outbox::Outbox;
 use crate::service::ServedDatabase;
 
@@ -71,6 +71,12 @@ impl Monitors {
             }
         }
         has_index
+    }
+
+    /// Returns a shared monitor whose updates another task is encoding.
+    pub(super) fn being_encoded(&self) -> Option<&Arc<SharedMonitor>> {
+        let mut shared = self.all.iter().map(|it| it.subscription.shared());
+        shared.find(|shared| shared.is_encoding())
     }
 
     fn take_number(&mut self) -> u64 {

@@ -19,6 +19,11 @@ pub(super) async fn serve(session: &mut Session) -> Result<Infallible, SessionEx
     let mut events = Vec::new();
     let mut time_slice = TimeSlice::begin();
     loop {
+        // A step catches up with the monitors before each reply, and occupies a thread if it finds one locked. So the
+        // subscribers queue here, and leave the threads to the other sessions.
+        if let Some(shared) = session.monitors.being_encoded() {
+            shared.wait_for_encoding().await;
+        }
         let more = session.step(readable, &mut events).await?;
         // A client that constantly sends or reads would never let this task wait below. Sessions take turns after each
         // read: if each kept the thread for its whole time slice, the last of 16 busy clients would wait for 80 ms.

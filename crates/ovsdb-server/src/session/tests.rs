@@ -204,3 +204,26 @@ async fn only_change_aware_client_sees_other_databases_in_server() {
         assert_eq!(aware.exchange(&[]).await[0]["method"], "update");
     }
 }
+
+#[tokio::test]
+async fn long_read_waits_for_a_turn_while_short_ones_are_answered() {
+    let service = start(InMemoryLog);
+    let (scanner, other) = (Client::connect(&service), Client::connect(&service));
+    for n in 0..50 {
+        other.exchange(&[insert(n)]).await;
+    }
+    let select = |count| {
+        let select = json!({"op": "select", "table": "T", "where": [["n", "==", 50]]});
+        let params = [vec![json!("D")], vec![select; count]].concat();
+        request("select", "transact", params.into())
+    };
+    let turns = std::iter::from_fn(|| service.long_reads.try_acquire().ok());
+    let turns: Vec<_> = turns.collect();
+    let requests = [select(50), request("echo", "echo", json!([]))];
+    assert!(scanner.exchange(&requests).await.is_empty());
+    assert_eq!(other.exchange(&[insert(50), select(1)]).await.len(), 2);
+    drop(turns);
+    let replies = scanner.exchange(&[]).await;
+    assert_eq!(replies[0]["result"][49]["rows"][0]["n"], 50);
+    assert_eq!(replies[1]["id"], "echo");
+}

@@ -8,8 +8,9 @@ use ovsdb::json::Json;
 use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{ExecutionContext, Meter, Outcome, Supervision, Transaction, Version, convert};
-use ovsdb_util::blocking::{block_if_large, block_if_many_rows, run_blocking};
+use ovsdb_util::blocking::{are_many_rows, block_if_large, block_if_many_rows, run_blocking};
 use ovsdb_util::panics::PanicScope;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::memory::LARGE_MESSAGE;
 use super::pending::{Counted, MAX_BLOCKED, ReplyBody, count};
@@ -55,28 +56,57 @@ fn submit(served: &ServedDatabase, job: Job, commits_inline: bool) {
 }
 
 impl Session {
-    pub(super) fn transact(&mut self, request: Request<'_>) -> Handled {
-        let served = match self.find_database(&request) {
+    pub(super) async fn transact(&mut self, request: Request<'_>) -> Handled {
+        let arrived = Instant::now();
+        let mut turn = None;
+        loop {
+            if let Some(handled) = self.try_transact(&request, arrived, turn) {
+                return handled;
+            }
+            // The request is parsed again afterwards, so that a session that waits holds no version of the database.
+            turn = tokio::select! {
+                biased;
+                turn = self.service.long_reads.clone().acquire_owned() => turn.ok(),
+                () = self.mailbox.evicted() => return Handled::Yes,
+            };
+        }
+    }
+
+    /// Handles a transaction. Returns `None` if it is a long read that needs a `turn`, and none is free.
+    fn try_transact(
+        &mut self,
+        request: &Request<'_>,
+        arrived: Instant,
+        turn: Option<OwnedSemaphorePermit>,
+    ) -> Option<Handled> {
+        let served = match self.find_database(request) {
             Ok(_) if self.transactions.find_blocked(request.id).is_some() => {
-                Err(self.syntax_error_of(&request, "duplicate request ID"))
+                Err(self.syntax_error_of(request, "duplicate request ID"))
             }
             // If the earlier transaction blocks, the ID is a duplicate.
-            Ok(_) if self.transactions.is_pending(request.id) => return Handled::Later,
+            Ok(_) if self.transactions.is_pending(request.id) => return Some(Handled::Later),
             found => found,
         };
         let served = match served {
             Ok(served) => served,
-            Err(_) if self.transactions.is_blocking_requests() => return Handled::Later,
+            Err(_) if self.transactions.is_blocking_requests() => return Some(Handled::Later),
             Err(error) => {
                 self.error(request.id.source(), &error);
-                return Handled::Yes;
+                return Some(Handled::Yes);
             }
         };
-        block_if_large(request.length, || self.transact_in(&request, served))
+        block_if_large(request.length, || {
+            self.transact_in(request, served, arrived, turn)
+        })
     }
 
-    fn transact_in(&mut self, request: &Request<'_>, served: Arc<ServedDatabase>) -> Handled {
-        let arrived = Instant::now();
+    fn transact_in(
+        &mut self,
+        request: &Request<'_>,
+        served: Arc<ServedDatabase>,
+        arrived: Instant,
+        mut turn: Option<OwnedSemaphorePermit>,
+    ) -> Option<Handled> {
         let commit = served.database.committed();
         let schema = commit.version.schema();
         let site = if served.database.is_replicated() {
@@ -93,14 +123,18 @@ impl Session {
         };
         if !parsed.transaction.is_read_only() {
             self.submit_write(request, served, &commit.version, parsed);
-            return Handled::Yes;
+            return Some(Handled::Yes);
         }
         // A read must see the changes of earlier transactions.
         if self.transactions.is_blocking_reads_of(&served) {
-            return Handled::Later;
+            return Some(Handled::Later);
+        }
+        if turn.is_none() && are_many_rows(parsed.transaction.rows_scanned(&commit.version)) {
+            turn = Some(self.service.long_reads.clone().try_acquire_owned().ok()?);
         }
         self.answer_read(request, &served, &commit.version, parsed);
-        Handled::Yes
+        drop(turn);
+        Some(Handled::Yes)
     }
 
     /// Executes a read-only transaction on `version`, and replies.

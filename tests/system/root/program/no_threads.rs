@@ -1,4 +1,5 @@
 //! A running server survives a time in which it cannot start a thread, as when the host has no free process ID.
+//! A start that fails for that reason says so.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,6 +11,7 @@ use test_harness::cluster::large_rows::fill;
 use test_harness::cluster::{Cluster, Options, run};
 use test_harness::node::{Node, must_be_root};
 use test_harness::process::{command, output_of};
+use test_harness::programs::WORKER_THREADS;
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
@@ -98,4 +100,19 @@ fn joining_node_waits_for_a_thread() -> Result<()> {
         .wait_for_output("cannot start a thread")?;
     limit(cluster.node(1), "nproc", "1000")?;
     cluster.wait_for_members(&[0, 1])
+}
+
+#[test]
+fn start_without_enough_threads_names_them() -> Result<()> {
+    // The log takes the first threads, and the last limit leaves some for the workers.
+    for processes in [1, 3, 30] {
+        let limit = ["prlimit".into(), format!("--nproc={processes}").into()];
+        let node = Node::new()?.within(&[as_user()?, limit.into()].concat());
+        let (status, said) = node.set(WORKER_THREADS, "40").run_to_end()?;
+        ensure!(
+            status == 1 && said.contains("cannot start the server's threads"),
+            "{status}: {said}"
+        );
+    }
+    Ok(())
 }

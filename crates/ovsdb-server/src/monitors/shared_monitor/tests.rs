@@ -1,6 +1,8 @@
 //! Sessions catch up from the cached updates and blocks, from whichever commit they have seen last.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
+use std::task::{Context, Waker};
 
 use ovsdb::json::Document;
 use ovsdb_engine::Version;
@@ -197,4 +199,17 @@ proptest! {
             prop_assert!(rows == it.rows);
         }
     }
+}
+
+#[test]
+fn session_waits_only_for_the_encoding_in_progress() {
+    let shared = Fixture::new(1).shared;
+    let context = &mut Context::from_waker(Waker::noop());
+    assert!(pin!(shared.wait_for_encoding()).poll(context).is_ready());
+    let first = Encoding::begin(&shared);
+    let mut waiting = pin!(shared.wait_for_encoding());
+    assert!(waiting.as_mut().poll(context).is_pending());
+    drop(first);
+    let _second = Encoding::begin(&shared);
+    assert!(waiting.poll(context).is_ready());
 }

@@ -4,6 +4,7 @@ mod access;
 mod faults;
 mod files;
 mod kind;
+mod many_cpus;
 mod rows;
 mod setups;
 mod slow_disk;
@@ -22,7 +23,7 @@ use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::process::{self, Process};
-use crate::programs::{Program, executable, workers};
+use crate::programs::{Program, executable, require, workers};
 use crate::wait::wait_for;
 use crate::world::interconnect::Side;
 
@@ -39,6 +40,13 @@ impl AsRef<str> for Side {
             Side::Southbound => "sb",
         }
     }
+}
+
+/// Compiles a library for preloading. `source` is relative to the repository.
+fn compile_library(source: &str, library: &Path) -> Result<()> {
+    let mut compiler = Command::new(require("cc", "gcc")?);
+    compiler.args(["-shared", "-fPIC", "-o"]).arg(library);
+    process::output_of(compiler.arg(crate::repository().join(source))).map(drop)
 }
 
 /// The program with its arguments and environment, which may be running. Its files are kept across restarts.

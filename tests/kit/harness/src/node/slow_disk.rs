@@ -2,14 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
 use super::Node;
-use crate::process::output_of;
-use crate::programs::require;
 
 const SOURCE: &str = "tests/kit/harness/src/node/slow_disk.c";
 
@@ -25,10 +22,7 @@ impl Node {
     /// If the node runs, or the library cannot be compiled.
     pub fn intercept_syncs(&self) -> Result<()> {
         ensure!(!self.runs(), "node {} is running", self.number);
-        let mut compiler = Command::new(require("cc", "gcc")?);
-        compiler.args(["-shared", "-fPIC", "-o"]);
-        compiler.args([self.path(LIBRARY), crate::repository().join(SOURCE)]);
-        output_of(&mut compiler).map(drop)
+        super::compile_library(SOURCE, &self.path(LIBRARY))
     }
 
     /// Adds `delay` to each sync that begins from now on, also after a restart. Zero makes the disk fast again.
