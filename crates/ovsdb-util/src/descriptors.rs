@@ -40,7 +40,8 @@ pub struct DescriptorShares {
 }
 
 impl DescriptorShares {
-    fn of(limit: usize) -> DescriptorShares {
+    /// Returns the shares of a process with this limit of open files.
+    pub fn of(limit: usize) -> DescriptorShares {
         let local_clients = (limit / 64).clamp(4, 64);
         let control = (limit / 64).clamp(4, 256);
         let raft = (limit / 64).clamp(16, 64);
@@ -68,6 +69,12 @@ pub fn set_limit(limit: Option<u64>) {
 
 pub fn shares() -> DescriptorShares {
     DescriptorShares::of(LIMIT.get().copied().unwrap_or(AMPLE_LIMIT))
+}
+
+/// Returns how much of the clients' share is taken. That includes the descriptor that each listener reserves for its next
+/// client.
+pub fn taken_by_clients() -> usize {
+    shares().clients.saturating_sub(CLIENTS.available_permits())
 }
 
 /// The right to one descriptor for a client, until this is dropped.

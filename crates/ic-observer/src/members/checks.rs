@@ -38,7 +38,7 @@ pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
         clocks(members, now).filter(|_| is_whole_cluster),
         syncs(&reports),
         free_disk(&reports),
-        open_files(&reports),
+        super::open_files::check(&reports),
         versions(members, now, &reports).filter(|_| is_whole_cluster),
         certificates(members.step.apply(now), &reports),
     ];
@@ -88,17 +88,6 @@ fn free_disk(reports: &[&MemberReport]) -> Option<String> {
     let free = reports.iter().filter_map(|report| report.disk_free).min()?;
     (free >= MIN_DISK_FREE && all_write(reports))
         .then(|| format!("Free disk: at least {}", format::size(free)))
-}
-
-fn open_files(reports: &[&MemberReport]) -> Option<String> {
-    let files = reports.iter().filter_map(|report| report.open_files);
-    // The server that is nearest to its limit.
-    let (open, limit) = files
-        .max_by_key(|&(open, limit)| u128::from(open) * 1_000_000 / u128::from(limit.max(1)))?;
-    (open < limit / 10 * 9).then(|| {
-        let (open, limit) = (format::count(open), format::count(limit));
-        format!("Open files: at most {open} of {limit}")
-    })
 }
 
 fn versions(members: &Members, now: Timestamp, reports: &[&MemberReport]) -> Option<String> {

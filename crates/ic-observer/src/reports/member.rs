@@ -91,6 +91,8 @@ pub struct MemberReport {
     pub certificate_file: String,
     /// Open files and their limit.
     pub open_files: Option<(u64, u64)>,
+    /// The files that are taken for clients, and their quota. `None` from 0.5.1 and earlier versions.
+    pub client_files: Option<(u64, u64)>,
     /// When the certificate in use expires.
     pub certificate_end: Option<Timestamp>,
     /// Ports of other members that it cannot reach, as `192.168.65.4:6645 (connection refused)`.

@@ -498,6 +498,7 @@ impl Scene {
             violations: self.now.min(server.rejects_until),
             ports: (6645..=6648).collect(),
             open_files: Some((58, 1024)),
+            client_files: has("client-limit").then_some((688, 688)),
             ..MemberReport::default()
         };
         let now = self.now + server.clock_ahead;
