@@ -86,6 +86,10 @@ pub trait Policy: PeerAdmission {
     /// Returns the access of a client that has just connected.
     fn admit(&self, version: &Version, peer: &Peer) -> Access;
 
+    /// Returns whether a method is answered while the client's port is paused, and the rules may be out of date. The
+    /// answer must not contain rows.
+    fn answers_while_paused(&self, peer: &Peer, method: &str) -> bool;
+
     /// Checks a request.
     ///
     /// # Errors

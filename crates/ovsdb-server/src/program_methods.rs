@@ -32,6 +32,8 @@ pub struct MethodCall {
     pub host: String,
     /// Whether the client may write everything.
     pub may_write: bool,
+    /// Whether the client's port is paused, so that the answer must reveal nothing of the rows.
+    pub is_paused: bool,
     /// The client as the service's policy knows it. `None` if no policy applies to it.
     pub peer: Option<Arc<Peer>>,
 }
@@ -163,6 +165,7 @@ mod tests {
                 params,
                 host: "10.0.0.1".to_owned(),
                 may_write: true,
+                is_paused: false,
                 peer: None,
             };
             let (sender, result) = tokio::sync::oneshot::channel();

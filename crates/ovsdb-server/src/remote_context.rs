@@ -75,6 +75,8 @@ pub struct RemoteContext {
     options: ArcSwap<SessionOptions>,
     /// Whether the sessions are kept from the databases, because their clients are not known to be admitted.
     is_paused: AtomicBool,
+    /// Whether the clients are known not to be admitted. Their sessions stay paused, and get no answer at all.
+    is_rejected: AtomicBool,
 }
 
 impl RemoteContext {
@@ -83,6 +85,7 @@ impl RemoteContext {
             name: name.to_owned(),
             options: ArcSwap::from_pointee(options),
             is_paused: AtomicBool::new(false),
+            is_rejected: AtomicBool::new(false),
         })
     }
 
@@ -105,9 +108,15 @@ impl RemoteContext {
         self.is_paused.load(Ordering::Acquire)
     }
 
+    pub(crate) fn is_rejected(&self) -> bool {
+        self.is_rejected.load(Ordering::Acquire)
+    }
+
     /// Pauses or resumes the sessions, and returns whether the state changed. If so, the caller must notify them, as it
     /// does for new options.
-    pub(crate) fn set_paused(&self, is_paused: bool) -> bool {
+    pub(crate) fn set_paused(&self, is_port_paused: bool, is_admitted: bool) -> bool {
+        self.is_rejected.store(!is_admitted, Ordering::Release);
+        let is_paused = is_port_paused || !is_admitted;
         self.is_paused.swap(is_paused, Ordering::AcqRel) != is_paused
     }
 }

@@ -79,7 +79,9 @@ mod tests {
     use ovsdb_net::in_memory_stream::InMemoryStream;
     use ovsdb_net::stream::{Connection, Stream};
     use ovsdb_server::commit_log::InMemoryLog;
-    use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
+    use ovsdb_server::listener::Listener;
+    use ovsdb_server::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
+    use ovsdb_server::remotes::ServedPort;
     use ovsdb_server::service::Service;
     use serde_json::json;
     use tokio::io::Interest;
@@ -159,6 +161,47 @@ mod tests {
                 .await
                 .contains("permission error")
         );
+    }
+
+    #[tokio::test]
+    async fn paused_port_answers_only_nodes_and_serves_no_rows() {
+        let database = IcDatabase::Southbound;
+        let service = Service::new().expect("a service");
+        let nodes = Vec::from_iter(Host::parse("10.0.0.1"));
+        let _guard = Guard::install(database.database(), &service, &Arc::default(), &nodes);
+        let data = version(database, SchemaPolicy::Newest);
+        service.add(data, Box::new(InMemoryLog));
+        let listeners = Listener::open_all(&[[127, 0, 0, 1].into()], 0).expect("a port");
+        let port = ServedPort::of_listeners(&listeners, SessionOptions::default()).expect("a port");
+        let select = r#"["OVN_IC_Southbound",{"op":"select","table":"Route","where":[]}]"#;
+        for (host, method, params, is_answered) in [
+            ("10.0.0.1", "echo", "[]", true),
+            ("10.0.0.1", "list_dbs", "[]", true),
+            ("10.0.0.1", "transact", select, false),
+            ("10.0.0.1", "get_schema", r#"["_Server"]"#, false),
+            ("10.0.0.1", "ovn_ic_db.interconnection", "[]", false),
+            ("10.0.0.2", "echo", "[]", false),
+        ] {
+            port.set_paused(true, &service);
+            let (stream, far) = InMemoryStream::pair();
+            let connection = Connection {
+                stream: Stream::InMemory(far),
+                peer: format!("tcp:{host}:1"),
+            };
+            let remote = Arc::clone(&port).remote_of(&connection);
+            let _session = service.begin(connection, &remote);
+            let request = format!(r#"{{"id":1,"method":"{method}","params":{params}}}"#);
+            stream.try_write(request.as_bytes()).expect("sent");
+            for _ in 0..50 {
+                tokio::task::yield_now().await;
+            }
+            let has_reply = stream.try_read(&mut [0; 4096]).is_ok();
+            assert_eq!(has_reply, is_answered, "{host} {method}");
+            port.set_paused(false, &service);
+            if !is_answered {
+                assert_ne!(receive(&stream).await, "", "{host} {method}");
+            }
+        }
     }
 
     #[tokio::test]

@@ -6,8 +6,10 @@ use std::time::Instant;
 
 use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation};
 use ic_guard::rules::{Grant, Mode, Rules};
+use ic_protocol::methods::REPORT;
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::{Amendments, Placeholder, Proposed, Version};
+use ovsdb_net::names;
 use ovsdb_raft::wire::transport::PeerAdmission;
 use ovsdb_server::policy::{Access, Peer, Policy, PrivateRows, Privilege, Sender};
 use ovsdb_util::blocking::{self, block_if_many_rows};
@@ -150,6 +152,16 @@ impl Policy for Guard {
             self.refuse(RefusalKind::Connection, &rules, peer, None);
         }
         self.access(version, peer)
+    }
+
+    fn answers_while_paused(&self, peer: &Peer, method: &str) -> bool {
+        // Members send `set_db_change_aware` before they ask for a report. Rows are not served even to them, as a zone
+        // often runs on a member's host.
+        matches!(method, "echo" | "list_dbs" | "set_db_change_aware" | REPORT)
+            && self
+                .nodes
+                .iter()
+                .any(|it| names::has_address(it, peer.address))
     }
 
     fn check(&self, version: &Version, peer: &Peer, privilege: Privilege) -> Result<(), Error> {

@@ -207,6 +207,7 @@ mod tests {
                 params: "[]".to_owned(),
                 host: "10.0.0.9".to_owned(),
                 may_write: false,
+                is_paused: false,
                 peer: None,
             })
         };

@@ -4,6 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ic_observer::reports::clients::ClientReport;
+use ic_observer::reports::guard::GuardReport;
+use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::{
     ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, RECORD, REPORT, SETTINGS, TRACE,
     TraceReply,
@@ -90,7 +93,12 @@ fn answer(
             if parameter::<serde::de::IgnoredAny>(call, "")?.is_some() {
                 return Err(format!("{REPORT} has no parameters"));
             }
-            json(&interconnection.report())
+            let report = interconnection.report();
+            json(&if call.is_paused {
+                without_zones(report)
+            } else {
+                report
+            })
         }
         RECORD => {
             if !call.may_write {
@@ -109,6 +117,21 @@ fn answer(
             Ok(Bytes::from_static(b"{}"))
         }
         other => Err(format!("unknown method {other}")),
+    }
+}
+
+/// Returns a report without the parts that come from the rows or name zones.
+fn without_zones(report: MemberReport) -> MemberReport {
+    MemberReport {
+        sightings: Vec::new(),
+        clients: Some(ClientReport::default()),
+        findings: Vec::new(),
+        guard: GuardReport {
+            has_guard: report.guard.has_guard,
+            ..GuardReport::default()
+        },
+        transactions_of_hold: None,
+        ..report
     }
 }
 
@@ -161,6 +184,7 @@ mod tests {
                 params: params.to_owned(),
                 host: "10.0.0.9".to_owned(),
                 may_write,
+                is_paused: false,
                 peer: None,
             });
             match answer {

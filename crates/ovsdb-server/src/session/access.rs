@@ -59,6 +59,14 @@ impl Session {
         self.supervised.as_ref().is_some_and(|it| it.is_provisional)
     }
 
+    /// Returns whether a method is answered although the session is paused.
+    pub(super) fn is_answered_while_paused(&self, method: &str) -> bool {
+        let both = self.service.policy().zip(self.supervised.as_ref());
+        !self.remote.is_rejected()
+            && both
+                .is_some_and(|(policy, client)| policy.answers_while_paused(&client.peer, method))
+    }
+
     /// Repeats the admission check for a client that connected before the rules were available. Returns false if its
     /// request must wait, or if it is denied, which ends the session.
     pub(super) fn confirm_admission(&mut self) -> bool {

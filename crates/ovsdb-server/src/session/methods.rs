@@ -26,16 +26,21 @@ impl Session {
             self.service.started().await;
             (self.is_early, self.schemas) = (false, self.service.schemas());
         }
+        let is_paused = self.is_paused();
+        self.awaits_release = is_paused && !self.is_answered_while_paused(request.method);
+        if self.awaits_release {
+            return Handled::Later;
+        }
         if !self.has_read_server && reads_server_database(&request) {
             self.has_read_server = true;
             self.service.prepare_server().await;
         }
-        if !self.confirm_admission() {
+        if !is_paused && !self.confirm_admission() {
             return Handled::Later;
         }
         let id = request.id.source();
         match request.method {
-            "transact" => return self.transact(request),
+            "transact" => return self.transact(request).await,
             // Earlier transactions may still depend on the lock or the schema.
             "unlock" | "convert" if !self.transactions.all_answered() => {
                 return Handled::Later;
@@ -45,7 +50,7 @@ impl Session {
             "echo" => self.result(id, request.params.source()),
             "convert" => self.convert(request),
             method if let Some(handler) = self.service.program_methods.handler(method) => {
-                self.call_program(&request, handler)
+                self.call_program(&request, handler, is_paused)
             }
             "monitor" => self.monitor(request, UpdateFormat::Update).await,
             // After `ovsdb-server/disable-monitor-cond` these methods are unknown, as in versions without

@@ -133,6 +133,8 @@ struct Session {
     deferred_job: Option<Submission>,
     /// Whether the next request waits for the replies to preceding transactions.
     stalled: bool,
+    /// Whether the next request waits for the end of the remote's pause.
+    awaits_release: bool,
     outbox: Outbox,
     /// Whether the last turn to send has left bytes in the outbox.
     backlog: bool,
@@ -229,6 +231,7 @@ pub(crate) async fn run(
         memory: SessionMemory::new(&mailbox.account),
         deferred_job: None,
         stalled: false,
+        awaits_release: false,
         outbox: Outbox::of_session(&mailbox.account),
         backlog: false,
         counted_backlog: 0,
@@ -308,6 +311,7 @@ impl Session {
             let was_paused = !self.can_handle_request();
             if let Some(library) = self.opening.library()
                 && !was_paused
+                && !self.is_paused()
             {
                 Box::pin(self.hand_over_if_due(library)).await?;
             }
@@ -383,7 +387,7 @@ impl Session {
     fn can_handle_request(&self) -> bool {
         self.wants_input()
             && (!self.stalled || self.transactions.all_answered())
-            && !self.is_paused()
+            && !(self.awaits_release && self.is_paused())
     }
 
     /// Returns whether requests wait until the client is known to be admitted. A server without data still answers, so

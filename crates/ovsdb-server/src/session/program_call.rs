@@ -14,7 +14,12 @@ use crate::server_database;
 
 impl Session {
     /// Starts a call. Its reply is sent in order with the replies to other requests.
-    pub(super) fn call_program(&mut self, request: &Request<'_>, handler: MethodHandler) {
+    pub(super) fn call_program(
+        &mut self,
+        request: &Request<'_>,
+        handler: MethodHandler,
+        is_paused: bool,
+    ) {
         let Some(served) = self.service.served(server_database::NAME) else {
             return self.unknown_method(request.id.source());
         };
@@ -25,6 +30,7 @@ impl Session {
             params: String::from_utf8_lossy(request.params.source()).into_owned(),
             host: client_host(&self.peer),
             may_write: !self.is_read_only() && self.role.is_none(),
+            is_paused,
             peer: self.supervised.as_ref().map(|client| client.peer.clone()),
         };
         let mailbox = self.mailbox.clone();

@@ -191,8 +191,8 @@ impl ServedPort {
         self.port
     }
 
-    /// Pauses or resumes the port's sessions. While they are paused and the service has data, no request is
-    /// handled.
+    /// Pauses or resumes the port's sessions. While they are paused and the service has data, requests wait,
+    /// except [those that the policy names](crate::policy::Policy::answers_while_paused).
     pub fn set_paused(&self, is_paused: bool, service: &Service) {
         let mut state = self.state.lock();
         state.is_paused = is_paused;
@@ -270,7 +270,7 @@ impl ServedPort {
             let has_other_options = *before != options;
             // The options come first, so that a released session does not use the old ones.
             context.set_options(options);
-            let has_pause_changed = context.set_paused(state.is_paused || !is_admitted);
+            let has_pause_changed = context.set_paused(state.is_paused, is_admitted);
             if must_end {
                 service.disconnect(context);
             } else if has_other_options || has_pause_changed {
@@ -323,7 +323,7 @@ impl RemoteLookup for ServedPort {
             let name = format!("{method}:{}", self.port);
             let context = RemoteContext::new(&name, self.options(&state, endpoint));
             // The rules may have changed since the connection was accepted.
-            context.set_paused(state.is_paused || !state.admits(endpoint));
+            context.set_paused(state.is_paused, state.admits(endpoint));
             state.contexts.insert(endpoint, Arc::clone(&context));
             context
         });
