@@ -1,5 +1,7 @@
 //! The screen of `cluster members`.
 
+use std::cmp::Reverse;
+
 use ic_view::format::{count, cut, duration, size};
 use ic_view::view::{Database, Member, Role, View};
 
@@ -43,7 +45,14 @@ fn quorum(databases: &[Database]) -> String {
         return "This node was removed from its cluster.".to_owned();
     }
     let clustered = databases.iter().filter(|database| database.clustered);
-    let rank = |it: &&Database| (has_quorum(it), it.leader.is_some(), it.connected);
+    let rank = |it: &&Database| {
+        (
+            has_quorum(it),
+            it.leader.is_some(),
+            it.connected,
+            Reverse(it.voters),
+        )
+    };
     let Some(worst) = clustered.min_by_key(rank) else {
         return "Standalone: this server is not a member of a cluster.".to_owned();
     };

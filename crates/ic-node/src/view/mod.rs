@@ -275,7 +275,12 @@ impl Driver {
         }
         for (host, answer) in answers {
             match answer {
+                PeerAnswer::Report(report) if self.aliases.is_other_member(&host, &report.host) => {
+                    let why = format!("{} answers at its address", report.host);
+                    observer.member_lost(now, &host, &why);
+                }
                 PeerAnswer::Report(mut report) => {
+                    report.host.clone_from(&host);
                     self.aliases.apply(&mut report);
                     // Trust only current members: a cluster that `cluster recover` of 0.4.0 has replaced has the same
                     // mark, but different transactions.
@@ -345,7 +350,8 @@ impl Driver {
         let mut ports = self.client_ports.to_vec();
         self.reported = now;
         let mut hosts = vec![self.host.clone()];
-        for member in self.reporter.members() {
+        let statuses: Vec<_> = self.reporter.members().collect();
+        for member in &statuses {
             let port = member.address.rsplit(':').next();
             ports.extend(port.and_then(|port| port.parse::<u16>().ok()));
             let servers = member.servers.iter().chain(&member.changes);
@@ -353,7 +359,7 @@ impl Driver {
         }
         let member_count = hosts.len();
         hosts.extend(self.nodes.iter().cloned());
-        self.aliases = HostAliases(hosts.iter().filter_map(|it| Host::parse(it)).collect());
+        self.aliases = HostAliases::new(&self.host, &statuses, &self.nodes);
         let members = hosts.iter().take(member_count).skip(1);
         self.members = members.map(|it| self.aliases.canonical(it)).collect();
         let mut hosts: BTreeSet<String> =
@@ -368,12 +374,12 @@ impl Driver {
             let expected: &BTreeSet<String> = if has_zones { &hosts } else { &self.members };
             self.peers.set_hosts(&hosts, expected);
         }
-        let mut report = self.reporter.report(now);
+        let mut report = self.reporter.report(now, &self.aliases);
         report.ports = ports;
         report.transactions_of_hold = self.hold.known_transactions();
         // The name of a standalone server must not be looked up.
         let own = Host::parse(&self.host).filter(|_| !hosts.is_empty());
-        let loopback = own.and_then(|own| own_name::loopback_address(&own, &self.aliases.0));
+        let loopback = own.and_then(|own| own_name::loopback_address(&own, self.aliases.hosts()));
         report.loopback_address = loopback.map(|ip| ip.to_string());
         report.disk_free = disk_free;
         report.guard = self.guards.report(&report);

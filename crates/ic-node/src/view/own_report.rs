@@ -19,7 +19,9 @@ use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
 
 use super::InterconnectionConfig;
-use super::raft_report::{not_joined, raft_report, unreachable};
+use super::host_aliases::HostAliases;
+use super::join_wait::{is_loading, join_wait};
+use super::raft_report::{NodeOf, not_joined, raft_report, unreachable};
 use super::recent_durations::RecentDurations;
 use crate::observed_server::ObservedServer;
 use crate::open_files;
@@ -98,7 +100,8 @@ impl OwnReporter {
 
     /// Returns the report, without the free space and the observer's additions. Its list of unreachable ports contains
     /// only Raft ports.
-    pub fn report(&mut self, now: Timestamp) -> MemberReport {
+    pub fn report(&mut self, now: Timestamp, aliases: &HostAliases) -> MemberReport {
+        let node_of = |host: &str| aliases.canonical(host);
         let handles: Vec<DatabaseHandle> = self
             .servers
             .iter()
@@ -133,7 +136,7 @@ impl OwnReporter {
             databases: self
                 .servers
                 .iter()
-                .map(|(database, server)| database_report(*database, server))
+                .map(|(database, server)| database_report(*database, server, &node_of))
                 .collect(),
             disk_failure: stalled
                 .into_iter()
@@ -148,13 +151,14 @@ impl OwnReporter {
             latency,
             transactions: per_second(transactions),
             open_files: open_files::count().zip(open_files::limit()),
+            client_files: Some(open_files::of_clients()),
             certificate_end: self.keys().and_then(|tls| {
                 let end = tls.current().certificate().not_after;
                 u64::try_from(end).ok()?.checked_mul(1000)
             }),
             unreachable: self
                 .members()
-                .flat_map(|member| unreachable(&member))
+                .flat_map(|member| unreachable(&member, &node_of))
                 .collect(),
             violations: self.violations(),
             expected_by: self
@@ -171,7 +175,11 @@ impl OwnReporter {
     }
 }
 
-fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseReport {
+fn database_report(
+    database: IcDatabase,
+    server: &ObservedServer,
+    node_of: NodeOf<'_>,
+) -> DatabaseReport {
     let name = database.database();
     let served = server.service.database(name);
     let added = served
@@ -180,6 +188,12 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
     let version = served.map(|served| served.committed().version.schema().version.clone());
     let changes = server.service.load(name).map(|load| load.changes.minute);
     let member = server.members.get(name).map(|member| member.status());
+    if member.as_ref().is_some_and(is_loading) {
+        return DatabaseReport {
+            name: name.to_owned(),
+            ..DatabaseReport::default()
+        };
+    }
     let damage = member.as_ref().and_then(|member| member.damage.clone());
     let handle = server.databases.get(name);
     let node = match &handle {
@@ -189,7 +203,7 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
     let raft = member.as_ref().map(|member| RaftReport {
         hand_over_failure: server.service.hand_over_failure(),
         not_joined: not_joined(member, &added.unwrap_or_default()),
-        ..raft_report(member, node.map(Arc::as_ref))
+        ..raft_report(member, node.map(Arc::as_ref), node_of)
     });
     DatabaseReport {
         repair: damage.as_ref().and_then(|damage| damage.command.clone()),
@@ -199,7 +213,7 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
         schema_version: version.unwrap_or_default(),
         changes: per_second(changes.unwrap_or(0)),
         raft,
-        waiting: member.as_ref().and_then(super::join_wait::join_wait),
+        waiting: member.as_ref().and_then(join_wait),
         decision: member.and_then(|member| member.decision),
     }
 }

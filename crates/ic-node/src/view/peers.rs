@@ -226,10 +226,7 @@ impl PeerPort {
         }
         match self.call(REPORT, "[]").await {
             Ok(reply) => match block_if_large(reply.len(), || serde_json::from_slice(&reply)) {
-                Ok(report) => PeerAnswer::Report(Box::new(MemberReport {
-                    host: host.to_owned(),
-                    ..report
-                })),
+                Ok(report) => PeerAnswer::Report(report),
                 Err(error) => PeerAnswer::Lost(format!("invalid report: {error}")),
             },
             Err(CallError::UnknownMethod) => {
@@ -410,10 +407,7 @@ mod tests {
         let PeerAnswer::Report(report) = answer.await else {
             panic!("no report");
         };
-        assert_eq!(
-            (&*report.host, &*report.program),
-            ("127.0.0.1", "ovn-ic-db 9")
-        );
+        assert_eq!((&*report.host, &*report.program), ("x", "ovn-ic-db 9"));
         let unknown = |method: &str| match method {
             "echo" | "set_db_change_aware" => Ok(json!([])),
             _ => Err(json!("unknown method")),

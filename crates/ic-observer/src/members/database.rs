@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ic_view::view::{Database, Impairment, Timestamp};
 
-use super::{MAX_SILENCE, Members, raft_member, raft_of};
+use super::{MAX_SILENCE, Members, is_superseded, raft_member, raft_of};
 use crate::reports::member::{DatabaseReport, RaftReport};
 
 impl Members {
@@ -42,6 +42,9 @@ impl Members {
         let (mut all, mut connected, mut unsteady) = (0, 0, 0);
         for voter in voters {
             all += 1 + u32::try_from(voter.former_ids.len()).unwrap_or(u32::from(u16::MAX));
+            if is_superseded(seen, voter) {
+                continue;
+            }
             match self.impairment(now, own, &voter.host) {
                 None => connected += 1,
                 Some(Impairment::LosesLeader) => unsteady += 1,

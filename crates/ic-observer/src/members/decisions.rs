@@ -10,6 +10,15 @@ use super::Members;
 use super::phrases::issue;
 use crate::reports::member::{DatabaseReport, MemberReport, NO_OWN_DATA};
 
+impl Members {
+    /// Returns whether this node has the file of one of two clusters, and waits for a decision between them.
+    pub(super) fn awaits_decision(&self) -> bool {
+        let has_cluster = |it: &DatabaseReport| it.raft.iter().any(|raft| !raft.members.is_empty());
+        self.own_databases()
+            .any(|it| it.decision.is_some() && has_cluster(it))
+    }
+}
+
 /// Returns an issue for each member that waits.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     members.fresh_reports(now).filter_map(issue_of).collect()

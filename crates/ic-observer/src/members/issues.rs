@@ -32,6 +32,18 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let list = members.members(now);
     let unserved = databases.iter().find(|database| !database.served);
     let mut issues = Vec::new();
+    // The reports then come from two clusters, and advice that compares them would undo the one that is to stay.
+    if members.awaits_decision() {
+        issues.extend(super::decisions::issues(members, now));
+        if let Some(own) = list.iter().find(|it| it.host == members.own) {
+            issues.extend(super::damage::issues(members, now, own, unserved.is_none()));
+            issues.extend(disk(members, now, own, &databases));
+            issues.extend(super::files::replaced(members, now, own));
+            issues.extend(super::open_files::issue_of(members, now, own));
+            issues.extend(certificate(members, now, own));
+        }
+        return issues;
+    }
     if let Some(database) = unserved {
         let joining = super::joining::own(members, now, database);
         let cause = joining.or_else(|| super::former_ids::lost_quorum(members, now, database));
@@ -54,6 +66,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         issues.extend(disk(members, now, member, &databases));
         issues.extend(super::slow_disk::issue_of(members, now, member, &databases));
         issues.extend(super::files::replaced(members, now, member));
+        issues.extend(super::open_files::issue_of(members, now, member));
         if !is_gone {
             issues.extend(super::stalls::stalled(members, now, member, &databases));
             issues.extend(super::impaired::issue_of(members, now, member, &databases));

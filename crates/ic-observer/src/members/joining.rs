@@ -11,13 +11,22 @@ use crate::reports::member::JoinWait;
 use crate::time::Time;
 
 impl Members {
-    /// Returns the verdict if this node waits to join. It then knows nothing about the quorum of its cluster.
-    pub fn joining_verdict(&self) -> Option<Text> {
+    /// Returns the verdict if this node waits to join, or for a decision. It then knows nothing about the quorum of the
+    /// cluster that serves the zones.
+    pub fn waiting_verdict(&self) -> Option<Text> {
+        if self.awaits_decision() {
+            return Some(Text::from("This node is waiting for a decision."));
+        }
         let wait = wait_of(self.own_report()?)?;
+        // The file of a removed server is not loaded, so only the reason shows it.
+        let has_data = self.own_databases().any(|it| !it.schema_version.is_empty())
+            || wait.reason.contains("left its cluster");
         let state = if wait.lacks_address {
             "is waiting for its own address"
-        } else {
+        } else if wait.has_no_file && !has_data {
             "has not joined its cluster yet"
+        } else {
+            "is waiting to join its cluster"
         };
         Some(text!("This node {}: {}.", state, wait.reason))
     }
@@ -59,6 +68,13 @@ impl Members {
         issue: &mut Issue,
     ) {
         let unreachable = wait.unreachable.iter().map(String::as_str);
+        // A node that has got a snapshot connects to the servers in it. That must fail for the former IDs of rebuilt nodes.
+        let has_snapshot = self.own_clusters().any(|it| !it.members.is_empty());
+        let is_former_id = |other: &str| {
+            let wait = self.wait_of_node(now, other);
+            host == self.own && has_snapshot && wait.is_some_and(|it| it.has_no_file)
+        };
+        let unreachable = unreachable.filter(|other| !is_former_id(other));
         let (blocked, silent): (Vec<&str>, Vec<&str>) =
             unreachable.partition(|other| self.should_listen(now, other));
         issue.commands = Vec::new();

@@ -9,7 +9,7 @@ use ic_view::view::{Command, FindingKind, Impairment, Member, Severity, Timestam
 
 use super::phrases::{ELECTION_TIME, issue};
 use super::untrusted::is_about_certificate;
-use super::{Members, RESTART_TIME};
+use super::{Members, RESTART_TIME, raft_member};
 use crate::reports::member::NOT_CONNECTED;
 use crate::wording;
 
@@ -52,13 +52,23 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
             Some(Impairment::Behind | Impairment::CatchingUp)
         )
     };
+    // Raft connections to a rebuilt node's former ID are expected to fail. Without a quorum, its new ID may be in the
+    // leader's log, but the members do not connect to it yet.
+    let is_served = members.databases(now).iter().all(|it| it.served);
+    let is_rebuilt = |host: &str| {
+        let databases = members.fresh_databases(now, host).iter();
+        let mut own = databases.filter_map(|it| raft_member(it.raft.as_ref()?, host));
+        members
+            .wait_of_node(now, host)
+            .is_some_and(|it| it.has_no_file)
+            || (!is_served && own.any(|it| !it.former_ids.is_empty()))
+    };
     let answers = |address: &str| {
         list.iter().any(|member| {
             is_address_of(address, &member.host)
                 && members.fresh(now, &member.host).is_some()
                 && member.loopback_address.is_none()
-                // Connections to a rebuilt node's former ID are expected to fail.
-                && !members.wait_of_node(now, &member.host).is_some_and(|it| it.has_no_file && address.ends_with(NOT_CONNECTED))
+                && !(address.ends_with(NOT_CONNECTED) && is_rebuilt(&member.host))
                 && !is_congested(&member.host)
         })
     };

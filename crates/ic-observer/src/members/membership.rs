@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ic_view::finding::{Issue, shell_argument};
 use ic_view::name_order::compare_names;
 use ic_view::text::{Text, text};
-use ic_view::view::{Database, FindingKind, Severity, Subject, Timestamp};
+use ic_view::view::{Database, FindingKind, Role, Severity, Subject, Timestamp};
 
 use super::phrases::{addresses, issue, what_is_left};
 use super::{Members, Outsider, RESTART_TIME};
@@ -79,7 +79,13 @@ const MIN_TOLERANT: usize = 3;
 /// Returns the issues about differences between the members and `NODE_IPS`.
 pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
     let reports = members.fresh_reports(now);
-    let reports: Vec<&MemberReport> = reports.filter(|it| !it.nodes.is_empty()).collect();
+    // A leader that does not list this node leads another cluster, or knows later members than this node does.
+    let lacks_own = |report: &MemberReport| {
+        let mut clusters = report.databases.iter().filter_map(|it| it.raft.as_ref());
+        clusters.any(|it| it.role == Role::Leader && !has_vote(it, &members.own))
+    };
+    let reports = reports.filter(|it| !it.nodes.is_empty() && !lacks_own(it));
+    let reports: Vec<&MemberReport> = reports.collect();
     let lists: BTreeSet<_> = reports
         .iter()
         .map(|it| BTreeSet::from_iter(&it.nodes))

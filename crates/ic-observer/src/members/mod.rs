@@ -16,6 +16,7 @@ mod joining;
 mod leader_contact;
 mod links;
 mod membership;
+mod open_files;
 mod phrases;
 mod quorum;
 mod schemas;
@@ -283,8 +284,22 @@ impl Members {
     fn leader_report(&self, now: Timestamp, name: &str) -> Option<(&str, &RaftReport)> {
         self.fresh_reports(now)
             .filter_map(|report| Some((report.host.as_str(), raft_of(report, name)?)))
-            .filter(|(_, raft)| raft.role == Role::Leader)
+            .filter(|(host, raft)| raft.role == Role::Leader && self.may_lead(name, host, raft))
             .max_by_key(|(_, raft)| raft.term)
+    }
+
+    /// Returns whether a host that reports itself as a leader may be the leader of this server's cluster. It may instead
+    /// lead a second cluster on the same nodes, or one that has removed this server.
+    fn may_lead(&self, name: &str, host: &str, leading: &RaftReport) -> bool {
+        let database = self.own_databases().find(|it| it.name == name);
+        let Some((database, own)) = database.and_then(|it| Some((it, it.raft.as_ref()?))) else {
+            return true;
+        };
+        let is_left_out =
+            raft_member(own, &self.own).is_some() && raft_member(leading, &self.own).is_none();
+        host == self.own
+            || own.leader.as_deref() == Some(host)
+            || (database.decision.is_none() && !is_left_out)
     }
 
     fn member(&self, now: Timestamp, host: &str) -> Member {
@@ -406,6 +421,13 @@ fn raft_of<'a>(report: &'a MemberReport, name: &str) -> Option<&'a RaftReport> {
 
 fn raft_member<'a>(raft: &'a RaftReport, host: &str) -> Option<&'a RaftMember> {
     raft.members.iter().find(|member| member.host == host)
+}
+
+/// Returns whether `member` is a server that does not run, at a node that has another entry in the same report. Earlier
+/// versions report a former ID in this way if it has a different host name.
+fn is_superseded(raft: &RaftReport, member: &RaftMember) -> bool {
+    let first = raft_member(raft, &member.host);
+    member.disconnected && first.is_some_and(|first| !std::ptr::eq(first, member))
 }
 
 /// Returns whether a failure to write comes from a full disk.

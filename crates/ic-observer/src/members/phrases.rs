@@ -1,5 +1,6 @@
 //! Helpers and phrases shared by the findings about members.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use ic_view::finding::{Issue, key, key_name};
@@ -32,13 +33,18 @@ pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
     wording::list(text, hosts, conjunction)
 }
 
+/// Orders databases by their margin. They can differ in their number of voters, as after the loss of only one file.
+fn weakest_first(database: &Database) -> (u32, Reverse<u32>) {
+    (database.connected, Reverse(database.voters))
+}
+
 /// Describes how many members are still connected, and what that means for the quorum. Empty for a standalone server,
 /// and if the number of members is unknown.
 pub(super) fn what_is_left(databases: &[Database]) -> Text {
     let clustered = databases
         .iter()
         .filter(|it| it.clustered && !it.is_size_unknown);
-    let Some(database) = clustered.min_by_key(|database| database.connected) else {
+    let Some(database) = clustered.min_by_key(|database| weakest_first(database)) else {
         return Text::new();
     };
     let needed = database.voters / 2 + 1;
@@ -63,7 +69,7 @@ pub(super) fn what_is_left(databases: &[Database]) -> Text {
 /// Appends a warning to a remedy if no further member may fail, because short screens do not show the effect.
 pub(super) fn with_margin(remedy: &str, databases: &[Database]) -> Text {
     let clustered = databases.iter().filter(|database| database.clustered);
-    match clustered.min_by_key(|database| database.connected) {
+    match clustered.min_by_key(|database| weakest_first(database)) {
         Some(worst) if worst.has_no_margin() => {
             text!("{} The cluster cannot tolerate another failure.", remedy)
         }

@@ -8,7 +8,7 @@ use ic_view::view::{Impairment, Role, Timestamp};
 
 use super::delay::{Delay, LogSample};
 use super::leader_contact::ContactSample;
-use super::{FollowerHistories, MAX_MEMBERS, Members, raft_member, raft_of};
+use super::{FollowerHistories, MAX_MEMBERS, Members, is_superseded, raft_member, raft_of};
 use crate::reports::member::{DatabaseReport, RaftMember, RaftReport};
 
 impl Members {
@@ -60,7 +60,11 @@ impl Members {
             let Some(raft) = &database.raft else { continue };
             let name = &database.name;
             let (leader, seen) = self.leader_of(now, name, raft);
-            let voters = seen.members.iter().take(MAX_MEMBERS).filter(|it| it.votes);
+            let voters = seen
+                .members
+                .iter()
+                .take(MAX_MEMBERS)
+                .filter(|it| it.votes && !is_superseded(seen, it));
             let voters: Vec<_> = voters.filter(|it| leader != Some(&it.host)).collect();
             let index_of =
                 |member: &RaftMember| self.last_index(now, name, (leader?, seen), member);

@@ -399,7 +399,7 @@ impl Observer {
             &self.tracker,
         );
         if view.databases.iter().any(|database| !database.served)
-            && let Some(text) = self.members.joining_verdict()
+            && let Some(text) = self.members.waiting_verdict()
         {
             view.verdict.text = text;
         }

@@ -182,7 +182,7 @@ pub struct JoinWait {
     pub reason: String,
     /// Whether its own name does not resolve to it, so that it neither listens nor connects.
     pub lacks_address: bool,
-    /// Whether it asks to join under a new server ID, as it has no member's file. False from versions before 0.4.0.
+    /// Whether it asks to join under a new server ID, as no file makes it a member. False from versions before 0.4.0.
     pub has_no_file: bool,
     /// The nodes whose Raft port it cannot connect to.
     pub unreachable: Vec<String>,
@@ -266,7 +266,8 @@ pub struct RaftMember {
     /// Whether a long message to it is making progress, or it is waiting for a slow disk. Only the leader and the
     /// member itself know this; `None` from others, and from version 0.1.0.
     pub is_busy: Option<bool>,
-    /// The IDs of further voters at its host, which are left over from before the node was rebuilt.
+    /// The IDs of further voters at its host, which are left over from before the node was rebuilt. One with another
+    /// host name is given as its Raft address, which `cluster/kick` accepts too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub former_ids: Vec<String>,
 }

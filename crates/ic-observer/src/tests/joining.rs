@@ -14,6 +14,7 @@ fn report(host: &str) -> MemberReport {
     };
     let waiting = (host == "b").then(|| JoinWait {
         reason: "waiting for a".to_owned(),
+        has_no_file: true,
         unreachable: vec!["a".to_owned()],
         ..JoinWait::default()
     });

@@ -143,3 +143,75 @@ fn overwritten_file_calls_for_a_backup() {
     let remedy = remedy(vec![own], FindingKind::DiskFull);
     assert!(remedy.starts_with("Run ovn-ic-db backup"), "{remedy}");
 }
+
+#[test]
+fn former_id_with_another_name_is_counted_and_removed_by_that_name() {
+    for (lost_files, command) in [
+        (2, "ovn-ic-db cluster remove c.old"),
+        (1, "ovn-ic-db cluster remove --only nb c.old"),
+    ] {
+        let mut own = report("a", &["a", "b", "c"]);
+        for database in &mut own.databases[..lost_files] {
+            let rebuilt = &mut database.raft.as_mut().expect("a cluster").members[2];
+            rebuilt.former_ids = vec!["tcp:c.old:6647".to_owned()];
+        }
+        let members = members_at_a(vec![own]);
+        let database = &members.databases(1)[0];
+        assert_eq!((database.connected, database.voters), (3, 4));
+        let [issue] = &issues(&members, 1)[..] else {
+            panic!("not one issue");
+        };
+        assert!(issue.what.to_string().ends_with("have votes, as c.old"));
+        let lines = Vec::from_iter(issue.commands.iter().map(|it| &it.line));
+        assert_eq!(lines, [command]);
+    }
+}
+
+#[test]
+fn node_that_an_earlier_version_lists_twice_counts_once() {
+    let mut leader = report("a", &["a", "b", "c", "c"]);
+    let northbound = leader.databases[0].raft.as_mut().expect("a cluster");
+    northbound.members[3].disconnected = true;
+    let database = &members_at_a(vec![leader]).databases(1)[0];
+    assert_eq!((database.connected, database.voters), (3, 4));
+}
+
+#[test]
+fn returned_host_does_not_take_the_recovered_cluster_for_its_own() {
+    for decision in [None, Some("`cluster recover` has replaced")] {
+        let mut survivor = report("a", &["a", "d", "e"]);
+        survivor.nodes = ["a", "d", "e"].map(str::to_owned).into();
+        let mut own = report("b", &["a", "b", "c"]);
+        for database in &mut own.databases {
+            database.decision = decision.map(str::to_owned);
+            database.raft.as_mut().expect("a cluster").leader = None;
+        }
+        let mut members = Members::new("b".to_owned());
+        members.report(1, own);
+        members.report(1, survivor);
+        members.tick(1);
+        assert!(members.databases(1).iter().all(|it| !it.served));
+        let kinds = Vec::from_iter(issues(&members, 1).into_iter().map(|it| it.kind));
+        let expected = decision.map_or(FindingKind::NoQuorum, |_| FindingKind::DecisionNeeded);
+        assert_eq!(kinds, [expected]);
+        assert_eq!(members.waiting_verdict().is_some(), decision.is_some());
+    }
+}
+
+#[test]
+fn firewall_is_not_blamed_for_a_rebuilt_node_that_no_quorum_can_add() {
+    for (role, is_blamed) in [(Role::Leader, true), (Role::Candidate, false)] {
+        let mut reports = ["a", "b"].map(|host| report(host, &["a", "b", "c"]));
+        for database in reports.iter_mut().flat_map(|it| &mut it.databases) {
+            let raft = database.raft.as_mut().expect("a cluster");
+            raft.members[1].former_ids = vec!["tcp:b.old:6647".to_owned()];
+            if raft.role == Role::Leader {
+                raft.role = role;
+            }
+        }
+        reports[0].unreachable = vec!["b:6647 (not connected)".to_owned()];
+        let issues = issues(&members_at_a(reports.into()), 1);
+        let has_blame = issues.iter().any(|it| it.key == "unreachable-a");
+        assert_eq!(has_blame, is_blamed);
+    }
+}

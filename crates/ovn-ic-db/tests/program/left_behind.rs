@@ -1,8 +1,14 @@
 //! Tests of hosts that return with old files.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
+use serde_json::json;
+use test_harness::client::Received;
 use test_harness::cluster::Cluster;
 use test_harness::cluster::status::announced;
+use test_harness::fixtures::zones::{SOUTHBOUND, connect_from};
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
@@ -41,6 +47,7 @@ fn old_majority_stops_for_a_recovered_cluster_and_remembers_that() -> Result<()>
     for node in [1, 2] {
         cluster.wait(node, "health", 1, "has replaced cluster")?;
         eventually(|| has_both_marks(&cluster, node))?;
+        cluster.wait(node, "status", 1, "This node is waiting for a decision.")?;
     }
     cluster.wait(0, "health", 0, "healthy")?;
     cluster.node_mut(0).wait_for_log("nb", "still runs on")?;
@@ -109,4 +116,37 @@ fn removed_node_stays_out_of_a_single_member_without_node_ips() -> Result<()> {
     cluster.node_mut(2).lose_disk()?;
     cluster.node_mut(2).launch()?;
     cluster.wait_for_members(&[0, 1, 2])
+}
+
+#[test]
+fn leader_and_waiting_nodes_tell_that_most_files_are_lost() -> Result<()> {
+    let mut cluster = start_three(None)?;
+    for node in [1, 2] {
+        cluster.node_mut(node).kill9();
+    }
+    for node in [1, 2] {
+        cluster.node_mut(node).lose_disk()?;
+    }
+    // A leader that still takes the old servers for alive would replace them.
+    cluster.wait(0, "cluster members", 1, "No quorum")?;
+    for node in [1, 2] {
+        cluster.node_mut(node).launch()?;
+    }
+    let said = cluster.wait_shown(0, "doctor", "former server IDs of @1 and @2")?;
+    ensure!(!said.contains("Start ovn-ic-db"), "{said}");
+    let said = cluster.wait_shown(1, "doctor", "only a leader can add this node")?;
+    ensure!(!said.contains("firewall"), "{said}");
+
+    // Node 0 sends its snapshot only if it has remained the leader. The port of a node with that data is paused.
+    let network = cluster.network();
+    let port = SocketAddr::new(network.address(1), network.ports().southbound);
+    let mut member = connect_from(network.address(0), port)?;
+    member.call("list_dbs", json!([]))?;
+    member.call("ovn_ic_db.report", json!([]))?;
+    let select = json!({"op": "select", "table": "IC_SB_Global", "where": []});
+    member.request("transact", json!([SOUTHBOUND, select]))?;
+    if let Received::Message(reply) = member.receive_within(Duration::from_millis(200))? {
+        ensure!(reply["result"].is_null(), "{reply}");
+    }
+    Ok(())
 }
