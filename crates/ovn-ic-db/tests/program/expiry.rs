@@ -85,6 +85,8 @@ fn expired_ca_is_critical_and_protects_a_running_server_until_it_is_renewed() ->
         "only connections without TLS",
     )?;
     cli.expect("node-helper file check running", 1, "stop the server first")?;
+    let failing = "node-helper file check running STATUS=restarting";
+    cli.expect(failing, 0, "only connections without TLS")?;
 
     node.start()?;
     cli.wait("health", 0, "healthy")?;

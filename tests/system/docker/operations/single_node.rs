@@ -80,6 +80,12 @@ fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
     // The databases of this container are not on the host.
     expect(&site, &format!("{run} ovn-ic-db:latest"), 0, "")?;
     expect(&site, start, 1, "does not use the host's /etc/ovn")?;
+    expect(
+        &site,
+        "ovn-ic-db-node roll-back",
+        1,
+        "does not keep its databases",
+    )?;
     let remove = "docker rm --force ovn-ic-db && rm -f /etc/ovn/ovn-ic-db.env";
     expect(&site, remove, 0, "")?;
 

@@ -7,7 +7,7 @@ use ic_schemas::IcDatabase;
 use jiff::Timestamp;
 use ovsdb_util::text::shell_word;
 
-use super::{Contents, DISTRIBUTION_DIRECTORY, HostFile};
+use super::{Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFile};
 use crate::directories::Directories;
 
 /// Where the printed command puts the files that are not to be used.
@@ -64,7 +64,10 @@ impl Conflict {
             file.database().is_some() && file.directory() == Path::new(DISTRIBUTION_DIRECTORY)
         };
         let sources = self.sources();
-        self.contents == Contents::Nothing && !sources.is_empty() && sources.iter().all(is_packaged)
+        self.contents == Contents::Nothing
+            && self.directory == Path::new(DEFAULT_DIRECTORY)
+            && !sources.is_empty()
+            && sources.iter().all(is_packaged)
     }
 
     /// Returns the files to copy. They come from one directory. A file with the usual name is preferred to a newer one,

@@ -95,8 +95,9 @@ impl Host {
         };
         let has_databases = self.files.own_databases().next().is_some();
         let is_refused = match starter {
+            Starter::Server if self.is_chosen => return Decision::Start,
             // A server with databases always starts, so that no reboot fails.
-            Starter::Server => !self.is_chosen && !has_databases,
+            Starter::Server => !has_databases,
             Starter::Operator => !self.is_chosen,
             Starter::Installer => true,
         };
@@ -110,10 +111,12 @@ impl Host {
     /// Returns the files that may have later data than the directory, or `None` if there are none.
     fn conflict(&self) -> Option<Conflict> {
         let files = &self.files;
-        if self.is_chosen && files.directory != Path::new(DEFAULT_DIRECTORY) {
+        let contents = self.contents();
+        // Another directory may be that of a second pair of servers. But if it is empty, a rollback may have cleared it.
+        let is_apart = self.is_chosen && files.directory != Path::new(DEFAULT_DIRECTORY);
+        if is_apart && contents != Contents::Nothing {
             return None;
         }
-        let contents = self.contents();
         let (own, rivals): (Vec<&HostFile>, Vec<&HostFile>) = match contents {
             Contents::Nothing => (Vec::new(), files.possible_databases().collect()),
             Contents::Trace => (files.traces().collect(), files.other_databases().collect()),

@@ -48,7 +48,7 @@ fn files_decide_who_may_start_the_server() {
     const START: &str = "start start start";
     const REFUSE: &str = "refuse refuse refuse";
     const ONLY_SERVER: &str = "warn refuse refuse";
-    const NO_INSTALLER: &str = "warn warn refuse";
+    const NO_INSTALLER: &str = "start warn refuse";
     for (words, expected) in [
         // The directory was never used.
         ("", START),
@@ -80,7 +80,8 @@ fn files_decide_who_may_start_the_server() {
         // A setting names the directory.
         ("chosen=/etc/ovn lib/nb@1", NO_INSTALLER),
         ("chosen=/etc/ovn/ etc/nb@1 lib/nb@2", NO_INSTALLER),
-        ("chosen=/srv lib/nb@1 etc/nb@1", START),
+        ("chosen=/srv lib/nb@1", NO_INSTALLER),
+        ("chosen=/srv srv/zones@1 lib/nb@2", START),
         ("chosen=/srv srv/nb@1 lib/nb@2", START),
         ("chosen=/var/lib/ovn lib/nb@1 local/nb@2", START),
     ] {
@@ -102,6 +103,7 @@ fn only_the_plain_databases_of_a_package_are_copied_by_its_replacement() {
         ("lib/nb@1 local/nb@2", false),
         ("lib/ovn_ic_nb.db@1", false),
         ("lib/ovn_ic.db@1", false),
+        ("chosen=/srv lib/nb@1", false),
         ("lib/nb@2 etc/zones@1", false),
     ] {
         let actual = conflict(words).is_first_move_from_distribution();

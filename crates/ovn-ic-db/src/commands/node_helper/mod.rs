@@ -50,8 +50,10 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let path = Path::new(path);
     let container = || Container::parse(&input()?);
     match words {
+        // This tells the script that the helper is not older than 0.6.0.
+        [] => Ok(()),
         ["check", state, variables @ ..] => {
-            return start::check(path, state, variables);
+            return start::check(path, *state == "running", variables);
         }
         ["wait", flags @ ..] => return start::wait(&read(path)?, flags),
         ["migrate"] => return migration::migrate(path, &directory(path)?, &input()?),

@@ -63,12 +63,13 @@ pub fn forecast(path: &Path, replaces_server: bool, variables: &[&str]) -> Resul
     Ok(start.forecast())
 }
 
-/// Prints the forecast. `state` is that of the present server: `running`, `stopped`, or `restarting` if it keeps failing.
-pub fn check(path: &Path, state: &str, variables: &[&str]) -> Result<ExitCode> {
-    let mut forecast = forecast(path, matches!(state, "running" | "restarting"), variables)?;
+pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<ExitCode> {
+    let mut forecast = forecast(path, replaces_server, variables)?;
+    // The script passes this as a variable, which other versions ignore.
+    let keeps_failing = variables.contains(&"STATUS=restarting");
     // A running server keeps the TLS connections that were opened before the expiry. A stopped one has none to lose.
     match &forecast.expiry {
-        Some(expiry) if forecast.has_predecessor && state != "restarting" => forecast.errors.push(format!(
+        Some(expiry) if forecast.has_predecessor && !keeps_failing => forecast.errors.push(format!(
             "{expiry}. A restart would end all TLS connections until then; to restart anyway, stop the server first"
         )),
         Some(expiry) => forecast

@@ -37,6 +37,8 @@ pub struct OldContainer {
     /// Whether its name is `ovn-ic-db-old`, and not yet `ovn-ic-db` again.
     is_renamed: bool,
     is_running: bool,
+    /// Whether its `/etc/ovn` is not that of the host.
+    is_unmounted: bool,
 }
 
 /// What the script has found out from Docker, systemd and the processes.
@@ -47,6 +49,8 @@ pub struct Services {
     is_running: bool,
     /// Whether the container `ovn-ic-db` is one of ours.
     has_own_container: bool,
+    /// Whether the `/etc/ovn` of our container is not that of the host.
+    is_unmounted: bool,
     old_container: Option<OldContainer>,
     /// The old container's restart policy, or `None` if none was recorded.
     policy: Option<String>,
@@ -138,16 +142,18 @@ impl Services {
         let mut found = Services::default();
         for fact in facts.split_whitespace() {
             match fact.split_once('=').unwrap_or((fact, "yes")) {
-                (_, "") | ("installed", "container") => {}
+                (_, "" | ",unmounted") | ("installed", "container") => {}
                 ("installed", "package") => found.installation = Installation::Package,
                 ("installed", "archive") => found.installation = Installation::Archive,
                 ("server", status) => found.is_running = status == "running",
+                ("unmounted", _) => found.is_unmounted = true,
                 ("own", _) => found.has_own_container = true,
                 // If both exist, `ovn-ic-db` is the one that the operator uses. The script names it last.
                 (name @ ("old" | "other"), status) => {
                     found.old_container = Some(OldContainer {
                         is_renamed: name == "old",
-                        is_running: status == "running",
+                        is_running: status.starts_with("running"),
+                        is_unmounted: status.ends_with(",unmounted"),
                     });
                 }
                 ("policy", policy) => found.policy = Some(policy.to_owned()),
@@ -171,7 +177,17 @@ fn distribution_path(database: IcDatabase) -> PathBuf {
 impl Node {
     /// Returns the steps, or fails with the reason for which nothing may be changed.
     pub fn plan(&self) -> Result<Vec<Step>> {
-        match self.services.old_container {
+        let services = &self.services;
+        if services.installation == Installation::Container && services.has_own_container {
+            let directory: &Path = &self.files.directory;
+            ensure!(
+                directory == Path::new(DISTRIBUTION_DIRECTORY)
+                    || directory == Path::new(DEFAULT_DIRECTORY) && !services.is_unmounted,
+                "the container ovn-ic-db does not keep its databases in the host's {DEFAULT_DIRECTORY}: stop it, copy \
+                 them there, remove it, and unset any OVN_DBDIR"
+            );
+        }
+        match services.old_container {
             Some(old) => self.steps_to_container(old),
             None => self.steps_to_service(),
         }
@@ -181,7 +197,7 @@ impl Node {
         let services = &self.services;
         let mut steps: Vec<Step> = Vec::new();
         if !old.is_running || services.is_running {
-            self.check_for_container()?;
+            self.check_for_container(old)?;
             steps.extend(self.warnings()?);
             if self.databases.refuses_plaintext {
                 let text =
@@ -210,7 +226,12 @@ impl Node {
         Ok(steps)
     }
 
-    fn check_for_container(&self) -> Result<()> {
+    fn check_for_container(&self, old: OldContainer) -> Result<()> {
+        ensure!(
+            !old.is_unmounted,
+            "the old container does not use the host's {DEFAULT_DIRECTORY}, so it would serve outdated databases: \
+             create it again with -v {DEFAULT_DIRECTORY}:{DEFAULT_DIRECTORY}, or remove it"
+        );
         ensure!(
             self.files.directory == Path::new(DEFAULT_DIRECTORY),
             "the databases are in {}, but the old container uses {DEFAULT_DIRECTORY}: stop the server, copy them \
@@ -234,9 +255,13 @@ impl Node {
             "this host has neither a container ovn-ic-db-old nor a distribution's service ovn-ic-db to go back to; see \
              docs/user/upgrade.md#without-a-service"
         );
-        let is_shared = self.is_shared();
+        // Links may make a file the same for both servers. It then needs no copy, and must stay where it is.
+        let is_same = |own: &&HostFile| self.replaced_by(own).is_some_and(|it| it.id == own.id);
+        let (shared, copies): (Vec<&HostFile>, Vec<&HostFile>) =
+            self.files.own_databases().partition(is_same);
+        let is_shared =
+            !shared.is_empty() || self.files.directory == Path::new(DISTRIBUTION_DIRECTORY);
         let is_old_running = services.is_locked && !(is_shared && services.is_running);
-        let copies: Vec<&HostFile> = self.files.own_databases().filter(|_| !is_shared).collect();
         self.check_for_service(&copies, is_old_running)?;
 
         let mut steps: Vec<Step> = Vec::new();
@@ -267,13 +292,6 @@ impl Node {
         Ok(steps)
     }
 
-    /// Returns whether the distribution's servers use our own files, also through links.
-    fn is_shared(&self) -> bool {
-        let is_same = |own: &HostFile| self.replaced_by(own).is_some_and(|it| it.id == own.id);
-        self.files.directory == Path::new(DISTRIBUTION_DIRECTORY)
-            || self.files.own_databases().any(is_same)
-    }
-
     /// Returns the file that a copy of one of our databases replaces, or `None` if there is none.
     fn replaced_by(&self, own: &HostFile) -> Option<&HostFile> {
         self.files.get(&distribution_path(own.database()?))
@@ -293,9 +311,10 @@ impl Node {
                 );
             }
         }
-        let Some(newest) = copies.iter().map(|it| it.modified).max() else {
+        if copies.is_empty() {
             return Ok(());
-        };
+        }
+        let newest = self.files.own_databases().map(|it| it.modified).max();
         ensure!(
             !is_old_running,
             "a server is using the databases in {DISTRIBUTION_DIRECTORY}, so they cannot be replaced. Stop it with \
@@ -306,12 +325,12 @@ impl Node {
             .filter_map(|it| self.replaced_by(it))
             .collect();
         ensure!(
-            replaced.iter().all(|it| it.modified <= newest),
+            replaced.iter().all(|it| Some(it.modified) <= newest),
             "the rollback would replace a database that is newer than both of this server: {}, against {}. A later \
              date does not prove later data. To go back with this server's data, run `{}`. To go back with the other \
              files, run `ovn-ic-db-node set-aside`. Then repeat this command",
             describe(replaced.iter().copied()),
-            describe(copies.iter().copied()),
+            describe(self.files.own_databases()),
             move_command(replaced.iter().copied())
         );
         Ok(())
