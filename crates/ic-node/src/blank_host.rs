@@ -7,12 +7,14 @@
 //!
 //! Only a member with a quorum counts. Without one, it may be a leftover of a cluster that this server has succeeded.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use ic_bootstrap::ClusterData;
 use ic_files::empty_mark;
+use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::EXPECTED;
 use ic_schemas::IcDatabase;
 use ic_settings::switches::DesiredSwitches;
@@ -27,15 +29,15 @@ use crate::member::own_contents::cluster_data;
 use crate::observed_server::ObservedServer;
 use crate::view::peers::is_connected_member;
 
-pub(crate) type Servers = [(IcDatabase, Arc<ObservedServer>)];
+type Servers = [(IcDatabase, Arc<ObservedServer>)];
 
-/// The parameters of [`EXPECTED`] with which a member states that it [has a quorum](has_quorum).
+/// The parameters of [`EXPECTED`] with which a member states that it has a quorum.
 pub(crate) const WITH_QUORUM: &str = r#"[{"quorum":true}]"#;
 /// Maximum number of callers that are asked for their quorum at a time. Further calls are ignored; members repeat them.
 const MAX_QUERIES: usize = 8;
 
 /// Returns whether this node serves both databases as a member with a quorum.
-pub(crate) fn has_quorum(servers: &Servers) -> bool {
+fn has_quorum(servers: &Servers) -> bool {
     servers.iter().all(|(database, server)| {
         let Some(DatabaseHandle::Member(member)) = server.databases.get(database.database()) else {
             return false;
@@ -49,51 +51,78 @@ pub(crate) fn has_quorum(servers: &Servers) -> bool {
     })
 }
 
-/// Returns a handler that answers [`EXPECTED`], and passes other calls on.
-pub(crate) fn answer_before(
-    servers: &Servers,
+/// Returns the hosts that must not run an empty standalone server. `others` are all other nodes, members or not.
+pub(crate) fn expected_hosts<'a>(
+    members: &'a BTreeSet<String>,
+    others: &'a BTreeSet<String>,
+    has_zones: bool,
+) -> &'a BTreeSet<String> {
+    // Zones also use the addresses of nodes that have not joined yet. But a cluster without zones may itself be the
+    // stray one, so it expects only its own members.
+    if has_zones && !members.is_empty() {
+        others
+    } else {
+        members
+    }
+}
+
+/// Both sides of the fence: a member decides whom to call, and a blank host obeys the call.
+pub(crate) struct Fence {
+    servers: Box<Servers>,
+    /// The transit switches that this server generates.
     switches: DesiredSwitches,
     client_ports: [u16; 2],
-    others: MethodHandler,
-) -> MethodHandler {
-    let host = Arc::new(LocalHost {
-        servers: servers.into(),
-        switches,
-    });
-    let queries = Arc::new(Semaphore::new(MAX_QUERIES));
-    Arc::new(move |call| {
-        if call.method != EXPECTED {
-            return others(call);
-        }
-        if !call.may_write {
-            return Err("not allowed: the client may only read".to_owned());
-        }
-        let params: Value = serde_json::from_str(&call.params).unwrap_or_default();
-        if params[0]["quorum"] == true {
-            host.fence(&call.host);
-        } else if host.may_be_fenced()
-            && call.host.parse::<IpAddr>().is_ok()
-            && let Ok(permit) = Arc::clone(&queries).try_acquire_owned()
-        {
-            // Version 0.4.0 calls with or without a quorum, so the caller has to be asked.
-            let (host, member) = (Arc::clone(&host), call.host.clone());
-            tokio::spawn(async move {
-                if is_connected_member(&member, client_ports).await {
-                    host.fence(&member);
-                }
-                drop(permit);
-            });
-        }
-        Ok(Bytes::from_static(b"{}"))
-    })
 }
 
-struct LocalHost {
-    servers: Box<Servers>,
-    switches: DesiredSwitches,
-}
+impl Fence {
+    pub(crate) fn new(
+        servers: &Servers,
+        switches: DesiredSwitches,
+        client_ports: [u16; 2],
+    ) -> Arc<Fence> {
+        Arc::new(Fence {
+            servers: servers.into(),
+            switches,
+            client_ports,
+        })
+    }
 
-impl LocalHost {
+    /// Returns whether this node calls [`EXPECTED`] at an expected host that has sent this report.
+    pub(crate) fn should_call(&self, report: &MemberReport) -> bool {
+        report.is_standalone() && has_quorum(&self.servers)
+    }
+
+    /// Returns a handler that answers [`EXPECTED`], and passes other calls on.
+    pub(crate) fn answer_before(self: &Arc<Self>, others: MethodHandler) -> MethodHandler {
+        let fence = Arc::clone(self);
+        let queries = Arc::new(Semaphore::new(MAX_QUERIES));
+        Arc::new(move |call| {
+            if call.method != EXPECTED {
+                return others(call);
+            }
+            if !call.may_write {
+                return Err("not allowed: the client may only read".to_owned());
+            }
+            let params: Value = serde_json::from_str(&call.params).unwrap_or_default();
+            if params[0]["quorum"] == true {
+                fence.raise(&call.host);
+            } else if fence.may_be_fenced()
+                && call.host.parse::<IpAddr>().is_ok()
+                && let Ok(permit) = Arc::clone(&queries).try_acquire_owned()
+            {
+                // Version 0.4.0 calls with or without a quorum, so the caller has to be asked.
+                let (fence, member) = (Arc::clone(&fence), call.host.clone());
+                tokio::spawn(async move {
+                    if is_connected_member(&member, fence.client_ports).await {
+                        fence.raise(&member);
+                    }
+                    drop(permit);
+                });
+            }
+            Ok(Bytes::from_static(b"{}"))
+        })
+    }
+
     /// Returns whether this host is blank, and still serves zones.
     fn may_be_fenced(&self) -> bool {
         self.servers.iter().all(|(database, server)| {
@@ -102,7 +131,7 @@ impl LocalHost {
     }
 
     /// Turns zones away from now on, if this host is blank.
-    fn fence(&self, member: &str) {
+    fn raise(&self, member: &str) {
         if self.may_be_fenced() {
             for (database, server) in &self.servers {
                 stand_back(*database, server, member);

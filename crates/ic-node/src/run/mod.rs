@@ -28,8 +28,10 @@ use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
+use crate::blank_host::Fence;
 use crate::guard::Guard;
 use crate::hints;
+use crate::hold::Hold;
 use crate::http::{HttpContext, HttpServer};
 use crate::member::leadership_transfer;
 use crate::member::pending_decisions::{self, Decisions};
@@ -38,6 +40,7 @@ use crate::pod_labels::PodLabels;
 use crate::schemas::Schemas;
 use crate::start_screen::StartScreen;
 use crate::tls_rows::TlsCheck;
+use crate::view::remembered::RememberedFile;
 use crate::view::sessions::is_ovn_ic;
 use crate::view::{Interconnection, InterconnectionConfig, register_skip_time};
 
@@ -202,17 +205,28 @@ async fn serve(
     let schemas = Arc::new(Schemas::new(settings.schemas));
     let services = databases.iter().map(|(_, server)| &server.service);
     schemas.set_services(services.cloned().collect());
+    let client_ports = IcDatabase::BOTH.map(|database| settings.port(database));
+    let zones_file = RememberedFile::open(&directories.databases);
+    let known = zones_file.contents().and_then(|it| it.transactions.clone());
+    let (_, northbound) = &databases[0];
+    let hold = Hold::install(
+        northbound,
+        settings.protects_zones,
+        known.unwrap_or_default(),
+    );
+    let fence = Fence::new(&databases, settings.transit_switches.clone(), client_ports);
     let started = Interconnection::start(InterconnectionConfig {
         schemas: Arc::clone(&schemas),
         program: VERSION,
-        protects_zones: settings.protects_zones,
-        switches: settings.transit_switches.clone(),
+        hold,
+        fence,
+        zones_file,
         startup: startup.clone(),
         shared_settings: settings.shared(&startup.settings),
         databases: databases.clone(),
         directory: directories.databases.clone(),
         tls: tls.clone(),
-        client_ports: IcDatabase::BOTH.map(|database| settings.port(database)),
+        client_ports,
         nodes: settings.cluster.as_ref().map(|cluster| {
             let nodes = cluster.nodes.all.iter().map(ToString::to_string);
             (cluster.nodes.own.to_string(), nodes.collect())

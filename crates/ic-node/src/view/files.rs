@@ -28,13 +28,13 @@ pub struct Files {
 }
 
 impl Files {
-    /// Reads the files at startup, and gives their history to the observer.
-    pub fn open(directory: &Path, observer: &mut Observer) -> Files {
-        let (events, mut zones) = (EventsFile::open(directory), RememberedFile::new(directory));
+    /// Reads the events file at startup, and gives its history to the observer.
+    pub fn open(directory: &Path, zones: RememberedFile, observer: &mut Observer) -> Files {
+        let events = EventsFile::open(directory);
         observer.restore_history(events.history());
         Files {
             directory: directory.to_owned(),
-            remembered: zones.read(),
+            remembered: zones.contents().cloned(),
             files: Background::new((events, zones)),
             has_logged_hang: false,
             free: None,

@@ -35,11 +35,11 @@ use ic_observer::observer::Observer;
 use ic_observer::reports::member::{Commit, MemberReport};
 use ic_schemas::IcDatabase;
 use ic_settings::startup::StartupSettings;
-use ic_settings::switches::DesiredSwitches;
 use ic_view::view::{Event, Timestamp};
 use ovsdb_net::address::Host;
 use ovsdb_net::peer::client_host;
 use ovsdb_net::tls::Tls;
+use ovsdb_raft::status::MemberStatus;
 use ovsdb_util::LogRateLimiter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -51,7 +51,9 @@ use self::guard::Guards;
 use self::host_aliases::HostAliases;
 use self::own_report::OwnReporter;
 use self::peers::{PeerAnswer, Peers};
+use self::remembered::RememberedFile;
 use self::sessions::SessionReader;
+use crate::blank_host::{self, Fence};
 use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
@@ -74,10 +76,12 @@ const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
 pub struct InterconnectionConfig {
     /// Name and version of the program.
     pub program: &'static str,
-    /// See [`ic_settings::Settings::protects_zones`].
-    pub protects_zones: bool,
-    /// The transit switches that this server generates.
-    pub switches: DesiredSwitches,
+    /// The hold. The view reports on it, saves its state, and tells it when to end.
+    pub(crate) hold: Arc<Hold>,
+    /// The fence around blank hosts. The view carries its calls.
+    pub(crate) fence: Arc<Fence>,
+    /// The zones file, which has been read.
+    pub(crate) zones_file: RememberedFile,
     /// The settings, for clients that ask for them.
     pub startup: StartupSettings,
     /// See [`MemberReport::settings`].
@@ -106,17 +110,12 @@ pub struct Interconnection {
 impl Interconnection {
     /// Starts to follow the databases, and serves the methods for clients.
     pub fn start(config: InterconnectionConfig) -> Interconnection {
-        let (startup, switches) = (config.startup.clone(), config.switches.clone());
+        let (startup, fence) = (config.startup.clone(), Arc::clone(&config.fence));
         let driver = Driver::new(config);
         let handle = driver.handle.clone();
         let handler = methods::with_settings(startup, methods::handler(handle.clone()));
         let handler = driver.guards.answer_before(handler, handle.clone());
-        let handler = crate::blank_host::answer_before(
-            &driver.servers,
-            switches,
-            driver.client_ports,
-            handler,
-        );
+        let handler = fence.answer_before(handler);
         for (_, server) in &driver.servers {
             let service = &server.service;
             service.set_program_methods(methods::NAMES, server.guard.protect(Arc::clone(&handler)));
@@ -181,11 +180,9 @@ impl Driver {
         let host = reporter.host();
         let databases = config.databases.iter();
         let mut observer = Observer::new(host.clone());
-        let files = Files::open(&config.directory, &mut observer);
-        let known = files.remembered().and_then(|it| it.transactions);
-        let (_, server) = &config.databases[0];
+        let files = Files::open(&config.directory, config.zones_file, &mut observer);
         Driver {
-            hold: Hold::install(server, config.protects_zones, known.unwrap_or_default()),
+            hold: config.hold,
             handle: InterconnectionHandle::new(observer),
             files,
             step: ClockStep::default(),
@@ -199,7 +196,7 @@ impl Driver {
             served: vec![false; config.databases.len()],
             sessions: SessionReader::new(&config.databases),
             guards: Guards(config.databases.clone()),
-            peers: Peers::new(config.client_ports, &config.databases),
+            peers: Peers::new(config.client_ports, config.fence),
             servers: config.databases,
             reporter,
             schemas: config.schemas,
@@ -250,7 +247,12 @@ impl Driver {
         let hold_report = self.hold.report(now);
         let answers = self.peers.take_answers(now);
         let disk_free = self.files.disk_free();
-        let report = self.due_report(now, disk_free);
+        let report = self.begin_report(now).then(|| {
+            let statuses: Vec<_> = self.reporter.members().collect();
+            let others = self.update_hosts(&statuses);
+            self.choose_peers(&others);
+            self.build_report(now, &statuses, &others, disk_free)
+        });
         self.step = clock::step(self.step);
 
         let mut observer = self.handle.observer();
@@ -331,8 +333,8 @@ impl Driver {
         }
     }
 
-    /// Returns this server's report if one is due. Also updates the set of members to poll.
-    fn due_report(&mut self, now: Timestamp, disk_free: Option<u64>) -> Option<MemberReport> {
+    /// Returns whether this server's report is due, and if so, counts it as made.
+    fn begin_report(&mut self, now: Timestamp) -> bool {
         let leaders = self
             .reporter
             .members()
@@ -344,41 +346,54 @@ impl Driver {
         let all_count = view.members.iter().all(|it| it.impairment.is_none());
         let is_steady = leaders == self.leaders && view.is_served() && all_count;
         if is_steady && now.abs_diff(self.reported) < REPORT_INTERVAL {
-            return None;
+            return false;
         }
         self.leaders = leaders;
-        let mut ports = self.client_ports.to_vec();
         self.reported = now;
-        let mut hosts = vec![self.host.clone()];
-        let statuses: Vec<_> = self.reporter.members().collect();
-        for member in &statuses {
-            let port = member.address.rsplit(':').next();
-            ports.extend(port.and_then(|port| port.parse::<u16>().ok()));
-            let servers = member.servers.iter().chain(&member.changes);
-            hosts.extend(servers.map(|server| client_host(&server.address)));
-        }
-        let member_count = hosts.len();
-        hosts.extend(self.nodes.iter().cloned());
-        self.aliases = HostAliases::new(&self.host, &statuses, &self.nodes);
-        let members = hosts.iter().take(member_count).skip(1);
-        self.members = members.map(|it| self.aliases.canonical(it)).collect();
-        let mut hosts: BTreeSet<String> =
-            hosts.iter().map(|it| self.aliases.canonical(it)).collect();
-        hosts.remove(&self.host);
+        true
+    }
+
+    /// Updates the aliases and the members' hosts. Returns the hosts of all other nodes, members or not.
+    fn update_hosts(&mut self, statuses: &[MemberStatus]) -> BTreeSet<String> {
+        self.aliases = HostAliases::new(&self.host, statuses, &self.nodes);
+        let servers = statuses
+            .iter()
+            .flat_map(|it| it.servers.iter().chain(&it.changes));
+        let members = servers.map(|it| self.aliases.canonical(&client_host(&it.address)));
+        self.members = members.collect();
+        let mut others = self.members.clone();
+        let nodes = self.nodes.iter().chain([&self.host]);
+        others.extend(nodes.map(|it| self.aliases.canonical(it)));
+        others.remove(&self.host);
+        others
+    }
+
+    /// Sets the hosts to poll.
+    fn choose_peers(&mut self, others: &BTreeSet<String>) {
         // Until the files are read, it is unknown whether the other members accept only TLS.
         let mut accepts = self.servers.iter().map(|(_, server)| &server.accepts);
         if accepts.any(|it| it.load(std::sync::atomic::Ordering::Acquire)) {
-            // Zones also use the addresses of nodes that have not joined yet. But a cluster without zones may itself be
-            // the stray one, so it expects only its own members.
-            let has_zones = !self.members.is_empty() && !view.zones.is_empty();
-            let expected: &BTreeSet<String> = if has_zones { &hosts } else { &self.members };
-            self.peers.set_hosts(&hosts, expected);
+            let has_zones = !self.handle.view().zones.is_empty();
+            let expected = blank_host::expected_hosts(&self.members, others, has_zones);
+            self.peers.set_hosts(others, expected);
         }
+    }
+
+    fn build_report(
+        &mut self,
+        now: Timestamp,
+        statuses: &[MemberStatus],
+        others: &BTreeSet<String>,
+        disk_free: Option<u64>,
+    ) -> MemberReport {
         let mut report = self.reporter.report(now, &self.aliases);
-        report.ports = ports;
+        let raft_ports = statuses
+            .iter()
+            .filter_map(|it| it.address.rsplit(':').next()?.parse::<u16>().ok());
+        report.ports = self.client_ports.into_iter().chain(raft_ports).collect();
         report.transactions_of_hold = self.hold.known_transactions();
         // The name of a standalone server must not be looked up.
-        let own = Host::parse(&self.host).filter(|_| !hosts.is_empty());
+        let own = Host::parse(&self.host).filter(|_| !others.is_empty());
         let loopback = own.and_then(|own| own_name::loopback_address(&own, self.aliases.hosts()));
         report.loopback_address = loopback.map(|ip| ip.to_string());
         report.disk_free = disk_free;
@@ -387,7 +402,7 @@ impl Driver {
         report.nodes = self.nodes.iter().cloned().collect();
         report.unreachable.extend(self.peers.unreachable());
         self.aliases.apply(&mut report);
-        Some(report)
+        report
     }
 
     /// Logs events in the southbound log, unless clients cause too many. The logger escapes what users have written.

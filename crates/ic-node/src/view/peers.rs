@@ -23,7 +23,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 use super::clock::{time_of_day, timestamp};
-use crate::blank_host::{Servers, WITH_QUORUM, has_quorum};
+use crate::blank_host::{Fence, WITH_QUORUM};
 
 /// Pause between two polls.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -60,18 +60,17 @@ type PeerStates = Arc<Mutex<BTreeMap<String, PeerState>>>;
 pub struct Peers {
     /// The northbound and southbound client ports.
     ports: [u16; 2],
-    /// This node's own servers.
-    servers: Arc<Servers>,
+    fence: Arc<Fence>,
     states: PeerStates,
     tasks: JoinSet<()>,
     running: BTreeMap<String, AbortHandle>,
 }
 
 impl Peers {
-    pub fn new(ports: [u16; 2], servers: &Servers) -> Peers {
+    pub fn new(ports: [u16; 2], fence: Arc<Fence>) -> Peers {
         Peers {
             ports,
-            servers: servers.into(),
+            fence,
             states: PeerStates::default(),
             tasks: JoinSet::new(),
             running: BTreeMap::new(),
@@ -102,8 +101,8 @@ impl Peers {
         for host in wanted {
             if !self.running.contains_key(host) {
                 states.lock().insert(host.clone(), PeerState::default());
-                let servers = Arc::clone(&self.servers);
-                let asking = ask_always(host.clone(), self.ports, servers, Arc::clone(states));
+                let fence = Arc::clone(&self.fence);
+                let asking = ask_always(host.clone(), self.ports, fence, Arc::clone(states));
                 let task = self.tasks.spawn(panics::contain(asking));
                 self.running.insert(host.clone(), task);
             }
@@ -136,15 +135,12 @@ impl Peers {
 }
 
 /// Asks a member until the task is aborted.
-async fn ask_always(host: String, ports: [u16; 2], servers: Arc<Servers>, states: PeerStates) {
+async fn ask_always(host: String, ports: [u16; 2], fence: Arc<Fence>, states: PeerStates) {
     let [mut northbound, mut southbound] = ports.map(|port| PeerPort::new(&host, port));
     loop {
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
         let is_expected = states.lock().get(&host).is_some_and(|it| it.is_expected);
-        if is_expected
-            && matches!(&answer, PeerAnswer::Report(it) if it.is_standalone())
-            && has_quorum(&servers)
-        {
+        if is_expected && matches!(&answer, PeerAnswer::Report(it) if fence.should_call(it)) {
             // Versions before 0.4.0 lack the method. After any other failure, the next round calls it again.
             let _ = southbound.call(EXPECTED, WITH_QUORUM).await;
         }

@@ -41,6 +41,18 @@ impl RememberedFile {
         }
     }
 
+    /// Returns the file in a directory, after reading it.
+    pub fn open(directory: &Path) -> RememberedFile {
+        let mut file = RememberedFile::new(directory);
+        file.read();
+        file
+    }
+
+    /// Returns what was last read or written.
+    pub fn contents(&self) -> Option<&Remembered> {
+        self.contents.as_ref()
+    }
+
     /// Reads the file. Returns `None` if there is none or it cannot be used, which is logged.
     pub fn read(&mut self) -> Option<Remembered> {
         match read(&self.path) {
