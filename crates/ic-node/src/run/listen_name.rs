@@ -14,7 +14,7 @@ use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_net::tls::Tls;
 
-use super::{RunningServers, serve};
+use super::{Process, RunningServers, serve};
 use crate::member::own_name::{LOOKUP_TIME, NameWait};
 
 /// Returns the name's addresses that belong to this machine, or `None` if the program is stopped before there are any.
@@ -31,8 +31,16 @@ pub(super) async fn resolve(
         return Ok(Some(addresses));
     }
     let (mut running, close) = (RunningServers::default(), ShutdownSignal::default());
+    let process = Process {
+        settings,
+        directories,
+        logging,
+        stop: &close,
+        tls,
+        overflow_runtime: None,
+    };
     let outcome = tokio::select! {
-        outcome = serve(settings, directories, logging, &close, tls, None, &mut running) => {
+        outcome = serve(&process, &mut running) => {
             outcome.and_then(|()| Ok(Some(names::local_addresses(name)?)))
         }
         () = stop.asked() => Ok(None),

@@ -85,8 +85,16 @@ pub async fn run(
         startup,
         ..RunningServers::default()
     };
+    let process = Process {
+        settings: &settings,
+        directories: &directories,
+        logging: &logging,
+        stop: &stop,
+        tls: &tls,
+        overflow_runtime: overflow_runtime.as_ref(),
+    };
     let outcome = tokio::select! {
-        outcome = serve(&settings, &directories, &logging, &stop, &tls, overflow_runtime, &mut running) => outcome,
+        outcome = serve(&process, &mut running) => outcome,
         // Loading can be interrupted, as no transaction has been acknowledged yet.
         () = stop.asked() => Ok(()),
     };
@@ -97,6 +105,16 @@ pub async fn run(
         tracing::info!("stopped");
     }
     outcome
+}
+
+/// What is set up before the first server opens.
+struct Process<'a> {
+    settings: &'a Settings,
+    directories: &'a Directories,
+    logging: &'a Logging,
+    stop: &'a ShutdownSignal,
+    tls: &'a Option<Arc<Tls>>,
+    overflow_runtime: Option<&'a Handle>,
 }
 
 /// The tasks that have to be closed before the program exits.
@@ -129,29 +147,101 @@ impl RunningServers {
 
 /// Opens a server for each database, loads the databases, and accepts clients. Returns only with an error, or, if the
 /// client ports are waiting for a host name, when that name resolves.
-async fn serve(
-    settings: &Settings,
-    directories: &Directories,
-    logging: &Logging,
-    stop: &ShutdownSignal,
-    tls: &Option<Arc<Tls>>,
-    overflow_runtime: Option<Handle>,
-    running: &mut RunningServers,
-) -> anyhow::Result<()> {
+async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::Result<()> {
+    let Process {
+        settings,
+        directories,
+        tls,
+        ..
+    } = *process;
     let RunningServers {
         servers,
         labels,
         interconnection,
         startup,
     } = running;
+    let decisions: [Arc<Decisions>; 2] = Default::default();
+    let ports = open_servers(process, &decisions, servers)?;
+    let databases = install_guards(servers, settings);
+    let guards: Vec<_> = databases
+        .iter()
+        .map(|(_, it)| Arc::clone(&it.guard))
+        .collect();
+    let schemas = share_schemas(&databases, settings);
+    let zones_file = RememberedFile::open(&directories.databases);
+    let protections = install_hold_and_fence(&databases, settings, &zones_file);
+    let view = start_view(
+        process,
+        startup,
+        &databases,
+        &schemas,
+        zones_file,
+        protections,
+    );
+    let handle = interconnection.insert(view).handle();
+
+    let http_server = settings.http.map(open_http).transpose()?;
+    let http_origin = http_server.as_ref().map(HttpServer::origin);
+    // The HTTP server stops when this function returns.
+    let _http_task = http_server.map(|server| {
+        server.start(HttpContext {
+            databases,
+            tls: tls.clone(),
+            interconnection: Some(handle),
+            names: settings.http_names.clone(),
+        })
+    });
+    *labels = start_pod_labels(servers, settings);
+    if let Some(name) = &settings.listen_name {
+        listen_name::report(name, settings, servers).await;
+        return Ok(());
+    }
+
+    let (failed, mut failures) = mpsc::channel(1);
+    let files = loading::open_files(settings, directories).await?;
+    crate::guard::expect_rules(&guards, &files);
+    loading::load(
+        settings,
+        directories,
+        tls,
+        (servers, files),
+        &decisions,
+        &schemas,
+        &failed,
+    )
+    .await?;
+    crate::service_manager::report_ready();
+    if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
+        StartScreen::new(settings, directories, ports, http_origin).show();
+    }
+    // The program exits if one database fails. Otherwise, the node would appear healthy without it.
+    match failures.recv().await {
+        Some(error) => Err(error),
+        None => std::future::pending().await,
+    }
+}
+
+/// Adds a server for each database to `servers`, where it stays after an error. Returns the client ports that are open.
+fn open_servers(
+    process: &Process<'_>,
+    decisions: &[Arc<Decisions>; 2],
+    servers: &mut Vec<DatabaseServer>,
+) -> anyhow::Result<[u16; 2]> {
+    let Process {
+        settings,
+        directories,
+        logging,
+        stop,
+        tls,
+        overflow_runtime,
+    } = *process;
     let default_options = DefaultOptions {
         probe_interval: settings.probe_interval,
         watch_hosts: true,
     };
-    let decisions: [Arc<Decisions>; 2] = Default::default();
     let memory = ovsdb_daemon::settings::client_memory(settings.client_memory);
     let mut ports = [0; 2];
-    let databases = IcDatabase::BOTH.into_iter().zip(&decisions);
+    let databases = IcDatabase::BOTH.into_iter().zip(decisions);
     for ((database, decisions), port) in databases.zip(&mut ports) {
         // Log lines about listeners and control sockets belong to this database.
         let _span = ovsdb_daemon::logging::of_database(database.short()).entered();
@@ -183,7 +273,7 @@ async fn serve(
         let remote_options = default_options.of(&connections);
         let remotes = &server.context().remote_reconciler;
         remotes.set_named([(connections, remote_options)].into());
-        if let Some(overflow_runtime) = &overflow_runtime {
+        if let Some(overflow_runtime) = overflow_runtime {
             server
                 .context()
                 .service
@@ -191,22 +281,41 @@ async fn serve(
         }
         servers.push(server);
     }
-    let databases = IcDatabase::BOTH.into_iter().zip(servers.iter());
+    Ok(ports)
+}
+
+/// Installs the guards of both servers, and returns the parts that the view, metrics and probes read.
+fn install_guards(
+    servers: &[DatabaseServer],
+    settings: &Settings,
+) -> Vec<(IcDatabase, Arc<ObservedServer>)> {
+    let databases = IcDatabase::BOTH.into_iter().zip(servers);
     let databases =
         databases.map(|(database, server)| (database, observe(database, server, settings)));
     let databases: Vec<_> = databases.collect();
     if let [(_, northbound), (_, southbound)] = databases.as_slice() {
         Guard::pair(&northbound.guard, &southbound.guard);
     }
-    let guards: Vec<_> = databases
-        .iter()
-        .map(|(_, it)| Arc::clone(&it.guard))
-        .collect();
+    databases
+}
+
+/// Returns the schema settings, which both servers share.
+fn share_schemas(
+    databases: &[(IcDatabase, Arc<ObservedServer>)],
+    settings: &Settings,
+) -> Arc<Schemas> {
     let schemas = Arc::new(Schemas::new(settings.schemas));
     let services = databases.iter().map(|(_, server)| &server.service);
     schemas.set_services(services.cloned().collect());
-    let client_ports = IcDatabase::BOTH.map(|database| settings.port(database));
-    let zones_file = RememberedFile::open(&directories.databases);
+    schemas
+}
+
+/// Sets up the two protections of zones against an empty database. No client may have been accepted yet.
+fn install_hold_and_fence(
+    databases: &[(IcDatabase, Arc<ObservedServer>)],
+    settings: &Settings,
+    zones_file: &RememberedFile,
+) -> (Arc<Hold>, Arc<Fence>) {
     let known = zones_file.contents().and_then(|it| it.transactions.clone());
     let (_, northbound) = &databases[0];
     let hold = Hold::install(
@@ -214,68 +323,58 @@ async fn serve(
         settings.protects_zones,
         known.unwrap_or_default(),
     );
-    let fence = Fence::new(&databases, settings.transit_switches.clone(), client_ports);
-    let started = Interconnection::start(InterconnectionConfig {
-        schemas: Arc::clone(&schemas),
+    let fence = Fence::new(
+        databases,
+        settings.transit_switches.clone(),
+        client_ports(settings),
+    );
+    (hold, fence)
+}
+
+fn start_view(
+    process: &Process<'_>,
+    startup: &StartupSettings,
+    databases: &[(IcDatabase, Arc<ObservedServer>)],
+    schemas: &Arc<Schemas>,
+    zones_file: RememberedFile,
+    (hold, fence): (Arc<Hold>, Arc<Fence>),
+) -> Interconnection {
+    let Process {
+        settings,
+        directories,
+        tls,
+        ..
+    } = *process;
+    Interconnection::start(InterconnectionConfig {
+        schemas: Arc::clone(schemas),
         program: VERSION,
         hold,
         fence,
         zones_file,
         startup: startup.clone(),
         shared_settings: settings.shared(&startup.settings),
-        databases: databases.clone(),
+        databases: databases.to_vec(),
         directory: directories.databases.clone(),
         tls: tls.clone(),
-        client_ports,
+        client_ports: client_ports(settings),
         nodes: settings.cluster.as_ref().map(|cluster| {
             let nodes = cluster.nodes.all.iter().map(ToString::to_string);
             (cluster.nodes.own.to_string(), nodes.collect())
         }),
-    });
-    let handle = started.handle();
-    *interconnection = Some(started);
-    let http_server = settings.http.map(open_http).transpose()?;
-    let http_origin = http_server.as_ref().map(HttpServer::origin);
-    // The HTTP server stops when this function returns.
-    let _http_task = http_server.map(|server| {
-        server.start(HttpContext {
-            databases,
-            tls: tls.clone(),
-            interconnection: Some(handle),
-            names: settings.http_names.clone(),
-        })
-    });
-    if let (Some(pod), [northbound, southbound]) = (&settings.pod, servers.as_slice()) {
-        let databases = [northbound, southbound].map(|server| &server.context().databases);
-        let databases = databases.map(Arc::clone);
-        *labels = PodLabels::start(pod, settings.leader_probe_interval, databases);
-    }
-    if let Some(name) = &settings.listen_name {
-        listen_name::report(name, settings, servers).await;
-        return Ok(());
-    }
-    let (failed, mut failures) = mpsc::channel(1);
-    let files = loading::open_files(settings, directories).await?;
-    crate::guard::expect_rules(&guards, &files);
-    loading::load(
-        settings,
-        directories,
-        tls,
-        (servers, files),
-        &decisions,
-        &schemas,
-        &failed,
-    )
-    .await?;
-    crate::service_manager::report_ready();
-    if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
-        StartScreen::new(settings, directories, ports, http_origin).show();
-    }
-    // The program exits if one database fails. Otherwise, the node would appear healthy without it.
-    match failures.recv().await {
-        Some(error) => Err(error),
-        None => std::future::pending().await,
-    }
+    })
+}
+
+/// Starts to update the pod's labels. Returns `None` if there are none to update.
+fn start_pod_labels(servers: &[DatabaseServer], settings: &Settings) -> Option<PodLabels> {
+    let (Some(pod), [northbound, southbound]) = (&settings.pod, servers) else {
+        return None;
+    };
+    let databases = [northbound, southbound].map(|it| Arc::clone(&it.context().databases));
+    PodLabels::start(pod, settings.leader_probe_interval, databases)
+}
+
+fn client_ports(settings: &Settings) -> [u16; 2] {
+    IcDatabase::BOTH.map(|database| settings.port(database))
 }
 
 /// Creates the pid file and the sockets of a database. They exist before the database is loaded, which can take long.
