@@ -3,4 +3,5 @@
 #[cfg(feature = "judge")]
 pub mod judge;
 pub mod mark;
+pub mod row_action;
 pub mod rules;

@@ -18,6 +18,7 @@ pub mod guard;
 pub mod hold;
 mod load;
 mod members;
+pub mod messages;
 pub mod observer;
 mod peers;
 pub mod remembered;

@@ -62,7 +62,7 @@ fn violation(version: &Version, table: TableId, change: &RowChange, owner: Owner
         _ => zone_name(version, old.zone()),
     });
     let verb = match (&change.old, &change.new) {
-        (None, _) => "insert",
+        (None, _) => crate::row_action::INSERT,
         (_, None) => "delete",
         _ if present_owner.is_some() && present_owner != owner => Violation::TIE,
         _ => "update",

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::mark::MAX_STORED_ROUTES;
+use crate::row_action;
 use crate::rules::typed::MAX_NAME;
 
 /// Maximum number of a client's zones that an error names.
@@ -51,10 +52,7 @@ impl Violation {
 
     pub(super) fn of_row(verb: &str, table: &str, name: &str, owner: Option<&str>) -> Violation {
         let (table, owner) = (shortened(table), owner.map(shortened));
-        let mut what = format!("{verb} {table}");
-        if !name.is_empty() {
-            what += &format!(" {}", shortened(name));
-        }
+        let mut what = row_action::describe(verb, &table, &shortened(name));
         match &owner {
             Some(owner) if verb == Violation::TIE => what += &format!(" to zone {owner}"),
             Some(owner) if table != "Availability_Zone" => what += &format!(" of zone {owner}"),

@@ -15,6 +15,8 @@ mod guard;
 mod handle;
 mod host_aliases;
 mod join_wait;
+#[cfg(test)]
+mod message_tests;
 mod methods;
 mod moving_sessions;
 mod own_report;

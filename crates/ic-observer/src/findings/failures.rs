@@ -10,6 +10,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Member, Severity, Subject, Timestamp};
 
 use crate::members::untrusted;
+use crate::messages;
 use crate::reports::clients::HostFailure;
 use crate::reports::member::Sighting;
 use crate::sessions::zone_list::ZoneList;
@@ -159,9 +160,9 @@ fn is_of_node(failure: &HostFailure, node: &str) -> bool {
     failure.host == node || failure.node_name.as_deref() == Some(node)
 }
 
-/// Matches on the text, because members report a reason only as text.
+/// Returns whether the host has connected to a Raft port as a database client.
 pub fn is_at_raft_port(failure: &HostFailure) -> bool {
-    failure.reason.ends_with("connected to a Raft port")
+    messages::is_client_at_raft_port(&failure.reason)
 }
 
 /// Returns the remedy for a host that does not receive replies, or `None` for any other failure. The reply with the

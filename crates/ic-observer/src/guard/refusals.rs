@@ -95,7 +95,7 @@ impl GuardReports {
 
 /// Returns the transit switch that a client has tried to create. `None` if it has tried something else.
 pub fn inserted_switch(refusal: &Refusal) -> Option<&str> {
-    refusal.what.strip_prefix("insert Transit_Switch ")
+    ic_guard::row_action::inserted_name(&refusal.what, "Transit_Switch")
 }
 
 /// Returns whether a refusal is recent and the client's rights are unchanged. A rule that fixes the problem ends the

@@ -12,12 +12,11 @@ use ic_view::view::{Command, FindingKind, Severity, Timestamp};
 use super::links::is_address_of;
 use super::phrases::issue;
 use super::{Members, raft_member};
+use crate::messages;
 use crate::reports::clients::Side;
 use crate::reports::member::MemberReport;
 use crate::reports::tls::{TlsMismatch, TlsReport};
 
-/// The error that a connection attempt to such a port produces.
-const SYMPTOM: &str = "closed the connection during the TLS handshake";
 /// A member that joins or exits may fail in the same way for this long.
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -92,7 +91,7 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
                 .get(host)?
                 .failure
                 .as_ref()
-                .filter(|it| it.contains(SYMPTOM))?;
+                .filter(|it| messages::is_closed_handshake(it))?;
             let what = text!(
                 "Member {:address} closes TLS connections on port {}",
                 host,

@@ -8,6 +8,7 @@ use ic_view::view::{Command, FindingKind, Severity, Timestamp};
 
 use super::Members;
 use super::phrases::issue;
+use crate::messages;
 use crate::reports::member::{DatabaseReport, MemberReport, NO_OWN_DATA};
 
 impl Members {
@@ -30,13 +31,19 @@ fn issue_of(report: &MemberReport) -> Option<Issue> {
         .databases
         .iter()
         .find_map(|it| it.decision.as_deref())?;
-    let any_says = |phrase| report.databases.iter().any(|it| says(it, phrase));
+    let any_decision = |matches: fn(&str) -> bool| {
+        let mut decisions = report
+            .databases
+            .iter()
+            .filter_map(|it| it.decision.as_deref());
+        decisions.any(matches)
+    };
     let what = text!("Member {:address} is waiting for a decision", host);
     let (kind, severity) = (FindingKind::DecisionNeeded, Severity::Critical);
     let mut issue = issue(kind, severity, "decision", host, what, Text::new());
     issue.effect = Text::from("The member serves no clients until you decide.");
     issue.evidence = Text::from(decision);
-    if decision.contains("set LEADER_IP") {
+    if messages::asks_for_leader_ip(decision) {
         // The node has no cluster, so the two commands would fail.
         issue.remedy = text!(
             "The other nodes form several clusters with data. On that host, set `LEADER_IP` to a member of the \
@@ -44,21 +51,21 @@ fn issue_of(report: &MemberReport) -> Option<Issue> {
         );
         return Some(issue);
     }
-    let choice = if any_says("NODE_IPS and LOCAL_IP") {
+    let choice = if any_decision(messages::lacks_cluster_settings) {
         text!(
             "choose which data to keep; to join the other cluster, it first needs `NODE_IPS` and `LOCAL_IP`"
         )
     } else {
         text!("choose which data to keep")
     };
-    let advice = if any_says("both lack the majority") {
+    let advice = if any_decision(messages::lacks_any_majority) {
         issue.effect = Text::from("Both clusters may accept writes, so their data can diverge.");
         text!(
             "Start the missing nodes first, as neither of the two clusters has a majority. If the member still waits \
              then, {}.",
             choice
         )
-    } else if any_says("`cluster recover` has replaced") {
+    } else if any_decision(messages::is_about_replaced_cluster) {
         text!(
             "`ovn-ic-db cluster recover` has replaced its cluster; to undo that, see docs/user/lost-majority.md. \
              Otherwise, {}.",

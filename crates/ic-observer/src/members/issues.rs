@@ -11,6 +11,7 @@ use super::commands::with_path;
 use super::differences::{clocks, versions};
 use super::phrases::{ELECTION_TIME, addresses, issue, what_is_left, with_margin};
 use super::{MAX_SILENCE, Members, RESTART_TIME, is_disk_full, membership};
+use crate::messages;
 use crate::time::Time;
 
 /// Free space in bytes below which a disk counts as almost full. Compaction needs room for a second copy of the data.
@@ -224,7 +225,7 @@ fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     issue.commands = members.service_commands(host, "start");
     let remove = format!("ovn-ic-db cluster remove {host}");
     issue.commands.push(Command::new("", remove));
-    if failure.is_some_and(|failure| failure.ends_with("does not resolve")) {
+    if failure.is_some_and(messages::is_unresolved_name) {
         issue.remedy =
             Text::from("Fix name resolution for the member, or remove it from the cluster.");
         issue.commands.retain(|command| command.at.is_empty());
@@ -256,7 +257,7 @@ fn disk(
             "Find out what is blocking disk I/O, such as a lost storage path or a frozen file \
              system. The server resumes automatically once that is fixed.",
         ),
-        (Some(failure), _) if failure.contains("overwritten by another program") => (
+        (Some(failure), _) if messages::is_overwritten_file(failure) => (
             text!(
                 "{} was overwritten by another program",
                 of_member("A database file")

@@ -8,8 +8,8 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Impairment, Member, Severity, Timestamp};
 
 use super::phrases::{ELECTION_TIME, issue};
-use super::untrusted::is_about_certificate;
 use super::{Members, RESTART_TIME, raft_member};
+use crate::messages::is_about_certificate;
 use crate::reports::member::NOT_CONNECTED;
 use crate::wording;
 

@@ -11,6 +11,7 @@ use ic_view::view::{FindingKind, Member, Subject, Timestamp};
 
 use super::links::is_address_of;
 use super::{Members, RESTART_TIME};
+use crate::messages::is_about_certificate;
 use crate::wording;
 
 /// The key of the issue.
@@ -18,11 +19,6 @@ pub const KEY: &str = "tls-members";
 
 /// Maximum length of the quoted error, in characters. It has the names of a certificate and of its CA.
 const MAX_ERROR: usize = 500;
-
-/// Returns whether a connection has failed because of either side's certificate. Members report reasons only as text.
-pub(super) fn is_about_certificate(failure: &str) -> bool {
-    failure.contains(" certificate ")
-}
 
 /// Returns one issue for all such connections, as they usually have the same cause.
 pub(super) fn issue(members: &Members, now: Timestamp, list: &[Member]) -> Option<Issue> {

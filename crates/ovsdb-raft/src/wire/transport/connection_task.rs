@@ -31,7 +31,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The reason for rejecting a peer that sends requests. Members send only notifications and probes.
-pub(super) const CLIENT_AT_RAFT_PORT: &str = "a database client has connected to a Raft port";
+pub const CLIENT_AT_RAFT_PORT: &str = "a database client has connected to a Raft port";
 
 pub(super) fn client_refusal() -> CloseReason {
     let error = format!("expecting notification: {CLIENT_AT_RAFT_PORT}");

@@ -33,6 +33,7 @@ mod traffic;
 pub use admission::PeerAdmission;
 pub use budget::MessageMemory;
 pub use config::TransportConfig;
+pub use connection_task::CLIENT_AT_RAFT_PORT;
 pub use event::{CloseReason, ConnectionEvent, ConnectionId};
 pub use hand_over::HandOverRequest;
 pub use identity::{LocalMember, PeerRejection};
