@@ -26,7 +26,7 @@ use std::collections::HashMap;
 use ic_view::view::{View, Zone};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use self::marks::Marks;
+use self::marks::FindingBadges;
 use self::switch_groups::{Advertised, SwitchGroups, SwitchSet};
 
 pub use self::policy::content_policy;
@@ -48,7 +48,7 @@ const MAX_DETAILED_ZONES: usize = 100;
 /// A view with what several parts of the page need.
 struct Page<'a> {
     view: &'a View,
-    marks: Marks<'a>,
+    marks: FindingBadges<'a>,
     groups: SwitchGroups<'a>,
     /// How much all zones together advertise over the switches of each group of zones.
     totals: HashMap<SwitchSet, Advertised>,
@@ -66,7 +66,7 @@ struct FlaggedZone<'a> {
 
 impl<'a> Page<'a> {
     fn new(view: &'a View) -> Page<'a> {
-        let marks = Marks::new(&view.findings);
+        let marks = FindingBadges::new(&view.findings);
         let groups = SwitchGroups::new(view);
         let totals = groups
             .groups

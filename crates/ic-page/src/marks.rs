@@ -16,7 +16,7 @@ const MAX_ANCHOR: usize = 100;
 
 /// Findings by what they are about.
 #[derive(Default)]
-pub struct Marks<'a> {
+pub struct FindingBadges<'a> {
     zones: HashMap<&'a str, ZoneMarks<'a>>,
     members: HashMap<&'a str, Vec<&'a Finding>>,
     switches: HashMap<&'a str, Vec<&'a Finding>>,
@@ -39,10 +39,10 @@ static NO_MARKS: ZoneMarks<'static> = ZoneMarks {
     ports: Vec::new(),
 };
 
-impl<'a> Marks<'a> {
+impl<'a> FindingBadges<'a> {
     /// Sorts findings by their subjects.
-    pub fn new(findings: &'a [Finding]) -> Marks<'a> {
-        let mut marks = Marks::default();
+    pub fn new(findings: &'a [Finding]) -> FindingBadges<'a> {
+        let mut marks = FindingBadges::default();
         for finding in findings {
             for subject in &finding.subjects {
                 marks.add(subject, finding);

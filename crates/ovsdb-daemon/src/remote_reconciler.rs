@@ -180,7 +180,7 @@ impl RemoteReconciler {
         }
         if self.tls.only_restricts {
             // The restriction that the server has started with stays until its database has data.
-            if self.service.has_data() {
+            if self.service.has_databases() {
                 self.remotes.keys().restrict(parameters);
                 state.tls_settings = Some(settings);
             }

@@ -313,7 +313,7 @@ impl Service {
     }
 
     /// Returns whether any database other than `_Server` is served.
-    pub fn has_data(&self) -> bool {
+    pub fn has_databases(&self) -> bool {
         self.databases.read().len() > 1
     }
 

@@ -128,7 +128,7 @@ impl ClusteredDatabase {
         }
         // The entries that these results depend on may already be applied.
         let applied = self.applied.load(Ordering::Acquire);
-        self.resolve_all(core.forwarding.applied(applied));
+        self.resolve_all(core.forwarding.take_resolved(applied));
         self.continue_work(&core);
     }
 }

@@ -30,7 +30,7 @@ impl Replica for ClusteredDatabase {
             }
         }
         let applied = self.applied.load(Ordering::Acquire);
-        self.resolve_all(core.forwarding.applied(applied));
+        self.resolve_all(core.forwarding.take_resolved(applied));
         self.resolve_all(core.take_orphaned());
         self.continue_work(&core);
         Ok(())
@@ -59,7 +59,7 @@ impl Replica for ClusteredDatabase {
             }
         }
         self.applied.fetch_max(index, Ordering::AcqRel);
-        self.resolve_all(core.forwarding.applied(index));
+        self.resolve_all(core.forwarding.take_resolved(index));
         self.term_applied(&mut core, snapshot.meta.term);
         self.continue_work(&core);
     }

@@ -393,7 +393,7 @@ impl Session {
     /// Returns whether requests wait until the client is known to be admitted. A server without data still answers, so
     /// that other nodes learn what it waits for.
     fn is_paused(&self) -> bool {
-        self.remote.is_paused() && self.service.has_data()
+        self.remote.is_paused() && self.service.has_databases()
     }
 
     fn interest(&self) -> Option<Interest> {

@@ -112,7 +112,7 @@ impl Harness {
                 }
             }
             b'n' => {
-                let resolutions = self.follower.applied(number().unwrap_or(u64::MAX));
+                let resolutions = self.follower.take_resolved(number().unwrap_or(u64::MAX));
                 self.resolve(resolutions);
             }
             b't' => {

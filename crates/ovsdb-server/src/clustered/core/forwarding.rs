@@ -285,7 +285,7 @@ impl ForwardQueue {
 
     /// Returns the transactions whose result is valid now that the log is applied up to `index`, ordered by the index
     /// that the result needs.
-    pub fn applied(&mut self, index: u64) -> Vec<ForwardResolution> {
+    pub fn take_resolved(&mut self, index: u64) -> Vec<ForwardResolution> {
         let mut resolutions = Vec::new();
         while let Some(&(needed, order)) = self.answered.first()
             && needed <= index

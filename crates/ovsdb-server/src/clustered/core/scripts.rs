@@ -130,7 +130,7 @@ impl Server {
                     );
                 }
                 resolutions.extend(core.forwarding.term_ended(term, index, &self.data));
-                resolutions.extend(core.forwarding.applied(index));
+                resolutions.extend(core.forwarding.take_resolved(index));
             }
             "conversion" => self.convert(line),
             other => panic!("unknown event {other}"),

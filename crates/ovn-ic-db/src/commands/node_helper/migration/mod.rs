@@ -43,7 +43,7 @@ pub fn migrate(path: &Path, directory: &Path, options: &[u8]) -> Result<ExitCode
         && super::read(path)?.file.line_of(LISTEN).is_none();
     let proposal = needs_decision.then(|| values.remove(LISTEN).unwrap_or("127.0.0.1".to_owned()));
     let is_tls_decided = store::edit(path, |file| {
-        settings::drop_overruled(&mut values, &file.values());
+        settings::remove_already_set(&mut values, &file.values());
         values
             .iter()
             .for_each(|(name, value)| file.set(name, value));

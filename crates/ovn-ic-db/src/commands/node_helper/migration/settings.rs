@@ -216,7 +216,7 @@ fn variable(database: IcDatabase, suffix: &str) -> String {
 }
 
 /// Removes the values about which the operator has decided in `present`.
-pub fn drop_overruled(values: &mut Values, present: &Values) {
+pub fn remove_already_set(values: &mut Values, present: &Values) {
     values.retain(|name, _| {
         let group = GROUPS.iter().find(|group| group.contains(&name.as_str()));
         !present.contains_key(name)
@@ -329,7 +329,7 @@ mod tests {
         let expected = "LOCAL_IP=10.0.0.2 NODE_IPS=10.0.0.1,10.0.0.2,10.0.0.3 OVN_IC_DB_SB_RAFT_PORT=7 TS_NAME=";
         assert_eq!((&*text(&values), gaps.len()), (expected, 0));
         let present = ["TS_NUM", "NODE_IPS"].map(|it| (it.to_owned(), String::new()));
-        drop_overruled(&mut values, &present.into());
+        remove_already_set(&mut values, &present.into());
         assert_eq!(text(&values), "OVN_IC_DB_SB_RAFT_PORT=7");
     }
 }

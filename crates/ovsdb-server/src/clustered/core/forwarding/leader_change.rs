@@ -175,7 +175,7 @@ impl ForwardQueue {
         if !self.has_sent() || self.sent_term >= term {
             return Vec::new();
         }
-        let mut resolutions = self.applied(index);
+        let mut resolutions = self.take_resolved(index);
         resolutions.extend(self.take_executed());
         // Also give up the session's later transactions: executing them after one with an unknown outcome could break
         // their order.
