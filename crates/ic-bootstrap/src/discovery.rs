@@ -159,7 +159,7 @@ impl Discovery {
         self.transports.clone()
     }
 
-    /// Returns the table in which the caller enters the standalone servers on other nodes.
+    /// Returns a sender through which the caller reports which other nodes run a standalone server.
     pub fn serving_nodes(&mut self) -> watch::Sender<BTreeMap<Host, StandaloneServer>> {
         let sender = watch::Sender::default();
         self.serving = sender.subscribe();

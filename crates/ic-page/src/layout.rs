@@ -36,7 +36,7 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Returns whether nothing stands below the switches.
+    /// Returns whether all cards or boxes are drawn in one row, above the switches.
     pub fn is_flat(&self) -> bool {
         self.places.iter().all(|place| !place.is_below)
     }

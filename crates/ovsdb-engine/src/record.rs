@@ -7,7 +7,7 @@
 //! - `null` for a deleted row,
 //! - the columns without their default value for an inserted row,
 //! - the changed columns for a modified row: as differences if the record contains `"_is_diff": true` (since Open
-//!   vSwitch 2.17), otherwise as new values.
+//!   vSwitch 2.15), otherwise as new values.
 //!
 //! Ephemeral columns are omitted, unless the writer asks for [`Columns::All`]. Readers accept them.
 
@@ -65,7 +65,7 @@ pub fn write_changes(
 }
 
 /// Like [`write_changes`]. Without `differences`, modified columns are written as new values, for `ovsdb-server`
-/// before 2.17.
+/// before 2.15.
 pub fn write_changes_as(
     out: &mut Vec<u8>,
     changes: &Changes,

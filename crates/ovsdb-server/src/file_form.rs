@@ -1,5 +1,5 @@
 //! The format of changes in the files of all databases of the process: differences, or new values for servers
-//! before version 2.17 (`--disable-file-column-diff`).
+//! before version 2.15 (`--disable-file-column-diff`).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

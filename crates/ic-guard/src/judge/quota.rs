@@ -236,7 +236,8 @@ impl ZoneRoutes {
         }
     }
 
-    /// Returns the best ranks of the prefixes that have a waiting route but no prefix slot after the removals.
+    /// Returns the ranks of the prefixes that still wait for a slot after the removals. The best come first, and there
+    /// are at most `max_ranks`.
     fn waiting_ranks(&self, removals: &Removals, max_ranks: usize) -> Vec<Rank> {
         self.waiting
             .iter()

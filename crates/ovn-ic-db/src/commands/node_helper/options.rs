@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use super::container::Container;
 
-/// Members of `HostConfig`, each with the option that sets it.
+/// The settings that the new container keeps. Each pair is a field of `HostConfig` in the output of `docker inspect`,
+/// and the option of `docker create` that sets it.
 const KEPT: &[(&str, &str)] = &[
     ("BlkioWeight", "blkio-weight"),
     ("CapAdd", "cap-add"),
