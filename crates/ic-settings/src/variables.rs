@@ -208,11 +208,15 @@ mod tests {
             let rows = VARIABLES.iter().filter(|it| it.table == name).map(row);
             blocks.push((name, table(header, rows)));
         }
+        // `MALLOC_CONF` is accepted, but the allocator reads only the name with the prefix.
         let names: Vec<_> = PROCESS_VARIABLES
             .iter()
+            .filter(|name| **name != "MALLOC_CONF")
             .map(|name| format!("`{name}`"))
             .collect();
-        blocks.push(("process", names.join(", ") + "\n"));
+        let note =
+            "\n\n`MALLOC_CONF` is accepted, but has no effect without the prefix `_RJEM_`.\n";
+        blocks.push(("process", names.join(", ") + note));
         check_page("settings.md", &blocks);
     }
 
