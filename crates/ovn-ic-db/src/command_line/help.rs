@@ -49,7 +49,8 @@ pub fn lay_out(program: Command) -> Command {
     }
     let _ = write!(
         template,
-        "\nFor details: ovn-ic-db help COMMAND\n\n{header}Options for run (the default command):{header:#}\n{{options}}"
+        "\nFor details: ovn-ic-db help COMMAND\nTo manage this node: ovn-ic-db-node\n\n\
+         {header}Options for run (the default command):{header:#}\n{{options}}"
     );
     program.help_template(template).term_width(width)
 }
