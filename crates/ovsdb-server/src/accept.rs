@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ovsdb_net::stream::Connection;
+use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_net::tls::PendingConnections;
 use ovsdb_util::descriptors::ClientDescriptor;
 use ovsdb_util::panics;
@@ -94,6 +94,7 @@ impl Service {
         let (id, overflow_runtime) = self.enter(mailbox.clone(), remote.clone(), peer);
         let remote = Arc::clone(remote);
         let service = self.clone();
+        let is_local = matches!(connection.stream, Stream::Unix(_));
         let is_moved = overflow_runtime.is_some();
         let _entered = overflow_runtime.map(Handle::enter);
         let session = async move {
@@ -114,7 +115,7 @@ impl Service {
             }
         };
         let (service, session) = (self.clone(), panics::contain(session));
-        let task = async move { service.session_threads.apply(session).await };
+        let task = async move { service.session_threads(is_local).apply(session).await };
         (id, tokio::spawn(task))
     }
 }

@@ -111,7 +111,8 @@ pub struct Service {
     conditional_monitoring: AtomicBool,
     /// Runtime for the sessions above [`MAX_LOCAL_SESSIONS`](sessions::MAX_LOCAL_SESSIONS), if set.
     overflow_runtime: OnceLock<Handle>,
-    pub(crate) session_threads: ThreadLimit,
+    network_threads: ThreadLimit,
+    local_threads: ThreadLimit,
     /// Turns for read-only transactions that scan many rows.
     pub(crate) long_reads: Arc<Semaphore>,
     /// Notified when a database is added, removed or changed.
@@ -164,7 +165,8 @@ impl Service {
             move_check: OnceLock::new(),
             conditional_monitoring: AtomicBool::new(true),
             overflow_runtime: OnceLock::new(),
-            session_threads: sessions::thread_limit(),
+            network_threads: sessions::thread_limit(),
+            local_threads: sessions::thread_limit(),
             long_reads: Arc::new(Semaphore::new(MAX_LONG_READS)),
             database_changes,
         };

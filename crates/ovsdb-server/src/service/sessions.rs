@@ -83,7 +83,18 @@ impl Service {
     pub fn set_overflow_runtime(&self, runtime: Handle) {
         let workers = runtime.metrics().num_workers();
         if self.overflow_runtime.set(runtime).is_ok() {
-            self.session_threads.raise_by(workers);
+            self.network_threads.raise_by(workers);
+            self.local_threads.raise_by(workers);
+        }
+    }
+
+    /// Returns the limit for a session. Those on Unix sockets have their own, so that a health probe does not queue behind
+    /// a crowd of busy zones.
+    pub(crate) fn session_threads(&self, is_local: bool) -> &ThreadLimit {
+        if is_local {
+            &self.local_threads
+        } else {
+            &self.network_threads
         }
     }
 
