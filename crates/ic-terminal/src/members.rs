@@ -69,7 +69,7 @@ fn quorum(databases: &[Database]) -> String {
     }
     let members = connected_members(worst);
     match (worst.voters, has_quorum(worst)) {
-        (0, _) => "This server has not joined its cluster yet.".to_owned(),
+        (0, _) => "This server is waiting to join its cluster.".to_owned(),
         _ if worst.lacks_only_leader() => {
             format!("No leader: {members} answering, but no changes are possible.")
         }

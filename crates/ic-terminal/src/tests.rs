@@ -325,7 +325,7 @@ fn databases_without_a_cluster_or_a_leader() {
         ["Southbound  standalone, 0.1 changes/s", cluster]
     );
     let joining = lines(|database| (database.voters, database.connected) = (0, 0));
-    let cluster = "This server has not joined its cluster yet.";
+    let cluster = "This server is waiting to join its cluster.";
     assert_eq!(joining, ["Southbound  joining its cluster", cluster]);
     let [line, cluster] = lines(|it| (it.is_size_unknown, it.leader) = (true, None));
     assert_eq!(line, "Southbound  cluster of unknown size, leader unknown");

@@ -174,6 +174,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn report_for_a_paused_port_describes_only_the_node() {
+        let node = MemberReport {
+            host: "10.0.0.1".to_owned(),
+            clients: Some(ClientReport::default()),
+            ..MemberReport::default()
+        };
+        let whole = MemberReport {
+            transactions_of_hold: Some(Default::default()),
+            ..node.clone()
+        };
+        assert_eq!(without_zones(whole), node);
+    }
+
+    #[test]
     fn wrong_calls_are_rejected() {
         let observer = Observer::new("10.0.0.1".to_owned());
         let interconnection = InterconnectionHandle::new(observer);

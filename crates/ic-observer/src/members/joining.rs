@@ -18,13 +18,8 @@ impl Members {
             return Some(Text::from("This node is waiting for a decision."));
         }
         let wait = wait_of(self.own_report()?)?;
-        // The file of a removed server is not loaded, so only the reason shows it.
-        let has_data = self.own_databases().any(|it| !it.schema_version.is_empty())
-            || wait.reason.contains("left its cluster");
         let state = if wait.lacks_address {
             "is waiting for its own address"
-        } else if wait.has_no_file && !has_data {
-            "has not joined its cluster yet"
         } else {
             "is waiting to join its cluster"
         };

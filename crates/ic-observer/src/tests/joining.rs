@@ -67,7 +67,7 @@ fn raft_ports_are_blamed_on_both_nodes_only_if_the_client_ports_answer() {
         assert!(first.remedy.to_string().starts_with(remedy), "{first:?}");
         let mut checks = view.checks.iter().map(ToString::to_string);
         assert_eq!(checks.find(|it| it.starts_with("Ports")), None);
-        let waits = "This node has not joined its cluster yet: waiting for a.";
+        let waits = "This node is waiting to join its cluster: waiting for a.";
         assert_eq!(view.verdict.text.to_string() == waits, own == "b");
     }
 }

@@ -170,7 +170,7 @@ fn node_that_waits_to_join_says_for_whom_and_why() -> Result<()> {
     let mut nodes = Cluster::new(&cluster::Options::three(Kind::OvnIcDb, Wiring::Loopback))?;
     let second = "NODE_IPS=@1,@2 LOCAL_IP=@2";
     nodes.launch_with(2, second)?;
-    let waits = "This node has not joined its cluster yet: waiting for @1 (the first of NODE_IPS)";
+    let waits = "This node is waiting to join its cluster: waiting for @1 (the first of NODE_IPS)";
     nodes.wait(2, "status", 1, waits)?;
     let port = nodes.raft_port(Side::Northbound);
     nodes.wait(
