@@ -134,8 +134,12 @@ fn leader_and_waiting_nodes_tell_that_most_files_are_lost() -> Result<()> {
     }
     let said = cluster.wait_shown(0, "doctor", "former server IDs of @1 and @2")?;
     ensure!(!said.contains("Start ovn-ic-db"), "{said}");
-    let said = cluster.wait_shown(1, "doctor", "only a leader can add this node")?;
-    ensure!(!said.contains("firewall"), "{said}");
+    // A report from before the start of node 2 still says that it cannot be reached.
+    eventually(|| {
+        let said = cluster.wait_shown(1, "doctor", "only a leader can add this node")?;
+        ensure!(!said.contains("firewall"), "{said}");
+        Ok(())
+    })?;
 
     // Node 0 sends its snapshot only if it has remained the leader. The port of a node with that data is paused.
     let network = cluster.network();

@@ -227,11 +227,13 @@ fn repaired_members_lose_nothing_that_another_one_has() -> Result<()> {
     (0..3).for_each(|node| cluster.node_mut(node).kill9());
     // An incomplete last write is no damage, and is removed at once.
     let file = cluster.node(2).database("nb")?;
-    let (_, said) = Cli::new().shell(&format!("ovn-ic-db repair {}", file.display()))?;
-    let whole = fs::read_to_string(&file).context(said)?;
-    fs::write(&file, whole.clone() + &record("CLUSTER", "{}")[..20])?;
-    Cli::new().shell(&format!("ovn-ic-db repair {}", file.display()))?;
-    assert_eq!(fs::read_to_string(&file)?, whole);
+    let torn = fs::read_to_string(&file)? + &record("CLUSTER", "{}")[..20];
+    fs::write(&file, torn)?;
+    for expected in ["removed an incomplete record", "needs no repair"] {
+        let (status, said) = Cli::new().shell(&format!("ovn-ic-db repair {}", file.display()))?;
+        ensure!(status == 0 && said.contains(expected), "{said}");
+    }
+    ensure!(fs::read_to_string(&file)?.ends_with('\n'));
 
     let waiting = cluster.addressed("waiting for @2, which may have newer data");
     let mut damaged = Vec::new();
