@@ -27,6 +27,9 @@ const WRITING_TIME: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time in which the syncs and connections of a set-up end.
 const SETTLING_TIME: Duration = Duration::from_secs(2);
+/// Time without a new connection after which a zone stays where it is. The leader of ovn-ic-db moves a session from a
+/// follower when it is 10 s old.
+const TIME_WITHOUT_MOVE: Duration = Duration::from_secs(15);
 /// Time in which the syncs that begin are part of a stall.
 const STALL_WINDOW: Duration = Duration::from_secs(1);
 /// Time after a stall in which its elections and reconnections show.
@@ -187,7 +190,6 @@ fn stalls(kind: Kind) -> Result<Measurements> {
         let directory = tempfile::tempdir()?;
         let mut zone = Zone::start(1, directory.path(), &|side| cluster.remotes(side))?;
         zone.attach()?;
-        sleep(SETTLING_TIME);
         // The zone's own databases are at Unix sockets.
         let connections = || -> Result<usize> {
             let log = fs::read_to_string(directory.path().join("ovn-ic.log"))?;
@@ -195,8 +197,14 @@ fn stalls(kind: Kind) -> Result<Measurements> {
                 |line: &&str| line.contains("|tcp:") && line.ends_with(": connected");
             Ok(log.lines().filter(is_connection).count())
         };
-        let (connected, before, mut failed) = (connections()?, term(cluster)?, 0);
+        // A move to the leader is a reconnection too, but no stall causes it.
+        let connected = Wait::new("the zone's last move").until(|| {
+            let connected = connections()?;
+            sleep(TIME_WITHOUT_MOVE);
+            Ok((connections()? == connected).then_some(connected))
+        })?;
         ensure!(connected >= 2, "ovn-ic has logged {connected} connections");
+        let (before, mut failed) = (term(cluster)?, 0);
         for number in 0..3 {
             failed += u32::from(!write_during_stall(cluster, number)?);
             sleep(TIME_AFTER_STALL);
