@@ -247,7 +247,8 @@ FAULT_ONLY ?=
 faults: packages release ## what faults cost a cluster's clients, compared with ovsdb-server; as root (FAULT_ROUNDS, FAULT_ONLY, REFERENCE)
 	$(CARGO) build --release -p ovn-ic-db-bench -p ovn-ic-db-tests --bin fault-figures --bin slow-links --bin ovn-ic-db-bench
 ifeq ($(FAULT_ONLY),)
-	$(TARGET)/release/ovn-ic-db-bench --reference $(REFERENCE) --only failover --only short-probes --rounds $(FAULT_ROUNDS)
+	$(TARGET)/release/ovn-ic-db-bench --reference $(REFERENCE) --only failover --rounds $(FAULT_ROUNDS)
+	$(TARGET)/release/ovn-ic-db-bench --reference $(REFERENCE) --only short-probes --rounds 1
 endif
 	OVSDB_SERVER_BIN="$(if $(findstring /,$(REFERENCE)),$(abspath $(REFERENCE)),$(REFERENCE))" \
 		$(TARGET)/release/fault-figures $(FAULT_ROUNDS) $(FAULT_ONLY)
