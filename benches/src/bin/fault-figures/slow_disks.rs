@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
 use test_harness::packets::in_parallel;
 use test_harness::programs::tool;
-use test_harness::wait::Wait;
+use test_harness::wait::{Wait, wait_for};
 use test_harness::world::interconnect::Side;
 use test_harness::world::zone::Zone;
 
@@ -198,7 +198,7 @@ fn stalls(kind: Kind) -> Result<Measurements> {
             Ok(log.lines().filter(is_connection).count())
         };
         // A move to the leader is a reconnection too, but no stall causes it.
-        let connected = Wait::new("the zone's last move").until(|| {
+        let connected = wait_for("the zone's last move", || {
             let connected = connections()?;
             sleep(TIME_WITHOUT_MOVE);
             Ok((connections()? == connected).then_some(connected))
