@@ -20,7 +20,7 @@ pub const MAX_ZONES: usize = 10_000;
 /// The persisted state. It identifies zones that write nothing after a restart, and lets findings keep their age.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Remembered {
+pub struct SavedState {
     /// The version of the format.
     pub version: u32,
     /// The zones that were seen to be connected or gone.
@@ -53,9 +53,9 @@ pub struct KnownTransactions {
     pub deleted_switches: BTreeSet<String>,
 }
 
-impl Default for Remembered {
-    fn default() -> Remembered {
-        Remembered {
+impl Default for SavedState {
+    fn default() -> SavedState {
+        SavedState {
             version: VERSION,
             zones: Vec::new(),
             findings: Vec::new(),
@@ -67,7 +67,7 @@ impl Default for Remembered {
     }
 }
 
-impl HasTimes for Remembered {
+impl HasTimes for SavedState {
     fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
         for zone in &mut self.zones {
             change(&mut zone.last_write);

@@ -16,7 +16,7 @@ use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
 use crate::remote_context::{RemoteContext, RemoteLookup};
 use crate::service::Service;
-use crate::session::{self, Introduction};
+use crate::session::{self, ClientIdentity};
 
 impl Service {
     /// Accepts clients until the listener fails. `remotes` returns the remote of each connection. Cancelling
@@ -77,20 +77,20 @@ impl Service {
         remote: &Arc<RemoteContext>,
         descriptor: Option<ClientDescriptor>,
     ) -> (SessionId, JoinHandle<()>) {
-        let introduction = Introduction::of(&connection);
-        self.begin_introduced(connection, introduction, remote, descriptor)
+        let identity = ClientIdentity::of(&connection);
+        self.begin_as(connection, identity, remote, descriptor)
     }
 
-    /// Starts a session for the client in `introduction`, which need not be the connection's peer.
-    pub(crate) fn begin_introduced(
+    /// Starts a session for the client in `identity`, which need not be the connection's peer.
+    pub(crate) fn begin_as(
         self: &Arc<Self>,
         connection: Connection,
-        introduction: Introduction,
+        identity: ClientIdentity,
         remote: &Arc<RemoteContext>,
         descriptor: Option<ClientDescriptor>,
     ) -> (SessionId, JoinHandle<()>) {
         let mailbox = Mailbox::new(&self.memory, &connection.peer, &self.span);
-        let peer = self.policy().and(introduction.peer.clone()).map(Arc::new);
+        let peer = self.policy().and(identity.peer.clone()).map(Arc::new);
         let (id, overflow_runtime) = self.enter(mailbox.clone(), remote.clone(), peer);
         let remote = Arc::clone(remote);
         let service = self.clone();
@@ -106,7 +106,7 @@ impl Service {
             };
             match connection {
                 Ok(connection) => {
-                    session::run(service, connection, introduction, id, mailbox, remote).await
+                    session::run(service, connection, identity, id, mailbox, remote).await
                 }
                 Err(error) => {
                     tracing::warn!(parent: &service.span, "session failed to start on the overflow runtime: {error}");

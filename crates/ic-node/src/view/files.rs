@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ic_observer::observer::Observer;
-use ic_observer::remembered::Remembered;
+use ic_observer::remembered::SavedState;
 use ic_view::view::Timestamp;
 
 use super::background::Background;
@@ -20,7 +20,7 @@ pub struct Files {
     directory: PathBuf,
     files: Background<(EventsFile, RememberedFile)>,
     /// The contents of the zones file, as read at startup or last submitted for writing. `None` if there are none.
-    remembered: Option<Remembered>,
+    remembered: Option<SavedState>,
     has_logged_hang: bool,
     /// The free bytes as they were last measured, and the next measurement.
     free: Option<u64>,
@@ -42,7 +42,7 @@ impl Files {
         }
     }
 
-    pub fn remembered(&self) -> Option<Remembered> {
+    pub fn remembered(&self) -> Option<SavedState> {
         self.remembered.clone()
     }
 
@@ -61,7 +61,7 @@ impl Files {
         };
         self.has_logged_hang = false;
         let is_due = zones == SaveZones::Now || (zones == SaveZones::IfDue && file.is_due(now));
-        let remembered = is_due.then(|| Remembered {
+        let remembered = is_due.then(|| SavedState {
             transactions: hold.known_transactions(),
             ..observer.remembered()
         });

@@ -324,7 +324,7 @@ impl Driver {
         let mut current = self.handle.observer();
         observer.take_history_of(&mut current);
         if let Some(remembered) = self.files.remembered() {
-            observer.remember(timestamp(), remembered);
+            observer.restore_state(timestamp(), remembered);
         }
         *current = observer;
         drop(current);

@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use ic_observer::remembered::{KnownTransactions, Remembered};
+use ic_observer::remembered::{KnownTransactions, SavedState};
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_file::{Disk, FileSystem};
@@ -25,7 +25,7 @@ pub struct RememberedFile {
     /// Time of the last attempt to write.
     tried: Timestamp,
     /// What the file contains.
-    contents: Option<Remembered>,
+    contents: Option<SavedState>,
     /// Whether the last write has failed. Only the first failure is logged.
     is_failing: bool,
 }
@@ -49,12 +49,12 @@ impl RememberedFile {
     }
 
     /// Returns what was last read or written.
-    pub fn contents(&self) -> Option<&Remembered> {
+    pub fn contents(&self) -> Option<&SavedState> {
         self.contents.as_ref()
     }
 
     /// Reads the file. Returns `None` if there is none or it cannot be used, which is logged.
-    pub fn read(&mut self) -> Option<Remembered> {
+    pub fn read(&mut self) -> Option<SavedState> {
         match read(&self.path) {
             Ok(remembered) => {
                 self.contents.clone_from(&remembered);
@@ -73,7 +73,7 @@ impl RememberedFile {
     }
 
     /// Writes the file if its contents have changed.
-    pub fn write(&mut self, now: Timestamp, remembered: Remembered) {
+    pub fn write(&mut self, now: Timestamp, remembered: SavedState) {
         self.tried = now;
         if self.contents.as_ref() == Some(&remembered) {
             return;
@@ -96,7 +96,7 @@ impl RememberedFile {
 /// database's owner, as the server may run as another user. Blocks.
 pub fn set_transactions(database: &Path, known: KnownTransactions) -> anyhow::Result<()> {
     let path = database.with_file_name(NAME);
-    let text = serde_json::to_vec(&Remembered {
+    let text = serde_json::to_vec(&SavedState {
         transactions: Some(known),
         ..read(&path).ok().flatten().unwrap_or_default()
     })?;
@@ -113,7 +113,7 @@ pub fn warn(path: &Path, reason: &str) {
     tracing::warn!(db, "{}: {reason}", path.display());
 }
 
-fn read(path: &Path) -> anyhow::Result<Option<Remembered>> {
+fn read(path: &Path) -> anyhow::Result<Option<SavedState>> {
     let found = match fs::metadata(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         found => found.map_err(|error| anyhow::anyhow!(os_error_text(&error)))?,
@@ -127,14 +127,14 @@ fn read(path: &Path) -> anyhow::Result<Option<Remembered>> {
     let contents: Value = serde_json::from_slice(&text).context("damaged")?;
     let version = contents["version"].as_u64().context("damaged")?;
     ensure!(
-        version <= u64::from(Remembered::default().version),
+        version <= u64::from(SavedState::default().version),
         "written by a newer version of this program"
     );
     let remembered = serde_json::from_value(contents).context("damaged")?;
     Ok(Some(remembered))
 }
 
-fn write(path: &Path, remembered: &Remembered) -> anyhow::Result<()> {
+fn write(path: &Path, remembered: &SavedState) -> anyhow::Result<()> {
     let text = serde_json::to_vec(remembered)?;
     replace(path, &text, false).map_err(|error| anyhow::anyhow!(os_error_text(&error)))
 }
@@ -161,7 +161,7 @@ pub fn replace(path: &Path, text: &[u8], sync: bool) -> std::io::Result<()> {
 mod tests {
     use super::*;
 
-    fn some() -> Remembered {
+    fn some() -> SavedState {
         let text = r#"{"version":1,"zones":[{"name":"az1","host":"10.0.0.1","last_write":7}]}"#;
         serde_json::from_str(text).expect("valid")
     }

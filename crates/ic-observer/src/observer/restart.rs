@@ -7,12 +7,12 @@ use crate::clock_step::HasTimes;
 use crate::events::finding_events::FindingEvents;
 use crate::events::history::{History, HistoryChange};
 use crate::events::log::EventLog;
-use crate::remembered::{MAX_ZONES, Remembered, VERSION};
+use crate::remembered::{MAX_ZONES, SavedState, VERSION};
 use crate::sessions::presence::RememberedZone;
 
 impl Observer {
     /// Returns the state to persist across a restart.
-    pub fn remembered(&self) -> Remembered {
+    pub fn remembered(&self) -> SavedState {
         let zones = self.presence.iter().filter(|(_, presence)| {
             presence.since.is_some() || presence.host().is_some() || presence.is_reported()
         });
@@ -32,18 +32,18 @@ impl Observer {
             zones.truncate(MAX_ZONES);
         }
         let findings = self.tracker.starts();
-        self.step.applied(Remembered {
+        self.step.applied(SavedState {
             zones,
             findings,
             deleted_switches: self.deleted_switches.switches.clone(),
             withdrawals: self.withdrawals.all.clone(),
             missing_switches: self.hold.missing.iter().cloned().collect(),
-            ..Remembered::default()
+            ..SavedState::default()
         })
     }
 
     /// Restores the persisted state. Must be called before the first tick. Ignores other versions of the format.
-    pub fn remember(&mut self, now: Timestamp, remembered: Remembered) {
+    pub fn restore_state(&mut self, now: Timestamp, remembered: SavedState) {
         if remembered.version != VERSION {
             return;
         }

@@ -25,7 +25,7 @@ use crate::events::history::History;
 use crate::members;
 use crate::observer::Observer;
 use crate::peers::Peers;
-use crate::remembered::Remembered;
+use crate::remembered::SavedState;
 use crate::reports::member::{
     Commit, DatabaseReport, MemberReport, RaftMember, RaftReport, Sighting,
 };
@@ -49,15 +49,15 @@ fn scripts_have_the_expected_events_and_views() {
 #[test]
 fn remembered_zones_are_read_from_later_versions_of_the_program() {
     let json = r#"{"version": 1, "zones": [{"name": "az1", "host": "h", "new": 1}], "more": {}}"#;
-    let remembered: Remembered = serde_json::from_str(json).expect("what was remembered");
+    let remembered: SavedState = serde_json::from_str(json).expect("what was remembered");
     let mut observer = Observer::new("s".to_owned());
-    observer.remember(0, remembered);
+    observer.restore_state(0, remembered);
     let [zone] = observer.remembered().zones.try_into().expect("a zone");
     assert_eq!((zone.name.as_str(), zone.host.as_str()), ("az1", "h"));
 
     let mut observer = Observer::new("s".to_owned());
     let json = r#"{"version": 2, "zones": [{"name": "az1", "host": "h"}]}"#;
-    observer.remember(0, serde_json::from_str(json).expect("what was remembered"));
+    observer.restore_state(0, serde_json::from_str(json).expect("what was remembered"));
     assert_eq!(observer.remembered().zones, []);
 }
 
@@ -198,7 +198,7 @@ fn step_of_the_clock_moves_the_stored_times_of_this_run_only() {
     let mut observer = Observer::new("s".to_owned());
     observer.restore_history(&history);
     let json = r#"{"version": 1, "zones": [{"name": "az1", "host": "h", "last_write": 9000}]}"#;
-    observer.remember(
+    observer.restore_state(
         2_000,
         serde_json::from_str(json).expect("what was remembered"),
     );

@@ -316,7 +316,7 @@ impl Scene {
         observer.restore_history(history);
         observer.set_clock_step(*step);
         let remembered = serde_json::from_str(&json).expect("what was remembered");
-        observer.remember(self.now, remembered);
+        observer.restore_state(self.now, remembered);
         let rows = self.rows.iter();
         observer.commit(Commit {
             time: self.now,

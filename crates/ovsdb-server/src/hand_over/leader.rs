@@ -19,7 +19,7 @@ use super::route::followed_leader;
 use super::{HandOver, VouchedClient};
 use crate::remote_context::RemoteContext;
 use crate::service::{LEADER_TIMEOUT, Service};
-use crate::session::Introduction;
+use crate::session::ClientIdentity;
 
 /// The leader's link with the follower that has handed a session over.
 pub(crate) struct FollowerLink {
@@ -138,13 +138,13 @@ impl HandOver {
             stream,
             peer: client.name(),
         };
-        let introduction = Introduction {
+        let identity = ClientIdentity {
             peer: client.peer(),
             certificate: client.certificate,
             certificate_report: client.certificate_report,
             via: Some(client_host(&member)),
             link: Some(link),
         };
-        drop(service.begin_introduced(connection, introduction, &remote, Some(descriptor)));
+        drop(service.begin_as(connection, identity, &remote, Some(descriptor)));
     }
 }

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
-use served_port::Claim;
+use served_port::RemoteRelation;
 
 use crate::admission::{Admission, Plaintext};
 use crate::dial;
@@ -159,7 +159,7 @@ impl RemoteManager {
             served.set(desired, &self.service);
         }
         let mut others = desired.clone();
-        others.retain(|name, _| self.claim(name) != Claim::Same);
+        others.retain(|name, _| self.relation_to(name) != RemoteRelation::Same);
         let desired = &others;
         let accepting = state.accepting;
         let closed: Vec<(String, Open)> = state
@@ -263,13 +263,13 @@ impl RemoteManager {
         }
     }
 
-    fn claim(&self, name: &str) -> Claim {
+    fn relation_to(&self, name: &str) -> RemoteRelation {
         let served = self.served.as_ref();
-        served.map_or(Claim::Other, |served| served.claim(name))
+        served.map_or(RemoteRelation::Other, |served| served.relation_to(name))
     }
 
     fn open(&self, name: &str, options: &SessionOptions, accepting: bool) -> io::Result<Open> {
-        if self.claim(name) == Claim::NeedsTls {
+        if self.relation_to(name) == RemoteRelation::NeedsTls {
             let why = "this port is served without TLS; ENABLE_SSL=true turns it on, or without that variable a restart with the keys in the row SSL";
             return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
         }

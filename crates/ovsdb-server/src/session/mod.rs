@@ -83,7 +83,7 @@ struct Request<'a> {
 }
 
 /// A client's identity, taken from its connection or from the member that handed it over.
-pub(crate) struct Introduction {
+pub(crate) struct ClientIdentity {
     /// `None` for a local client.
     pub(crate) peer: Option<Peer>,
     /// The common name of its certificate.
@@ -95,9 +95,9 @@ pub(crate) struct Introduction {
     pub(crate) link: Option<FollowerLink>,
 }
 
-impl Introduction {
-    pub(crate) fn of(connection: &Connection) -> Introduction {
-        Introduction {
+impl ClientIdentity {
+    pub(crate) fn of(connection: &Connection) -> ClientIdentity {
+        ClientIdentity {
             peer: Peer::of(connection),
             certificate: connection.stream.peer_name(),
             certificate_report: CertificateReport::of(&connection.stream),
@@ -184,7 +184,7 @@ struct Session {
 pub(crate) async fn run(
     service: Arc<Service>,
     connection: Connection,
-    introduction: Introduction,
+    identity: ClientIdentity,
     id: SessionId,
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
@@ -203,25 +203,26 @@ pub(crate) async fn run(
         host_check::watch(stream);
         HostCheck::new(Instant::now())
     });
-    let role =
-        remote.options().role.as_deref().and_then(|role| {
-            RbacRole::new(role, introduction.certificate.as_deref()).map(Arc::new)
-        });
+    let role = remote
+        .options()
+        .role
+        .as_deref()
+        .and_then(|role| RbacRole::new(role, identity.certificate.as_deref()).map(Arc::new));
     let owner = service.clone();
     let mut session = Session {
         id,
         remote,
         mailbox: mailbox.clone(),
         registration: service.session_registry.enter(id, &peer),
-        is_local: stream.is_unix() || introduction.via.is_some() && introduction.peer.is_none(),
+        is_local: stream.is_unix() || identity.via.is_some() && identity.peer.is_none(),
         // A session is handed over once at most.
-        opening: match introduction.via {
+        opening: match identity.via {
             Some(_) => Opening::Over,
             None => Opening::Start,
         },
         library: None,
         role_check: RoleCheck::Start,
-        link: introduction.link,
+        link: identity.link,
         move_state: MoveState::Unrecognized,
         stream,
         peer,
@@ -258,8 +259,8 @@ pub(crate) async fn run(
         service: service.clone(),
     };
     session.registration.record(|it| {
-        (it.via, it.certificate) = (introduction.via, introduction.certificate);
-        it.certificate_report = introduction.certificate_report;
+        (it.via, it.certificate) = (identity.via, identity.certificate);
+        it.certificate_report = identity.certificate_report;
     });
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
     let _guard = SessionGuard { service, id };

@@ -53,7 +53,7 @@ impl DiskHealth {
     }
 
     /// Handles a successful write after which the file has this size.
-    pub(super) fn reached(&mut self, size: u64) {
+    pub(super) fn write_succeeded(&mut self, size: u64) {
         if self
             .failing
             .as_ref()
@@ -112,9 +112,9 @@ mod tests {
         health.failed(&error(28), 4000, 500);
         health.failed(&error(28), 4000, 200);
         assert_eq!(health.probe_range(4000), Some(0..500));
-        health.reached(4096);
+        health.write_succeeded(4096);
         assert!(health.failure().is_some(), "the last block is full now");
-        health.reached(4500);
+        health.write_succeeded(4500);
         assert!(health.failure().is_none());
         health.failed(&error(28), 4500, 100);
         health.failed(&error(5), 4500, 50);

@@ -169,7 +169,7 @@ impl State {
                     self.unwritten.is_empty() && self.retrying.is_empty(),
                     "the file has no gap before this record"
                 );
-                self.disk.reached(end);
+                self.disk.write_succeeded(end);
                 self.acknowledge(number);
             }
             Err(error) => {
@@ -194,7 +194,7 @@ impl State {
         let records = std::mem::take(&mut self.retrying);
         match result {
             Ok(()) => {
-                self.disk.reached(end);
+                self.disk.write_succeeded(end);
                 tracing::info!(
                     parent: &self.span,
                     "{} acknowledged transactions written after a disk failure",

@@ -23,7 +23,7 @@ use crate::service::Service;
 
 /// The relation of a remote to the served port.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub(crate) enum RemoteRelation {
     /// The remote is this port.
     Same,
     /// The remote requires TLS on this port, which is served without TLS.
@@ -166,11 +166,11 @@ impl ServedPort {
     }
 
     /// Returns the relation of a remote to this port.
-    pub(crate) fn claim(&self, name: &str) -> Claim {
+    pub(crate) fn relation_to(&self, name: &str) -> RemoteRelation {
         let (address, tls) = match name.parse() {
             Ok(Remote::Tcp(address)) => (address, false),
             Ok(Remote::Tls(address)) => (address, true),
-            _ => return Claim::Other,
+            _ => return RemoteRelation::Other,
         };
         let ip = address.ip();
         let here = ip.is_unspecified()
@@ -181,9 +181,9 @@ impl ServedPort {
         let state = self.state.lock();
         let may_have_tls = self.tls || state.by_rows.is_some() || state.is_paused;
         match address.port() == self.port && here {
-            false => Claim::Other,
-            true if tls && !may_have_tls => Claim::NeedsTls,
-            true => Claim::Same,
+            false => RemoteRelation::Other,
+            true if tls && !may_have_tls => RemoteRelation::NeedsTls,
+            true => RemoteRelation::Same,
         }
     }
 
@@ -254,7 +254,7 @@ impl ServedPort {
         });
         let (mut remotes, mut tls_remotes): (Vec<_>, Vec<_>) =
             (passive.clone().collect(), passive.collect());
-        remotes.retain(|remote| self.claim(&remote.name) == Claim::Same);
+        remotes.retain(|remote| self.relation_to(&remote.name) == RemoteRelation::Same);
         tls_remotes.retain(|remote| remote.tls);
         let mut state = self.state.lock();
         (state.remotes, state.tls_remotes) = (remotes, tls_remotes);

@@ -23,7 +23,7 @@ fn every_form_of_the_served_port_is_the_same_remote() {
         "ptcp:6645:192.168.65.3",
         "ptcp:6645:[fd00::3]",
     ] {
-        assert_eq!(everywhere.claim(name), Claim::Same, "{name}");
+        assert_eq!(everywhere.relation_to(name), RemoteRelation::Same, "{name}");
     }
     for name in [
         "ptcp:6646",
@@ -32,21 +32,31 @@ fn every_form_of_the_served_port_is_the_same_remote() {
         "ptcp:x",
         "pssl:",
     ] {
-        assert_eq!(everywhere.claim(name), Claim::Other, "{name}");
+        assert_eq!(
+            everywhere.relation_to(name),
+            RemoteRelation::Other,
+            "{name}"
+        );
     }
-    assert_eq!(everywhere.claim("pssl:6645"), Claim::NeedsTls);
-    assert_eq!(port(&["::"], true).claim("pssl:6645:[::]"), Claim::Same);
+    assert_eq!(
+        everywhere.relation_to("pssl:6645"),
+        RemoteRelation::NeedsTls
+    );
+    assert_eq!(
+        port(&["::"], true).relation_to("pssl:6645:[::]"),
+        RemoteRelation::Same
+    );
 }
 
 #[test]
 fn other_addresses_of_the_port_are_other_remotes() {
     let one = port(&["10.0.0.1"], false);
-    assert_eq!(one.claim("ptcp:6645:[::]"), Claim::Same);
-    assert_eq!(one.claim("ptcp:6645:10.0.0.1"), Claim::Same);
-    assert_eq!(one.claim("ptcp:6645:10.0.0.2"), Claim::Other);
+    assert_eq!(one.relation_to("ptcp:6645:[::]"), RemoteRelation::Same);
+    assert_eq!(one.relation_to("ptcp:6645:10.0.0.1"), RemoteRelation::Same);
+    assert_eq!(one.relation_to("ptcp:6645:10.0.0.2"), RemoteRelation::Other);
     assert_eq!(
-        port(&["0.0.0.0"], false).claim("ptcp:6645:[::1]"),
-        Claim::Other
+        port(&["0.0.0.0"], false).relation_to("ptcp:6645:[::1]"),
+        RemoteRelation::Other
     );
 }
 
