@@ -1,14 +1,12 @@
 //! The state that is persisted across a restart.
 
-use std::collections::BTreeSet;
-
 use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::clock_step::HasTimes;
 use crate::findings::deleted_switches::DeletedSwitch;
 use crate::reports::clients::Withdrawal;
-use crate::reports::member::FindingStart;
+use crate::reports::member::{FindingStart, KnownTransactions};
 use crate::sessions::presence::RememberedZone;
 
 /// The format version. Readers ignore JSON members that they do not know.
@@ -38,19 +36,6 @@ pub struct SavedState {
     /// The transit switches that such a database lacks, and that the zones have had.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_switches: Vec<String>,
-}
-
-/// A northbound database's transaction IDs, by which it recognizes its own zones.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct KnownTransactions {
-    /// The value that identifies the database.
-    pub mark: String,
-    /// The last 64 bits of each ID, oldest first.
-    pub ids: Vec<u64>,
-    /// The transit switches and routers that these transactions have deleted.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub deleted_switches: BTreeSet<String>,
 }
 
 impl Default for SavedState {

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use ic_files::empty_mark;
 use ic_observer::hold::{FILL_TIME, HoldEnd, HoldReport};
-use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
+use ic_observer::reports::member::KnownTransactions;
 use ic_protocol::external_ids::mutation;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;

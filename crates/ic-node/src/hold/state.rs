@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ic_files::empty_mark;
 use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS, MAX_SWITCHES};
-use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
+use ic_observer::reports::member::KnownTransactions;
 use ic_view::view::Timestamp;
 use ovsdb::{ColumnId, Uuid};
 use ovsdb_engine::{History, Row, Version};

@@ -6,7 +6,8 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use ic_observer::remembered::{KnownTransactions, SavedState};
+use ic_observer::remembered::SavedState;
+use ic_observer::reports::member::KnownTransactions;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_file::{Disk, FileSystem};

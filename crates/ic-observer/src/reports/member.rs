@@ -1,6 +1,6 @@
 //! The observer's inputs. The program's I/O code turns commits, sessions and member reports into these types.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ic_rows::row::RowChange;
 use ic_view::view::{Role, Timestamp, Writer};
@@ -10,7 +10,6 @@ use super::clients::ClientReport;
 use super::guard::GuardReport;
 use super::syncs::SlowSyncs;
 use super::tls::TlsReport;
-use crate::remembered::KnownTransactions;
 
 /// The suffix of a Raft port's entry in [`MemberReport::unreachable`].
 pub const NOT_CONNECTED: &str = "(not connected)";
@@ -123,6 +122,19 @@ impl MemberReport {
             |it: &DatabaseReport| it.raft.is_none() && !it.schema_version.is_empty();
         !self.databases.is_empty() && self.databases.iter().all(is_standalone)
     }
+}
+
+/// A northbound database's transaction IDs, by which it recognizes its own zones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KnownTransactions {
+    /// The value that identifies the database.
+    pub mark: String,
+    /// The last 64 bits of each ID, oldest first.
+    pub ids: Vec<u64>,
+    /// The transit switches and routers that these transactions have deleted.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub deleted_switches: BTreeSet<String>,
 }
 
 /// An election that replaced a lost leader, as opposed to a leadership transfer.
