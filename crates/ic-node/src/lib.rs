@@ -5,6 +5,7 @@
 //! page, the API, metrics and probes.
 
 mod blank_host;
+mod clock;
 pub mod guard;
 pub mod hints;
 pub mod hold;
@@ -23,3 +24,4 @@ pub mod tls_rows;
 pub mod transit_switches;
 pub mod view;
 pub mod zombie_reaper;
+mod zones_file;

@@ -31,8 +31,9 @@ use serde_json::json;
 
 pub(crate) use self::after_repair::mark_after_repair;
 use self::state::{HoldState, MAX_TRANSACTIONS, short_id};
+use crate::clock::timestamp;
 use crate::observed_server::ObservedServer;
-use crate::view::{remembered, timestamp};
+use crate::zones_file;
 
 const NORTHBOUND: IcDatabase = IcDatabase::Northbound;
 /// Pause after a failure to remove the mark.
@@ -54,7 +55,7 @@ pub fn store_known_transactions(
         ids: newest.iter().copied().map(short_id).collect(),
         ..KnownTransactions::default()
     };
-    remembered::set_transactions(file, known)
+    zones_file::set_transactions(file, known)
 }
 
 /// This node's state of the hold.

@@ -29,6 +29,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::blank_host::Fence;
+use crate::clock::register_skip_time;
 use crate::guard::Guard;
 use crate::hints;
 use crate::hold::Hold;
@@ -40,9 +41,9 @@ use crate::pod_labels::PodLabels;
 use crate::schemas::Schemas;
 use crate::start_screen::StartScreen;
 use crate::tls_rows::TlsCheck;
-use crate::view::remembered::RememberedFile;
 use crate::view::sessions::is_ovn_ic;
-use crate::view::{Interconnection, InterconnectionConfig, register_skip_time};
+use crate::view::{Interconnection, InterconnectionConfig};
+use crate::zones_file::ZonesFile;
 
 /// Reply to the control command `version`.
 const VERSION: &str = concat!("ovn-ic-db ", env!("CARGO_PKG_VERSION"));
@@ -168,7 +169,7 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
         .map(|(_, it)| Arc::clone(&it.guard))
         .collect();
     let schemas = share_schemas(&databases, settings);
-    let zones_file = RememberedFile::open(&directories.databases);
+    let zones_file = ZonesFile::open(&directories.databases);
     let protections = install_hold_and_fence(&databases, settings, &zones_file);
     let view = start_view(
         process,
@@ -314,7 +315,7 @@ fn share_schemas(
 fn install_hold_and_fence(
     databases: &[(IcDatabase, Arc<ObservedServer>)],
     settings: &Settings,
-    zones_file: &RememberedFile,
+    zones_file: &ZonesFile,
 ) -> (Arc<Hold>, Arc<Fence>) {
     let known = zones_file.contents().and_then(|it| it.transactions.clone());
     let (_, northbound) = &databases[0];
@@ -336,7 +337,7 @@ fn start_view(
     startup: &StartupSettings,
     databases: &[(IcDatabase, Arc<ObservedServer>)],
     schemas: &Arc<Schemas>,
-    zones_file: RememberedFile,
+    zones_file: ZonesFile,
     (hold, fence): (Arc<Hold>, Arc<Fence>),
 ) -> Interconnection {
     let Process {

@@ -12,7 +12,7 @@ use ic_observer::events::history::{History, HistoryChange};
 use ic_view::view::Timestamp;
 use ovsdb_util::text::os_error_text;
 
-use super::remembered::{replace, warn};
+use crate::zones_file::{replace, warn};
 
 /// Name of the file, in the database directory.
 const NAME: &str = "ovn_ic_events.jsonl";

@@ -9,8 +9,8 @@ use ic_view::view::Timestamp;
 
 use super::background::Background;
 use super::events_file::EventsFile;
-use super::remembered::{RememberedFile, warn};
 use crate::hold::Hold;
+use crate::zones_file::{ZonesFile, warn};
 
 /// Time after which a write that has not returned is logged, and the free space counts as unknown.
 const HANG_TIME: Duration = Duration::from_secs(10);
@@ -18,7 +18,7 @@ const HANG_TIME: Duration = Duration::from_secs(10);
 /// The events file, the zones file, and the free space on their disk.
 pub struct Files {
     directory: PathBuf,
-    files: Background<(EventsFile, RememberedFile)>,
+    files: Background<(EventsFile, ZonesFile)>,
     /// The contents of the zones file, as read at startup or last submitted for writing. `None` if there are none.
     remembered: Option<SavedState>,
     has_logged_hang: bool,
@@ -29,7 +29,7 @@ pub struct Files {
 
 impl Files {
     /// Reads the events file at startup, and gives its history to the observer.
-    pub fn open(directory: &Path, zones: RememberedFile, observer: &mut Observer) -> Files {
+    pub fn open(directory: &Path, zones: ZonesFile, observer: &mut Observer) -> Files {
         let events = EventsFile::open(directory);
         observer.restore_history(events.history());
         Files {

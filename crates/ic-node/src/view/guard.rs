@@ -13,8 +13,8 @@ use ic_view::view::{Refusal, RefusalKind};
 use ovsdb_net::peer::client_host;
 use ovsdb_server::program_methods::MethodHandler;
 
-use super::clock::{timestamp, timestamp_of};
 use super::{InterconnectionHandle, json};
+use crate::clock::{timestamp, timestamp_of};
 use crate::guard;
 use crate::observed_server::ObservedServer;
 

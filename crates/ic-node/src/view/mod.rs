@@ -6,7 +6,6 @@
 
 mod background;
 mod client_changes;
-mod clock;
 mod counters;
 mod events_file;
 mod files;
@@ -23,7 +22,6 @@ mod own_report;
 pub(crate) mod peers;
 mod raft_report;
 mod recent_durations;
-pub(crate) mod remembered;
 mod schedule;
 pub(crate) mod sessions;
 
@@ -46,23 +44,21 @@ use ovsdb_util::LogRateLimiter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use self::clock::milliseconds;
 use self::files::{Files, SaveZones};
 use self::follow::DatabaseFollower;
 use self::guard::Guards;
 use self::host_aliases::HostAliases;
 use self::own_report::OwnReporter;
 use self::peers::{PeerAnswer, Peers};
-use self::remembered::RememberedFile;
 use self::sessions::SessionReader;
 use crate::blank_host::{self, Fence};
+use crate::clock::{self, milliseconds, timestamp};
 use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
+use crate::zones_file::ZonesFile;
 
-pub use self::clock::register_skip_time;
-pub(crate) use self::clock::timestamp;
 pub use self::handle::InterconnectionHandle;
 pub use self::methods::json;
 
@@ -83,7 +79,7 @@ pub struct InterconnectionConfig {
     /// The fence around blank hosts. The view carries its calls.
     pub(crate) fence: Arc<Fence>,
     /// The zones file, which has been read.
-    pub(crate) zones_file: RememberedFile,
+    pub(crate) zones_file: ZonesFile,
     /// The settings, for clients that ask for them.
     pub startup: StartupSettings,
     /// See [`MemberReport::settings`].

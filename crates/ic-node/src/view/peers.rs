@@ -22,8 +22,8 @@ use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
-use super::clock::{time_of_day, timestamp};
 use crate::blank_host::{Fence, WITH_QUORUM};
+use crate::clock::{time_of_day, timestamp};
 
 /// Pause between two polls.
 const INTERVAL: Duration = Duration::from_secs(2);

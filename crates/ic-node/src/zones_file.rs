@@ -1,5 +1,5 @@
-//! The file in which the observer remembers across restarts which hosts wrote which zones. The server works without it,
-//! so a failure is only a warning.
+//! The file that stores across restarts which hosts wrote which zones, and the hold's missing switches and transaction
+//! IDs. The server can run without it, so a failure is only a warning.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -21,7 +21,7 @@ const WRITE_INTERVAL: u64 = 10_000;
 /// Maximum size of the file, in bytes. A larger one is not read: 1,000 zones take less than 1 MiB.
 const MAX_SIZE: u64 = 64 << 20;
 
-pub struct RememberedFile {
+pub struct ZonesFile {
     path: PathBuf,
     /// Time of the last attempt to write.
     tried: Timestamp,
@@ -31,10 +31,10 @@ pub struct RememberedFile {
     is_failing: bool,
 }
 
-impl RememberedFile {
+impl ZonesFile {
     /// Returns the file in a directory, without reading it.
-    pub fn new(directory: &Path) -> RememberedFile {
-        RememberedFile {
+    pub fn new(directory: &Path) -> ZonesFile {
+        ZonesFile {
             path: directory.join(NAME),
             tried: 0,
             contents: None,
@@ -43,8 +43,8 @@ impl RememberedFile {
     }
 
     /// Returns the file in a directory, after reading it.
-    pub fn open(directory: &Path) -> RememberedFile {
-        let mut file = RememberedFile::new(directory);
+    pub fn open(directory: &Path) -> ZonesFile {
+        let mut file = ZonesFile::new(directory);
         file.read();
         file
     }
@@ -170,12 +170,12 @@ mod tests {
     #[test]
     fn file_is_read_as_written() {
         let directory = tempfile::tempdir().expect("a directory");
-        let mut file = RememberedFile::new(directory.path());
+        let mut file = ZonesFile::new(directory.path());
         assert_eq!(file.read(), None);
         assert!(file.is_due(WRITE_INTERVAL));
         file.write(WRITE_INTERVAL, some());
         assert!(!file.is_due(2 * WRITE_INTERVAL - 1));
-        assert_eq!(RememberedFile::new(directory.path()).read(), Some(some()));
+        assert_eq!(ZonesFile::new(directory.path()).read(), Some(some()));
         let names = fs::read_dir(directory.path()).expect("files").count();
         assert_eq!(names, 1, "no other file stays");
     }
@@ -193,7 +193,7 @@ mod tests {
             r#"{"version":2,"zones":[]}"#,
         ] {
             fs::write(&path, text).expect("written");
-            let mut file = RememberedFile::new(directory.path());
+            let mut file = ZonesFile::new(directory.path());
             assert_eq!(file.read(), None, "{text}");
             file.write(1, some());
             assert_eq!(file.read(), Some(some()), "{text}");
@@ -204,7 +204,7 @@ mod tests {
     fn failed_write_is_tried_again() {
         let directory = tempfile::tempdir().expect("a directory");
         let missing = directory.path().join("later");
-        let mut file = RememberedFile::new(&missing);
+        let mut file = ZonesFile::new(&missing);
         file.write(1, some());
         assert!(file.is_failing);
         fs::create_dir(&missing).expect("a directory");

@@ -1,4 +1,4 @@
-//! The view's monotonic clock, which starts at the wall-clock time.
+//! The monotonic clock of the view and the hold, which starts at the wall-clock time.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
