@@ -82,7 +82,7 @@ pub enum Row {
         switch: String,
         /// The route table. Empty for the main one.
         table: String,
-        /// The prefix, as it stands there.
+        /// The unparsed `ip_prefix`.
         prefix: String,
         next_hop: String,
         /// Where the zone has it from, such as `connected` or `static`.

@@ -65,7 +65,7 @@ impl<'a> Meter<'a> {
         self.grant.is_some()
     }
 
-    /// Sets the demand of the work.
+    /// Requests `demand` in place of the granted memory, unless they differ by less than `STEP`.
     #[inline]
     pub(crate) fn require(&mut self, demand: Demand) -> Result<(), Error> {
         let change = demand.data.abs_diff(self.granted.data)

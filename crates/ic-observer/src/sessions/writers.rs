@@ -144,7 +144,7 @@ impl Writers {
         self.records.remove(zone);
     }
 
-    /// Returns the session that a sighting of this server is about.
+    /// Returns the local connection whose write caused this sighting.
     pub fn session_of(&self, sighting: &Sighting) -> Option<u64> {
         let mut records = self.records.get(&sighting.zone)?.iter();
         let record = records.find(|record| {

@@ -204,7 +204,7 @@ impl Check {
     /// The flags that stand for the databases of two zones.
     pub const ZONES: &str = "--zone OVN_DB_HOST_1 --zone OVN_DB_HOST_2";
 
-    /// Returns whether it looks into the zones.
+    /// Returns whether the command reads the zones' own databases.
     pub fn is_about_zones(&self) -> bool {
         self.line.contains(Check::ZONES)
     }
