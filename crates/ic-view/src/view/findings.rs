@@ -331,7 +331,7 @@ finding_kinds! {
     MemberMissing,
     /// Nodes: A node's `NODE_IPS` does not match the membership.
     ///
-    /// Fix: Update `NODE_IPS`. No restart is needed.
+    /// Fix: Update `NODE_IPS`. The warning clears at the next restart.
     NodeListOutdated,
     /// Nodes: The queried node has not joined its cluster yet.
     ///
