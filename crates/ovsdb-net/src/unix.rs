@@ -122,11 +122,12 @@ fn with_address<T>(path: &Path, action: impl FnOnce(&SockAddr) -> io::Result<T>)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ovsdb_testkit::environment::short_temp_dir;
     use std::os::unix::fs::PermissionsExt;
 
     #[tokio::test]
     async fn socket_in_use_is_kept_and_stale_one_is_replaced() {
-        let directory = tempfile::tempdir().expect("directory");
+        let directory = tempfile::tempdir_in(short_temp_dir()).expect("directory");
         let path = directory.path().join("db.sock");
         drop(std::os::unix::net::UnixListener::bind(&path).expect("bind"));
         let (listener, file) = listen(&path, 5).expect("stale");

@@ -277,6 +277,7 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ovsdb_testkit::environment::short_temp_dir;
     use std::os::unix::fs::PermissionsExt;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -316,7 +317,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_stale_unix_socket_is_replaced() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = tempfile::tempdir_in(short_temp_dir()).unwrap();
         let path = folder.path().join("db.sock");
         let remote = Remote::Unix(path.clone());
         drop(std::os::unix::net::UnixListener::bind(&path).unwrap());

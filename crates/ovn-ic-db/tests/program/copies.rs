@@ -5,6 +5,7 @@ use std::os::unix::net::UnixListener;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use anyhow::{Context, Result, ensure};
+use ovsdb_testkit::environment::short_temp_dir;
 use serde_json::{Value, json};
 use test_harness::cli::{fails, says};
 use test_harness::client::Client;
@@ -245,7 +246,7 @@ fn compact_reduces_the_file_size() -> Result<()> {
 /// Only for remote servers does the command wait until the timeout.
 #[test]
 fn missing_local_server_fails_fast() -> Result<()> {
-    let temporary = tempfile::tempdir()?;
+    let temporary = tempfile::tempdir_in(short_temp_dir())?;
     let (run, copies) = (temporary.path().join("run"), temporary.path().join("c"));
     fs::create_dir(&run)?;
     let (run, copies) = (utf8(&run)?, utf8(&copies)?);

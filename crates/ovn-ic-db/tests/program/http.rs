@@ -5,6 +5,9 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
+use ovsdb_testkit::environment::must_skip_ipv6;
+use ovsdb_util::descriptors::DescriptorShares;
+use rustix::process::{Resource, getrlimit};
 use test_harness::http::{Answer, get, say};
 use test_harness::keys::{create_pki, with_tls};
 use test_harness::node::Node;
@@ -161,8 +164,12 @@ fn open_events(address: SocketAddr) -> Result<TcpStream> {
 #[test]
 fn event_streams_stay_open_beside_other_requests() -> Result<()> {
     let (_program, address) = started()?;
-    // More than there may be other connections.
-    let streams = (0..100).map(|_| open_events(address));
+    // The server raises its limit to the hard one. It gets more streams than there may be other connections.
+    let limit = getrlimit(Resource::Nofile)
+        .maximum
+        .unwrap_or(u32::MAX.into());
+    let shares = DescriptorShares::of(limit.try_into()?);
+    let streams = (0..shares.http * 3 / 2).map(|_| open_events(address));
     let streams = streams.collect::<Result<Vec<_>>>()?;
     for _ in 0..100 {
         assert_eq!(get(address, "/healthz")?.status, 200);
@@ -233,6 +240,9 @@ fn http_server_is_off_unless_configured() -> Result<()> {
         program.said()
     );
 
+    if must_skip_ipv6() {
+        return Ok(());
+    }
     let arguments = ["run", "--nb-port=0", "--sb-port=0", "--http=[::1]:0"];
     let mut program = Node::new()?
         .set("OVN_IC_DB_HTTP", "nowhere")

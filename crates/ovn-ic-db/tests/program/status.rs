@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use ovsdb_testkit::environment::must_skip_ipv6;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use test_harness::cli::Cli;
@@ -125,7 +126,12 @@ fn client_that_does_not_read_has_a_backlog() -> Result<()> {
 
 #[test]
 fn status_of_an_ovn_ic_db_server() -> Result<()> {
-    let mut program = Node::new()?.on_addresses("127.0.0.1,::1")?;
+    let second = if must_skip_ipv6() {
+        "127.0.0.2"
+    } else {
+        "[::1]"
+    };
+    let mut program = Node::new()?.on_addresses(&format!("127.0.0.1,{second}"))?;
     program.start()?;
     program.add_switch("one")?;
 
@@ -152,8 +158,8 @@ fn status_of_an_ovn_ic_db_server() -> Result<()> {
     assert_eq!(value[0]["answers"][0]["remote"], json!(nb));
     // A server with several addresses is queried at each of them, but shown once.
     let by_ip = nb.replace("localhost", "127.0.0.1");
-    let by_v6 = nb.replace("localhost", "[::1]");
-    let names = format!("{nb},{by_ip},{by_v6},{nb}");
+    let by_second = nb.replace("localhost", second);
+    let names = format!("{nb},{by_ip},{by_second},{nb}");
     let shown = Cli::new().output("status", &["--nb", &names, "--sb", &sb, "--format=json"])?;
     let (code, twice) = shown.json()?;
     assert_eq!(code, 0, "{twice}");
@@ -162,7 +168,7 @@ fn status_of_an_ovn_ic_db_server() -> Result<()> {
         .output("status", &["--all", "--nb", &names, "--sb", &sb])?
         .stdout;
     assert!(
-        shown.contains(&format!("  {nb}, {by_ip}, {by_v6}")),
+        shown.contains(&format!("  {nb}, {by_ip}, {by_second}")),
         "{shown}"
     );
     assert_eq!(

@@ -4,6 +4,7 @@ use std::os::unix::net::UnixListener;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
+use ovsdb_testkit::environment::short_temp_dir;
 use test_harness::cli::Cli;
 use test_harness::node::Node;
 use test_harness::wait::wait_for;
@@ -46,7 +47,7 @@ fn waiting(directory: &Path) -> Result<(UnixListener, String)> {
 
 #[test]
 fn progress_is_only_shown_on_terminals() -> Result<()> {
-    let directory = tempfile::tempdir()?;
+    let directory = tempfile::tempdir_in(short_temp_dir())?;
     let (_silent, line) = waiting(directory.path())?;
     let moving = "compacting OVN_IC_Northbound";
     // A command that stalls until its timeout has no time to show progress.

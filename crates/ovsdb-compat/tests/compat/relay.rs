@@ -7,6 +7,7 @@ use ovsdb_compat::replication::relay::Relay;
 use ovsdb_fixtures::replication::client::{Client, wait_for_data};
 use ovsdb_fixtures::replication::local_server::LocalServer;
 use ovsdb_fixtures::replication::{SCHEMA, create};
+use ovsdb_testkit::environment::short_temp_dir;
 use ovsdb_testkit::wait::DEADLINE;
 use serde_json::{Value, json};
 
@@ -15,7 +16,7 @@ const MAX_SENT: usize = 256 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn source_that_does_not_read_is_disconnected() {
-    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
     let dir = dir.path();
     let socket = dir.join("source.sock");
     let listener = UnixListener::bind(&socket).expect("a socket");
@@ -48,7 +49,7 @@ async fn source_that_does_not_read_is_disconnected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn settle_returns_when_source_is_unavailable() {
-    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
     let dir = dir.path();
     let server = LocalServer::relay(dir, "unconnected", &dir.join("missing.sock"));
     let relay = server.relay.as_ref().expect("a relay");
@@ -71,7 +72,7 @@ async fn settle_returns_when_source_is_unavailable() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_gets_error_of_forwarded_conversion() {
-    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
     let dir = dir.path();
     let file = create(dir, "main", SCHEMA);
     let main = LocalServer::standalone(dir, "main", &file);

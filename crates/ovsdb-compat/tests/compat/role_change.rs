@@ -3,12 +3,13 @@
 use ovsdb_fixtures::replication::client::{Client, dump, has_row, wait_for_same, write};
 use ovsdb_fixtures::replication::local_server::LocalServer;
 use ovsdb_fixtures::replication::{SCHEMA, create};
+use ovsdb_testkit::environment::short_temp_dir;
 use ovsdb_testkit::wait::wait_until;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn promoted_backup_stops_replicating() {
-    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
     let dir = dir.path();
     let main = LocalServer::standalone(dir, "main", &create(dir, "main", SCHEMA));
     let file = create(dir, "local", SCHEMA);
@@ -46,7 +47,7 @@ async fn promoted_backup_stops_replicating() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_does_not_replicate_itself() {
-    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
     let dir = dir.path();
     let local = LocalServer::standalone(dir, "local", &create(dir, "local", SCHEMA));
     write(&local.socket, 1);

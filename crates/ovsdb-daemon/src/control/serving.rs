@@ -124,12 +124,13 @@ async fn next_text(
 mod tests {
     use super::*;
     use ovsdb_server::remote::Remote;
+    use ovsdb_testkit::environment::short_temp_dir;
     use ovsdb_testkit::wait::DEADLINE;
     use tokio::net::UnixStream;
 
     #[tokio::test]
     async fn invalid_input_closes_only_its_connection() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = tempfile::tempdir_in(short_temp_dir()).unwrap();
         let path = folder.path().join("c.ctl");
         let listener = Listener::open(&Remote::Unix(path.clone())).unwrap();
         let mut commands = Commands::new("program 1.0");

@@ -230,6 +230,7 @@ fn is_too_long(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ovsdb_testkit::environment::short_temp_dir;
 
     #[test]
     fn methods_are_parsed_as_by_ovsdb_server() {
@@ -254,7 +255,7 @@ mod tests {
 
     #[test]
     fn long_messages_are_truncated_and_full_socket_does_not_block() -> io::Result<()> {
-        let dir = tempfile::tempdir()?;
+        let dir = tempfile::tempdir_in(short_temp_dir())?;
         let path = dir.path().join("log");
         let mut sender = SyslogSender::new(SyslogAddress::Unix(path.clone()));
         // The socket does not exist yet.

@@ -1,3 +1,5 @@
+use ovsdb_testkit::environment::short_temp_dir;
+
 use super::*;
 use crate::logging::log_control::LogControl;
 use std::path::Path;
@@ -278,7 +280,7 @@ fn last_problem_is_recorded_even_if_not_logged() -> io::Result<()> {
 
 #[test]
 fn syslog_and_target_receive_messages() -> io::Result<()> {
-    let dir = tempfile::tempdir()?;
+    let dir = tempfile::tempdir_in(short_temp_dir())?;
     let path = dir.path().join("log");
     let system = std::os::unix::net::UnixDatagram::bind(&path)?;
     let target = std::net::UdpSocket::bind("127.0.0.1:0")?;

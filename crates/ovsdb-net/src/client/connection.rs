@@ -183,10 +183,11 @@ mod tests {
     use tokio::net::UnixListener;
 
     use super::*;
+    use ovsdb_testkit::environment::short_temp_dir;
 
     /// Returns the result of a call that the server answers with these bytes.
     async fn call(answer: &[u8]) -> Result<Vec<u8>, CallError> {
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir_in(short_temp_dir()).expect("a directory");
         let path = directory.path().join("s");
         let listener = UnixListener::bind(&path).expect("a socket");
         let answer = answer.to_vec();

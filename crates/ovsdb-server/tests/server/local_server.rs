@@ -10,6 +10,7 @@ use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
+use ovsdb_testkit::environment::short_temp_dir;
 
 pub const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
     "T":{"isRoot":true,"columns":{"n":{"type":"integer"},"text":{"type":"string"}}}}}"#;
@@ -27,7 +28,7 @@ pub fn start() -> LocalServer {
 }
 
 pub fn start_with(log: Box<dyn CommitLog>) -> LocalServer {
-    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
     let socket = dir.path().join("db.sock");
     let listener = Listener::open(&Remote::Unix(socket.clone())).expect("listen");
     let options = SessionOptions::default();

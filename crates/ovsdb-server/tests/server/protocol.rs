@@ -27,6 +27,7 @@ use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
 use ovsdb_testkit::MessageReader;
+use ovsdb_testkit::environment::short_temp_dir;
 use ovsdb_testkit::wait::{DEADLINE, wait_until_async};
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
@@ -85,7 +86,7 @@ struct TranscriptRunner {
 
 impl TranscriptRunner {
     async fn start() -> TranscriptRunner {
-        let dir = tempfile::tempdir().expect("temporary directory");
+        let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
         let service = Service::new().expect("service");
         let schema = Schema::from_text(SCHEMA.as_bytes()).expect("schema");
         let version = Version::empty(Arc::new(schema));

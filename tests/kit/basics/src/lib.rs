@@ -1,6 +1,7 @@
 //! The part of the test kit that starts no program: waiting, scripts, reference tables and a raw client.
 
 pub mod client;
+pub mod environment;
 mod message_reader;
 pub mod reference;
 mod scripts;

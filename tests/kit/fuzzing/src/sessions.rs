@@ -12,7 +12,6 @@ use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::sample_database::version;
@@ -77,7 +76,7 @@ async fn run_session(options: SessionOptions, input: &[u8]) -> Vec<u8> {
     let listener = Listener::open(&Remote::Unix(socket.clone())).expect("a socket");
     let context = RemoteContext::new("", options);
     let accepting = tokio::spawn(service.clone().accept(Arc::new(listener), context));
-    let mut client = UnixStream::connect(&socket).await.expect("a connection");
+    let mut client = ovsdb_net::unix::connect(&socket).expect("a connection");
     let (mut replies, mut output) = client.split();
     let mut received = Vec::new();
     let sending = async {

@@ -40,7 +40,7 @@ pub mod world;
 
 use std::path::Path;
 
-pub use ovsdb_testkit::{client, wait};
+pub use ovsdb_testkit::{client, environment, wait};
 
 /// Returns the root of the repository.
 #[must_use]

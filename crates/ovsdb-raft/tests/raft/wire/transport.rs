@@ -13,6 +13,7 @@ use ovsdb_raft::wire::transport::{
     TransportConfig,
 };
 use ovsdb_raft::wire::{Announcement, Body};
+use ovsdb_testkit::environment::{must_skip_ipv6, short_temp_dir};
 use ovsdb_testkit::wait::{DEADLINE, wait_until_async};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -64,6 +65,9 @@ async fn members_exchange_messages_and_announcements() {
 
 #[tokio::test]
 async fn extension_messages_over_ipv6() {
+    if must_skip_ipv6() {
+        return;
+    }
     let addresses = ["::1", "::1"].map(reserve);
     let mut one = Endpoint::member(1, &addresses);
     let mut two = Endpoint::member(2, &addresses);
@@ -285,7 +289,7 @@ fn unix_member(n: u128, dir: &std::path::Path, members: &Servers) -> Endpoint {
 
 #[tokio::test]
 async fn members_connect_by_unix_sockets() {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("a directory");
     let members: Servers = (1..=2).map(|n| (id(n), format!("unix:{n}.raft"))).collect();
     // A socket left behind by a killed process is replaced.
     drop(std::os::unix::net::UnixListener::bind(dir.path().join("2.raft")).expect("bind"));

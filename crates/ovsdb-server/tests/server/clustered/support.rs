@@ -19,6 +19,7 @@ use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::job::{Job, JobCallbacks};
 use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::service::Service;
+use ovsdb_testkit::environment::short_temp_dir;
 use ovsdb_testkit::wait::{DEADLINE, Wait, wait_until_async};
 use tokio::sync::oneshot;
 
@@ -31,7 +32,7 @@ const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
 /// A member, which can be stopped and restarted.
 pub struct Member {
     path: PathBuf,
-    listen: PathBuf,
+    pub listen: PathBuf,
     running: Option<Arc<ClusteredDatabase>>,
 }
 
@@ -195,7 +196,7 @@ impl LocalCluster {
         if std::env::var_os("RUST_LOG").is_some() {
             let _ = tracing_subscriber::fmt::try_init();
         }
-        let dir = tempfile::tempdir().expect("temporary directory");
+        let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
         let mut cluster = LocalCluster {
             members: Vec::new(),
             dir,

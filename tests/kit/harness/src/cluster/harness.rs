@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use ovsdb_testkit::environment::short_temp_dir;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -60,7 +61,9 @@ impl Cluster {
     pub fn new(options: &Options) -> Result<Self> {
         let (count, all) = (options.kinds.len(), options.kinds.len() + options.spare);
         let network = Network::make(options.wiring, all)?;
-        let dir = tempfile::Builder::new().prefix("cluster-").tempdir()?;
+        let dir = tempfile::Builder::new()
+            .prefix("cluster-")
+            .tempdir_in(short_temp_dir())?;
         let nodes = (0..all).map(|number| {
             let within = [options.within.clone(), network.at_node(number)].concat();
             Node::of_cluster(dir.path(), number).map(|node| node.within(&within))

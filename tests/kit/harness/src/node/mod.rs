@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
+use ovsdb_testkit::environment::short_temp_dir;
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
@@ -70,7 +71,9 @@ pub struct Node {
 impl Node {
     /// Returns a node with free loopback ports and without a transit switch. Its directories do not exist yet.
     pub fn new() -> Result<Node> {
-        let directory = tempfile::Builder::new().prefix("ovn-ic-db-").tempdir()?;
+        let directory = tempfile::Builder::new()
+            .prefix("ovn-ic-db-")
+            .tempdir_in(short_temp_dir())?;
         let node = Node::in_directory(directory, 0)?.set("OVN_IC_DB_LISTEN", "127.0.0.1");
         Ok(node.arguments(&["run", "--nb-port=0", "--sb-port=0"]))
     }

@@ -4,6 +4,7 @@ use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use ovsdb_testkit::environment::short_temp_dir;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -61,7 +62,9 @@ impl Members {
     pub fn new(schema: &str) -> Result<Self> {
         let parsed: Value = serde_json::from_str(schema)?;
         let database = parsed["name"].as_str().context("a schema without a name")?;
-        let dir = tempfile::Builder::new().prefix("members-").tempdir()?;
+        let dir = tempfile::Builder::new()
+            .prefix("members-")
+            .tempdir_in(short_temp_dir())?;
         std::fs::write(dir.path().join("schema"), schema)?;
         Ok(Self {
             servers: Vec::new(),

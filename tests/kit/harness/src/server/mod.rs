@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use anyhow::{Context, Result, bail, ensure};
+use ovsdb_testkit::environment::short_temp_dir;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
@@ -97,7 +98,9 @@ impl Server {
     /// # Errors
     /// If the server does not start. The error contains the end of its output and log.
     pub fn start(program: Program, source: &Source, options: &Options) -> Result<Self> {
-        let dir = tempfile::Builder::new().prefix("ovsdb-").tempdir()?;
+        let dir = tempfile::Builder::new()
+            .prefix("ovsdb-")
+            .tempdir_in(short_temp_dir())?;
         let database = match source {
             Source::File(file) => file.clone(),
             Source::Relay(of) => format!("relay:{of}").into(),
