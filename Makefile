@@ -107,8 +107,11 @@ soak: kubernetes-test upgrade-test package-test arm64-test current-ovn release #
 	MAKE="$(MAKE)" tests/soak/rounds.sh $(SOAK_SECONDS) $(SOAK_SEED)
 
 # From the seed FROM on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults in a cluster
-# with writers and monitors, a large snapshot, pairs of the catalogue, and ten runs of the chaos test.
+# with writers and monitors, a large snapshot, pairs of the catalogue, and ten runs of the chaos test. The property tests
+# and the kills of a single server come first.
 soak-round: packages test-runner release
+	PROPTEST_RNG_SEED=$(FROM) $(CARGO) test $(LOCKED)
+	$(WITH_RELEASE_BUILD) PROPTEST_RNG_SEED=$(FROM) $(call system_tests,ovn::(crash|certificates::random|raft::file)::)
 	$(WITH_RELEASE_BUILD) DIFFERENTIAL_SEED=$(FROM) DIFFERENTIAL_SCHEMAS=100 DIFFERENTIAL_STEPS=60000 \
 		$(call system_tests,ovn::differential::) --no-capture
 	$(MAKE) simulate SEEDS=100

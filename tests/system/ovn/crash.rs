@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use test_harness::client::Client;
 use test_harness::cluster::check::{NAME_PREFIX, against_contents};
 use test_harness::cluster::history::{Action, Contents, Operation, Outcome};
+use test_harness::environment::seed;
 use test_harness::programs::{Program, tool};
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
@@ -172,7 +173,7 @@ fn killed_server_loses_no_acknowledged_transaction() -> Result<()> {
         .collect();
     server.client()?.transact("d", &counters)?;
     let log = WriteLog::default();
-    let mut random = fastrand::Rng::new();
+    let mut random = fastrand::Rng::with_seed(seed()?);
     println!("seed {}", random.get_seed());
     for round in 1..=ROUNDS {
         let acknowledged = log.acknowledged();

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use test_harness::cluster::storm::rage;
 use test_harness::cluster::{Kind, Options, Plan, Wiring, Workload, run};
+use test_harness::environment::seed;
 
 /// Default total time in seconds, enough for some faults of most kinds.
 const DEFAULT_SECONDS: u64 = 15;
@@ -22,7 +23,7 @@ fn number(variable: &str, default: u64) -> Result<u64> {
 #[test]
 fn random_faults_lose_no_data() -> Result<()> {
     let span = Duration::from_secs(number("CLUSTER_SOAK_SECONDS", DEFAULT_SECONDS)?);
-    let mut seed = number("CLUSTER_SEED", fastrand::u64(..1_000_000))?;
+    let mut seed = number("CLUSTER_SEED", seed()?)?;
     let started = Instant::now();
     while let Some(left) = span.checked_sub(started.elapsed()) {
         println!("seed {seed}");

@@ -3,7 +3,7 @@
 use ovsdb_net::tls::chain::Purpose;
 use proptest::prelude::*;
 use proptest::sample::select;
-use proptest::test_runner::{FileFailurePersistence, RngSeed};
+use proptest::test_runner::FileFailurePersistence;
 
 use super::check_with_openssl;
 use super::pki::{CA, Issued, PEER, Request, VERSION_1, request};
@@ -72,7 +72,6 @@ fn config() -> ProptestConfig {
     };
     if std::env::var_os("PROPTEST_CASES").is_none() {
         config.cases = 24;
-        config.rng_seed = RngSeed::Fixed(1);
     }
     config
 }
