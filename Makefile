@@ -12,7 +12,7 @@ export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
 .PHONY: run demo build release image dist clean help check test doctests soak soak-round lint advisories packages current-ovn base-images test-runner \
-	simulate catalogue chaos endurance upgrade-test package-test kubernetes-test arm64-test from-nothing-test \
+	simulate catalogue chaos endurance upgrade-test package-test migration-test kubernetes-test arm64-test from-nothing-test \
 	fuzz bench faults world instructions
 
 ## Build and run
@@ -96,9 +96,9 @@ SOAK_SECONDS ?= 14400
 SOAK_SEED ?= $(TARGET)/soak-seed
 
 # Runs all of tests/soak and an hour of steady load, and then rounds with new seeds.
-soak: kubernetes-test upgrade-test package-test arm64-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
+soak: kubernetes-test upgrade-test package-test migration-test arm64-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
 	$(SETUP)/install-packages.sh docker-registry
-	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|catalogue|chaos)::/))
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|rollback|node_script|catalogue|chaos)::/))
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) chaos
@@ -204,6 +204,9 @@ package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) 
 		$(EARLIER_SOURCE)/packaging/make-deb.sh "$(abspath $(EARLIER_OVN_IC_DB))" "$(abspath $(EARLIER_SOURCE))") && \
 		archive=$$($(EARLIER_SOURCE)/packaging/make-archive.sh $(EARLIER_OVN_IC_DB) "$(abspath $(EARLIER_SOURCE))") && \
 		EARLIER_PACKAGE="$$package" EARLIER_ARCHIVE="$$archive" $(call system_tests,soak::(package|archive)::)
+
+migration-test: packages test-runner build ## the ways back to ovsdb-server under real zones, and interruptions of ovn-ic-db-node
+	$(call system_tests,soak::(rollback|node_script)::)
 
 # A part of the names of the scenarios to run.
 SCENARIOS ?=

@@ -70,7 +70,7 @@ fn sweep_commands(host: &impl NodeHost, is_clean: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn commands_for_docker_can_be_interrupted() -> Result<()> {
     let site = prepared_hosts()?;
     let start = "ovn-ic-db-node start --if-changed";
@@ -98,7 +98,7 @@ fn commands_for_docker_can_be_interrupted() -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn takeover_can_be_interrupted() -> Result<()> {
     let site = prepared_hosts()?;
     site.start_old(Old::Alone)?;
@@ -113,7 +113,7 @@ fn takeover_can_be_interrupted() -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn rollback_to_the_container_can_be_interrupted() -> Result<()> {
     let site = prepared_hosts()?;
     site.start_old(Old::Alone)?;
@@ -124,7 +124,7 @@ fn rollback_to_the_container_can_be_interrupted() -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn rollback_to_the_service_can_be_interrupted() -> Result<()> {
     let site = prepared_hosts()?;
     site.start_old_service('A')?;
@@ -138,7 +138,7 @@ fn rollback_to_the_service_can_be_interrupted() -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn commands_for_the_package_can_be_interrupted() -> Result<()> {
     DebianHost::test("bookworm", |host| {
         host.apt("install /mnt/0.0.1.deb")?;

@@ -81,25 +81,25 @@ fn packages(hosts: &[&DebianHost]) -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn one_node_returns_to_the_old_container() -> Result<()> {
     containers(Old::Alone, "A")
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn three_nodes_return_to_the_old_container() -> Result<()> {
     containers(Old::Cluster, "ABC")
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn one_node_returns_to_debians_package() -> Result<()> {
     DebianHost::test("bookworm-ovn", |host| packages(&[host]))
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn three_nodes_return_to_debians_package() -> Result<()> {
     let base = "bookworm-ovn";
     DebianHost::test(base, |a| {
@@ -109,7 +109,7 @@ fn three_nodes_return_to_debians_package() -> Result<()> {
 
 /// The backup of an active/backup pair replicates only while the schema stays the same.
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn package_can_be_installed_without_a_conversion() -> Result<()> {
     DebianHost::test("bookworm-ovn", |host| {
         let mut zones = old_packages(&[host])?;

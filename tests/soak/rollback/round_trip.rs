@@ -100,19 +100,19 @@ fn containers(with_raft_tls: bool) -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn three_containers_keep_all_ports() -> Result<()> {
     containers(false)
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn three_containers_with_raft_tls_keep_all_ports() -> Result<()> {
     containers(true)
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn old_container_starts_after_crashes_of_a_single_node() -> Result<()> {
     let site = prepared_hosts()?;
     let mut zones = old_containers(&site, Old::Alone, "A")?;
@@ -201,14 +201,14 @@ fn service(host: &DebianHost, install: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn package_keeps_all_ports() -> Result<()> {
     let install = format!("{APT} install /mnt/0.0.1.deb");
     DebianHost::test("bookworm-ovn", |host| service(host, &install))
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn archive_keeps_all_ports() -> Result<()> {
     let install = format!("{APT} remove ovn-ic-db && {INSTALL}");
     with_archive(|host| service(host, &install))
@@ -227,7 +227,7 @@ fn reboot(site: &Site, zones: &mut Zones<'_>) -> Result<()> {
 }
 
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn service_moves_to_the_container_and_back_twice() -> Result<()> {
     let site = prepared_hosts()?;
     site.start_old_service('A')?;
@@ -254,7 +254,7 @@ fn service_moves_to_the_container_and_back_twice() -> Result<()> {
 
 /// The test above has Docker and a stand-in for systemd. This one has the real units, and a `docker` without containers.
 #[test]
-#[ignore = "too slow for make test: make soak"]
+#[ignore = "too slow for make test: make migration-test"]
 fn host_of_a_container_returns_to_debians_units() -> Result<()> {
     DebianHost::test("bookworm-ovn", |host| {
         let mut zones = old_packages(&[host])?;
