@@ -247,7 +247,7 @@ bench: packages release ## throughput, latency and memory, compared with ovsdb-s
 	$(CARGO) run --release -p ovn-ic-db-bench --bin status-bench
 
 FAULT_ROUNDS ?= 10
-# With `slow-disks`, only their table is measured.
+# With `slow-disks`, `sites` or `far-links`, only that table is measured.
 FAULT_ONLY ?=
 
 faults: packages release ## what faults cost a cluster's clients, compared with ovsdb-server; as root (FAULT_ROUNDS, FAULT_ONLY, REFERENCE)
