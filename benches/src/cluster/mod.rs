@@ -4,9 +4,8 @@
 //! join it. The measured database is `OVN_IC_Southbound`, as `ovn-ic-db run` serves only the interconnection databases.
 //! It serves `OVN_IC_Northbound` too, which stays empty.
 //!
-//! Both have the election timer of 5 s that is the default of ovn-ic-db and of Kube-OVN. The rest are the defaults of
-//! `ovsdb-server`: a probe for a client that is silent for 5 s, and in a standalone server no sync unless a transaction
-//! asks for it.
+//! Both have the election timer of 5 s that is the default of ovn-ic-db and of Kube-OVN. Otherwise each has its own
+//! defaults, so a standalone ovn-ic-db syncs every transaction, and `ovsdb-server` only those that ask for it.
 
 mod setup;
 
@@ -85,7 +84,7 @@ impl Cluster {
         cluster.launch(programs, role, 1)
     }
 
-    /// Starts ovn-ic-db with HTTP and its default durability, on a database with one row.
+    /// Starts ovn-ic-db with HTTP, on a database with one row.
     pub fn start_as_in_production(
         programs: &Programs,
         parent: &Path,
@@ -93,7 +92,7 @@ impl Cluster {
     ) -> Result<Self> {
         let mut cluster = Self::new(parent, members)?;
         cluster.has_http = true;
-        cluster.launch(programs, Role::OvnIcDbDurable, 1)
+        cluster.launch(programs, Role::OvnIcDb, 1)
     }
 
     fn new(parent: &Path, members: usize) -> Result<Self> {
@@ -121,7 +120,7 @@ impl Cluster {
                 .ovn_ic_db(role)
                 .filter(|_| member >= self.unmigrated)
             {
-                Some(ovn_ic_db) => self.ovn_ic_db(member, ovn_ic_db, role),
+                Some(ovn_ic_db) => self.ovn_ic_db(member, ovn_ic_db),
                 None => self.ovsdb_server_command(member, programs.ovsdb_server()),
             };
             command

@@ -10,7 +10,6 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::{Cluster, DATABASE, SOUTHBOUND, switch_name};
-use crate::contender::Role;
 use crate::dataset::{self, BULK, write_record};
 
 const NORTHBOUND: &str = include_str!("../../../schemas/ovn-ic-nb.ovsschema");
@@ -94,18 +93,11 @@ impl Cluster {
         command
     }
 
-    pub(super) fn ovn_ic_db(&self, member: usize, program: &Path, role: Role) -> Command {
+    pub(super) fn ovn_ic_db(&self, member: usize, program: &Path) -> Command {
         let addresses: Vec<String> = self.addresses.iter().map(Ipv4Addr::to_string).collect();
         let mut command = self.command(member, program);
         if self.is_standalone() {
-            command.env("OVN_IC_DB_LISTEN", &addresses[member]).env(
-                "OVN_IC_DB_DURABLE",
-                if role == Role::OvnIcDbDurable {
-                    "always"
-                } else {
-                    "asked"
-                },
-            );
+            command.env("OVN_IC_DB_LISTEN", &addresses[member]);
         } else {
             command
                 .env("LOCAL_IP", &addresses[member])
@@ -117,7 +109,6 @@ impl Cluster {
         }
         command
             .arg("run")
-            .env("OVN_IC_DB_PROBE_INTERVAL", "5")
             .env("TS_NAME", "")
             .envs(
                 ["OVN_DBDIR", "OVN_RUNDIR", "OVN_LOGDIR"]

@@ -126,15 +126,9 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
 
 /// Measures new routes at a single server that syncs each: ovn-ic-db by default, and `ovsdb-server` on request.
 fn synced_routes(run: &Run<'_>, zones: usize) -> Result<Measurement> {
-    let is_ovn_ic_db = run.role != Role::OvsdbServer && !run.programs.same();
-    let role = if is_ovn_ic_db {
-        Role::OvnIcDbDurable
-    } else {
-        run.role
-    };
-    let cluster = Cluster::start(run.programs, role, &run.dir, 1, 1, run.unix)?;
+    let cluster = Cluster::start(run.programs, run.role, &run.dir, 1, 1, run.unix)?;
     let mut trial = Trial::new(cluster, zones, run.zones.deadline, LOOPBACK)?;
-    trial.fleet.asks_for_sync = !is_ovn_ic_db;
+    trial.fleet.asks_for_sync = run.programs.ovn_ic_db(run.role).is_none();
     if trial.gentle_start(ROUTES_PER_ZONE)? {
         trial.new_routes(run.zones.new_routes)
     } else {
