@@ -13,7 +13,7 @@ endif
 
 .PHONY: run demo build release image dist clean help check test doctests soak soak-round lint advisories packages current-ovn base-images test-runner \
 	simulate catalogue chaos endurance upgrade-test package-test migration-test kubernetes-test arm64-test from-nothing-test \
-	fuzz bench faults world instructions
+	machine-test fuzz bench faults world instructions
 
 ## Build and run
 
@@ -215,6 +215,14 @@ SCENARIOS ?=
 kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Helm chart on a real control plane, whose programs are in PATH; as root (SCENARIOS)
 	$(WITH_EARLIER) EARLIER_CHART="$(abspath $(EARLIER_SOURCE))/packaging/chart" \
 		$(call system_tests,soak::kubernetes::) --test-threads 1 $(SCENARIOS)
+
+# Another program to test, such as an earlier release, and its source tree.
+MACHINE_PROGRAM ?=
+MACHINE_SOURCE ?= .
+
+machine-test: $(if $(MACHINE_PROGRAM),,build) ## the node tool in a virtual machine, with reboots; as root (SCENARIOS: podman, docker, package)
+	$(SETUP)/install-packages.sh dpkg-dev e2fsprogs openssh-client qemu-system-x86
+	tests/machine/run.sh $(or $(MACHINE_PROGRAM),$(TARGET)/debug/ovn-ic-db) $(MACHINE_SOURCE) $(TARGET)/machine $(SCENARIOS)
 
 # Further flags of the cross build.
 ARM64_FLAGS ?=

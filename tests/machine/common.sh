@@ -1,0 +1,75 @@
+# shellcheck shell=bash
+# The beginning of each scenario. run.sh provides the variables and the namespaces.
+
+: "${WORK:?start scenarios with make machine-test}"
+GUEST=192.0.2.1
+# Only a hung test reaches this limit.
+HANG_SECONDS=1200
+# A path below WORK may be too long for a socket.
+SOCKETS=$(mktemp -d)
+trap 'rm -rf "$SOCKETS"' EXIT
+trap 'exit 1' HUP INT TERM
+# Messages also get past a redirection.
+exec 3>&1
+
+ip link set lo up
+ip tuntap add lan mode tap
+ip address add 192.0.2.254/24 dev lan
+ip link set lan up
+
+. tests/machine/disk.sh
+. tests/machine/guest.sh
+. tests/machine/zones.sh
+
+say() {
+    printf '%5d s  %s\n' $SECONDS "$*" >&3
+}
+
+fail() {
+    say "error: $*"
+    exit 1
+}
+
+eventually() {
+    local end=$((SECONDS + HANG_SECONDS))
+    until "$@" >"$WORK/attempt" 2>&1; do
+        [ $SECONDS -lt $end ] || fail "gave up on $*: $(cat "$WORK/attempt")"
+        sleep 0.5
+    done
+}
+
+# Checks what a command prints in the guest: TEXT COMMAND...
+expect_output() {
+    local output
+    output=$(guest "${@:2}")
+    [ "$output" = "$1" ] || fail "${*:2} has printed \"$output\" instead of \"$1\""
+}
+
+expect_no_server() {
+    expect_output '' ss -Hltnp sport = 6645 or sport = 6646
+}
+
+expect_no_drop_ins() {
+    expect_output '' "find /etc/systemd/system -path '*/ovn-*.service.d/*'"
+}
+
+# The argument is the engine.
+install_tools() {
+    enter "$1" run --rm -v /usr/local/sbin:/host ovn-ic-db:latest install /usr/bin/ovn-ic-db /usr/sbin/ovn-ic-db-node /host/
+}
+
+# Boots a host with Docker and Debian's service, and moves from that to our container.
+move_from_service_to_container() {
+    open_disk
+    use_docker
+    close_disk
+    power_on
+    start_zones
+    expect_server ovsdb-server
+
+    install_tools docker
+    enter systemctl stop ovn-ic-db
+    enter 'mkdir -p /etc/ovn && cp --backup=numbered -p /var/lib/ovn/ovn_ic_?b_db.db /etc/ovn/'
+    enter ovn-ic-db-node start
+    expect_server ovn-ic-db
+}

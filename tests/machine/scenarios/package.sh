@@ -1,0 +1,53 @@
+# shellcheck shell=bash
+# From our container to our package, through a power cut, and back to Debian's package.
+. tests/machine/common.sh
+
+# Adds keys to the database nb or sb until the power is cut, and prints those that the server has acknowledged.
+write_keys() {
+    local count=0
+    until is_off; do
+        if "ovn-ic-$1ctl" set "IC_${1^^}_Global" . "external_ids:key$((++count))=x"; then echo "key$count=x"; fi
+    done
+}
+
+has_many_keys() {
+    [ "$(wc -l <"$WORK/$1.keys")" -ge 100 ]
+}
+
+expect_keys() {
+    "ovn-ic-$1ctl" --bare --columns=external_ids list "IC_${1^^}_Global" | tr ' ' '\n' >"$WORK/found"
+    ! grep -vxFf "$WORK/found" "$WORK/$1.keys" || fail "$1 has lost these acknowledged writes"
+    say "ok: $1 has all $(wc -l <"$WORK/$1.keys") acknowledged writes"
+}
+
+move_from_service_to_container
+
+enter docker update --restart=no ovn-ic-db
+enter docker stop ovn-ic-db
+enter apt-get install --yes "./${PACKAGE##*/}"
+enter ovn-ic-db-node start
+# Our unit has the name of the old one, and so it also has that unit's drop-in.
+enter 'systemctl cat ovn-ic-db | grep ^Assert'
+enter systemctl is-active ovn-ic-db
+expect_server ovn-ic-db
+
+writers=()
+for side in nb sb; do
+    write_keys $side >"$WORK/$side.keys" 2>>"$WORK/writers.log" &
+    writers+=($!)
+done
+for side in nb sb; do eventually has_many_keys $side; done
+cut_power
+power_on_again
+wait "${writers[@]}"
+expect_server ovn-ic-db
+for side in nb sb; do expect_keys $side; done
+
+enter ovn-ic-db-node roll-back
+commands=$(sed -n 's/^  //p' "$WORK/output" | grep .) || fail "roll-back has printed no commands"
+while read -r command; do enter "$command"; done <<<"$commands"
+expect_no_drop_ins
+expect_server ovsdb-server
+
+reboot_guest
+expect_server ovsdb-server
