@@ -208,16 +208,15 @@ impl ConflictDetector {
             let statement = self.statements.get(node);
             statement.is_some_and(|it| it.is_report && it.is_valid(now))
         };
-        let mut nodes = self.missed_nodes(own);
-        nodes.retain(|node| !reports(node));
+        let mut nodes = self.other_nodes(own);
+        nodes.retain(|node| !own.connected.contains(node) && !reports(node));
         nodes
     }
 
-    /// Returns the other nodes and members that are not known to be connected members of the own cluster.
-    pub fn missed_nodes(&self, own: &ClusterSummary) -> Vec<Host> {
-        let is_missed = |node: &&Host| **node != self.own && !own.connected.contains(node);
+    /// Returns all other nodes and members.
+    pub fn other_nodes(&self, own: &ClusterSummary) -> Vec<Host> {
         let all = self.nodes(own).union(&own.members);
-        all.filter(is_missed).cloned().collect()
+        all.filter(|node| **node != self.own).cloned().collect()
     }
 
     /// Returns the member's action. Has to be called at least every second.

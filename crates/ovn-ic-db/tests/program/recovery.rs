@@ -1,8 +1,11 @@
 //! Tests of what `cluster recover` does to the other members, and of the ways back.
 
 use std::fs;
+use std::net::TcpListener;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use test_harness::cluster::stranger::{Stranger, Target};
 use test_harness::cluster::{Cluster, STEADY_TIMER};
 use test_harness::keys::{create_pki, tls_variables};
 use test_harness::node::Node;
@@ -51,6 +54,31 @@ fn wait_until_all_have_blue(cluster: &Cluster) -> Result<()> {
 fn has_mark(cluster: &Cluster, node: usize) -> Result<bool> {
     let mut files = fs::read_dir(cluster.node(node).path("db"))?.flatten();
     Ok(files.any(|it| it.file_name().to_string_lossy().contains(".replaced-")))
+}
+
+/// Connects to the northbound member of node 0 in place of a stopped member, and announces these facts.
+fn connect_as(cluster: &Cluster, member: &Target, facts: &str) -> Result<Stranger> {
+    let target = Target::of(cluster, 0, Side::Northbound)?;
+    let fields = json!({
+        "address": format!("tcp:{}", member.address),
+        "comment": format!("ovn-ic-db/1 {facts}"),
+    });
+    let mut connection = target.call()?;
+    connection.send(&target.message("hello_request", &member.server, &fields))?;
+    Ok(connection)
+}
+
+/// Waits until the northbound member of node 0 has a connection to (`->`) or from (`<-`) a member.
+fn wait_for_connection(cluster: &Cluster, arrow: &str, member: &Target) -> Result<()> {
+    let command = ["cluster/status", Side::Northbound.database()];
+    eventually(|| {
+        let status = cluster.node(0).control(Side::Northbound, &command)?;
+        ensure!(
+            status.contains(&format!(" {arrow}{:.4}", member.server)),
+            "{status}"
+        );
+        Ok(())
+    })
 }
 
 #[test]
@@ -173,6 +201,54 @@ fn member_that_missed_the_undo_does_not_stay_the_leader() -> Result<()> {
         "the recovery is undone",
     )?;
     cluster.wait(2, "health", 0, "healthy").map(drop)
+}
+
+#[test]
+fn undo_from_a_closed_connection_does_not_lift_a_later_mark() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    let old = Target::of(&cluster, 2, Side::Northbound)?;
+    cluster.node_mut(2).stop()?;
+    let mut connection = connect_as(&cluster, &old, "recovery=undone")?;
+    connection.finish_sending()?;
+    connection.wait_for_end()?;
+    cluster.expect(2, &format!("{RECOVER} --force"), 0, "")?;
+    cluster.node_mut(2).launch()?;
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    // This listener prolongs the moment in which the successor has accepted a connection, but not yet rejected it.
+    cluster.node_mut(2).kill9();
+    let _silent = TcpListener::bind(old.address)?;
+    wait_for_connection(&cluster, "->", &old)?;
+    // The member looks at the announcements before it answers a command.
+    cluster.expect(
+        0,
+        "cluster join-other --only=nb",
+        1,
+        "no other cluster answers",
+    )?;
+    let said = cluster.node(0).said();
+    ensure!(!said.contains("no longer replaced"), "{said}");
+    Ok(())
+}
+
+#[test]
+fn keep_this_finds_a_successor_on_a_node_that_seems_connected() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    let old = Target::of(&cluster, 2, Side::Northbound)?;
+    force_recovery(&mut cluster)?;
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    // A host that loses power leaves such a connection behind.
+    let _stale = connect_as(&cluster, &old, "standing=member")?;
+    wait_for_connection(&cluster, "<-", &old)?;
+    cluster.expect(
+        0,
+        "cluster keep-this --only=nb",
+        0,
+        "joining the other cluster",
+    )?;
+    eventually(|| {
+        ensure!(cluster.node(2).switches()?.contains("blue"));
+        Ok(())
+    })
 }
 
 #[test]

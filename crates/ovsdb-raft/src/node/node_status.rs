@@ -111,8 +111,8 @@ impl RunningMember {
 }
 
 impl Node {
-    /// Returns the addresses of the members that this server is connected to, and its own. Returns `None` if it is not
-    /// connected to a quorum of its cluster.
+    /// Returns the addresses of the members that have answered on an open connection, and this server's own. Returns
+    /// `None` if it is not connected to a quorum of its cluster.
     pub fn connected_members(&self) -> Option<Vec<String>> {
         let member = &self.member;
         if !self.has_quorum() {
@@ -120,7 +120,7 @@ impl Node {
         }
         let (own, peers) = (member.identity.server_id, &member.wire.peers);
         let members = member.instance()?.members().into_iter();
-        let connected = members.filter(|(id, _)| *id == own || peers.is_connected(*id));
+        let connected = members.filter(|(id, _)| *id == own || peers.is_confirmed(*id));
         Some(connected.map(|(_, address)| address).collect())
     }
 

@@ -11,6 +11,7 @@ use ovsdb_raft::database_snapshot::now;
 use ovsdb_raft::entry::Index;
 use ovsdb_raft::file::create::{without_ephemeral, write_data};
 use ovsdb_raft::wire::Body;
+use ovsdb_raft::wire::extension::EXTENSION_MESSAGES;
 use ovsdb_raft::wire::message::{ExecuteCommandRequest, ExtensionMessage};
 use ovsdb_raft::wire::transport::MessageMemory;
 use ovsdb_util::blocking::spawn_blocking_work;
@@ -35,8 +36,11 @@ impl ClusteredDatabase {
             return false;
         };
         let mut others = node.members().into_keys().filter(|id| *id != self.server);
-        // What a disconnected member announced last may be out of date.
-        others.all(|id| node.is_connected(id) && self.has_extensions(id))
+        // Only an announcement on an open connection counts, as the member may have returned to `ovsdb-server`.
+        others.all(|id| {
+            let announcement = node.peers().announcement(id);
+            announcement.is_some_and(|it| it.has_feature(EXTENSION_MESSAGES))
+        })
     }
 
     /// Converts the data to another schema as the leader, and returns when the conversion is committed. Fails if the

@@ -193,6 +193,7 @@ impl Shared {
             progress: SharedProgress::default(),
             stop: stop.clone(),
             announcement: None,
+            is_confirmed: false,
             hello_sent: false,
         };
         let ConnectionTable {
@@ -269,6 +270,7 @@ impl Shared {
             return Ok(sender);
         };
         check_sender(local, members, connection.server, message)?;
+        connection.is_confirmed = true;
         if matches!(
             message.body,
             Body::HelloRequest(_) | Body::AddServerRequest(_)

@@ -1,5 +1,6 @@
 //! The messages and the connections between members.
 
+mod announcements;
 mod bad_input;
 mod delivery;
 mod log;

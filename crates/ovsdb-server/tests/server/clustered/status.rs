@@ -3,6 +3,7 @@
 use ovsdb_raft::admin::MemberAdmin as _;
 use ovsdb_raft::status::{MemberState, MemberStatus, Role};
 use ovsdb_testkit::wait::wait_until_async;
+use tokio::net::UnixListener;
 
 use super::support::LocalCluster;
 
@@ -116,5 +117,26 @@ async fn candidate_shows_the_votes_of_its_term() {
         candidate.to_string().contains("(self) (voted for "),
         "{candidate}"
     );
+    cluster.stop_all().await;
+}
+
+/// Another program may have taken the member's place, so it counts neither for a majority nor for a schema upgrade.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn listener_that_has_not_answered_is_not_a_member() {
+    let mut cluster = LocalCluster::with_stable_leader().await;
+    let first = cluster.leader().await;
+    let (leader, gone) = (cluster.member(first).clustered().clone(), (first + 1) % 3);
+    let (node, id) = (
+        leader.node().expect("node"),
+        status(&cluster, gone).server_id,
+    );
+    wait_until_async("all announcements", || leader.all_members_have_extensions()).await;
+    cluster.stop(gone).await;
+    wait_until_async("the disconnection", || !node.is_connected(id)).await;
+    let _silent = UnixListener::bind(&cluster.member(gone).listen).expect("a listener");
+    wait_until_async("a new connection", || node.is_connected(id)).await;
+    assert_eq!(node.connected_members().map(|it| it.len()), Some(2));
+    assert!(!leader.all_members_have_extensions());
+    assert!(node.announcement(id).is_some(), "the guard still needs it");
     cluster.stop_all().await;
 }
