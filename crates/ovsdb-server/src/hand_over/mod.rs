@@ -43,7 +43,7 @@ pub(crate) use self::leader::FollowerLink;
 use self::leader_only::LeaderOnlyClients;
 pub use self::moves::MOVE_TIME;
 use self::moves::Moves;
-use self::route::{Failure, MAX_OPENING_TIME, Route, followed_leader, route};
+use self::route::{Failure, MAX_OPENING_TIME, Route, WaitClock, followed_leader, route};
 use crate::abandonment::SharedInterruptions;
 use crate::service::{LEADER_TIMEOUT, Service};
 
@@ -103,10 +103,12 @@ impl HandOver {
         service: &Service,
         client: &VouchedClient,
     ) -> Option<LeaderConnection> {
-        let (start, mut changes) = (Instant::now(), self.leadership.clone());
+        let (arrival, mut changes) = (Instant::now(), self.leadership.clone());
+        let mut clock = WaitClock::new(arrival);
         let mut failure: Option<(Uuid, io::Error)> = None;
         loop {
             let leadership = changes.borrow_and_update().clone();
+            let start = clock.update(followed_leader(&leadership), Instant::now());
             let node = self.node.upgrade().filter(|_| !self.stop.is_cancelled())?;
             let takes_sessions = |it| {
                 announces_hand_over(&node, it)
@@ -152,7 +154,7 @@ impl HandOver {
         }
         self.failures
             .lock()
-            .add(leader, error, start..Instant::now());
+            .add(leader, error, arrival..Instant::now());
         None
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ovsdb::Uuid;
 use ovsdb_raft::replica::Leadership;
+use tokio::time::Instant;
 
 use crate::service::LEADER_TIMEOUT;
 
@@ -32,6 +33,37 @@ pub(super) struct Failure {
 pub(super) fn followed_leader(leadership: &Leadership) -> Option<Uuid> {
     let follows = leadership.connected && !leadership.is_leader_gone;
     leadership.leader.filter(|_| follows)
+}
+
+/// Measures how long a session has waited.
+///
+/// The clock restarts when the member loses its leader. The time until then went into connecting to that leader, and
+/// would leave none for the election. It restarts only once, so a session waits at most twice [`MAX_OPENING_TIME`],
+/// which is less than the 10 s after which a client gives up.
+#[derive(Debug)]
+pub(super) struct WaitClock {
+    start: Instant,
+    leader: Option<Uuid>,
+    was_restarted: bool,
+}
+
+impl WaitClock {
+    pub(super) fn new(now: Instant) -> WaitClock {
+        WaitClock {
+            start: now,
+            leader: None,
+            was_restarted: false,
+        }
+    }
+
+    /// Records the leader that the member follows now, if any. Returns the time from which the wait counts.
+    pub(super) fn update(&mut self, leader: Option<Uuid>, now: Instant) -> Instant {
+        let before = std::mem::replace(&mut self.leader, leader);
+        if before.is_some() && before != leader && !self.was_restarted {
+            (self.start, self.was_restarted) = (now, true);
+        }
+        self.start
+    }
 }
 
 /// Routes a session that has already waited for `waited`.
@@ -81,6 +113,27 @@ mod tests {
         });
         let waited = Duration::from_millis(waited);
         route(&leadership, |_| !is("old-leader"), failed, waited)
+    }
+
+    #[test]
+    fn wait_restarts_once_when_the_leader_is_lost() {
+        let (old, new, arrival) = (Some(LEADER), Some(Uuid::max()), Instant::now());
+        // The leader in each second, and the seconds that count as waited then.
+        for (leaders, expected) in [
+            ([old, old, old, old], [0, 1, 2, 3]),
+            ([old, old, None, new], [0, 1, 0, 1]),
+            ([old, old, new, new], [0, 1, 0, 1]),
+            ([old, None, new, None], [0, 0, 1, 2]),
+            ([None, None, new, None], [0, 1, 2, 0]),
+        ] {
+            let (mut clock, mut now) = (WaitClock::new(arrival), arrival);
+            let waited = leaders.map(|leader| {
+                let waited = now - clock.update(leader, now);
+                now += Duration::from_secs(1);
+                waited.as_secs()
+            });
+            assert_eq!(waited, expected, "{leaders:?}");
+        }
     }
 
     #[test]
