@@ -127,7 +127,7 @@ impl RunningMember {
     }
 }
 
-/// Consecutive append requests from one leader, which are written with a single sync. An `ovsdb-server` sends one
+/// Consecutive append requests from one leader, which are written with a single sync. A leader may send one
 /// request per entry, and a slow disk would never catch up if each request needed its own sync.
 #[derive(Debug)]
 struct AppendRun {
@@ -141,7 +141,23 @@ struct AppendRun {
     replies: Vec<AppendReply>,
 }
 
-/// Groups append requests into runs, without changing their order.
+/// Returns the position of the run that a request continues, if any.
+///
+/// A heartbeat refers to the last entry that this server has acknowledged, so it does not continue the queued ones.
+/// Later requests overtake it, as they could in the network. Otherwise each heartbeat would cost a sync.
+fn continued_run(
+    runs: &[AppendRun],
+    from: ServerId,
+    term: Term,
+    prev: (Term, Index),
+) -> Option<usize> {
+    let newest_first = runs.iter().enumerate().rev();
+    let mut of_leader = newest_first.take_while(|(_, run)| (run.from, run.term) == (from, term));
+    let (position, run) = of_leader.find(|(_, run)| run.end == prev || !run.entries.is_empty())?;
+    (run.end == prev).then_some(position)
+}
+
+/// Groups append requests into runs, without changing the order of their entries.
 fn runs(requests: impl IntoIterator<Item = (ServerId, AppendRequest)>) -> Vec<AppendRun> {
     let mut runs: Vec<AppendRun> = Vec::new();
     for (from, request) in requests {
@@ -149,15 +165,18 @@ fn runs(requests: impl IntoIterator<Item = (ServerId, AppendRequest)>) -> Vec<Ap
             request.term,
             (request.prev_log_term, request.prev_log_index),
         );
-        let continued = runs.pop_if(|run| (run.from, run.term, run.end) == (from, term, prev));
-        let mut run = continued.unwrap_or_else(|| AppendRun {
-            from,
-            term,
-            end: prev,
-            leader_commit: 0,
-            entries: Vec::new(),
-            replies: Vec::new(),
+        let position = continued_run(&runs, from, term, prev).unwrap_or_else(|| {
+            runs.push(AppendRun {
+                from,
+                term,
+                end: prev,
+                leader_commit: 0,
+                entries: Vec::new(),
+                replies: Vec::new(),
+            });
+            runs.len() - 1
         });
+        let run = &mut runs[position];
         let n_entries = request.log.len() as u64;
         run.leader_commit = run.leader_commit.max(request.leader_commit);
         run.entries.extend(request.log.into_entries());
@@ -173,7 +192,6 @@ fn runs(requests: impl IntoIterator<Item = (ServerId, AppendRequest)>) -> Vec<Ap
             n_entries,
             result: AppendResult::Ok,
         });
-        runs.push(run);
     }
     runs
 }
@@ -265,24 +283,49 @@ mod tests {
     use super::*;
     use crate::entry::Payload;
 
+    fn request(from: u128, term: Term, prev: Index, count: u64) -> (ServerId, AppendRequest) {
+        let entry = |index| Entry {
+            term: 2,
+            index,
+            payload: Payload::Empty,
+        };
+        let log = EntryBatch::new((prev + 1..=prev + count).map(entry).collect());
+        let request = AppendRequest {
+            term,
+            prev_log_index: prev,
+            prev_log_term: 2,
+            leader_commit: prev,
+            log,
+        };
+        (ServerId::from_u128(from), request)
+    }
+
+    fn log_ends(runs: &[AppendRun]) -> Vec<Vec<Index>> {
+        let ends = |run: &AppendRun| run.replies.iter().map(|reply| reply.log_end).collect();
+        runs.iter().map(ends).collect()
+    }
+
+    #[test]
+    fn heartbeats_do_not_split_a_run() {
+        let runs = runs([
+            request(1, 2, 5, 1),
+            request(1, 2, 3, 0),
+            request(1, 2, 6, 1),
+            request(1, 2, 4, 0),
+            request(1, 2, 7, 1),
+            // Nothing overtakes other entries, or a heartbeat of another term.
+            request(1, 2, 2, 1),
+            request(1, 2, 8, 1),
+            request(1, 3, 4, 0),
+            request(1, 2, 9, 1),
+        ]);
+        let ends = log_ends(&runs);
+        assert_eq!(ends[0], [7, 8, 9]);
+        assert_eq!(ends[1..], [[4], [5], [4], [10], [5], [11]]);
+    }
+
     #[test]
     fn only_requests_that_continue_each_other_share_a_run() {
-        let request = |from: u128, term: Term, prev: Index, count: u64| {
-            let entry = |index| Entry {
-                term: 2,
-                index,
-                payload: Payload::Empty,
-            };
-            let log = EntryBatch::new((prev + 1..=prev + count).map(entry).collect());
-            let request = AppendRequest {
-                term,
-                prev_log_index: prev,
-                prev_log_term: 2,
-                leader_commit: prev,
-                log,
-            };
-            (ServerId::from_u128(from), request)
-        };
         let runs = runs([
             request(1, 2, 5, 1),
             request(1, 2, 6, 0),
@@ -292,8 +335,7 @@ mod tests {
             request(1, 3, 10, 1),
             request(2, 3, 11, 0),
         ]);
-        let ends = |run: &AppendRun| run.replies.iter().map(|reply| reply.log_end).collect();
-        let ends: Vec<Vec<Index>> = runs.iter().map(ends).collect();
+        let ends = log_ends(&runs);
         assert_eq!(ends, [vec![7, 7, 9], vec![11], vec![12], vec![12]]);
         assert_eq!((runs[0].entries.len(), runs[0].leader_commit), (3, 6));
     }
