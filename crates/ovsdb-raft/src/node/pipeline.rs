@@ -1,9 +1,7 @@
 //! Pipelines append requests to one peer.
 //!
-//! New entries are held until the previous ones are acknowledged. Entries that accumulate meanwhile are sent together,
-//! so the peer syncs its disk only once for them. Two kinds of requests do not hold up later ones. A request without
-//! entries only carries the commit index. A large request is worth a sync of its own, and a peer that is catching up
-//! must not wait a round trip for each.
+//! A request does not wait for the replies to earlier ones, so a write takes one round trip however many others are
+//! under way. The peer syncs its disk once for all requests that have queued up there.
 
 use std::collections::VecDeque;
 
@@ -19,13 +17,12 @@ pub(super) type StreamResponse = Result<AppendResult<TypeConfig>, RPCError<TypeC
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// Maximum number of requests without a reply. When it is reached, no further request is taken from openraft.
-const MAX_IN_FLIGHT_APPENDS: usize = 16;
+/// Maximum number of requests without a reply. When it is reached, no further request is taken from openraft. A
+/// follower queues twice as many, which leaves room for heartbeats.
+const MAX_IN_FLIGHT_APPENDS: usize = 64;
 /// No further request is taken from openraft while this many bytes of entries are unacknowledged. This matches Linux's
 /// default limit on a TCP connection's data in flight.
 const MAX_IN_FLIGHT_BYTES: usize = 4 << 20;
-/// A request with at least this many bytes of entries counts as large: later entries do not wait for its reply.
-const LARGE_REQUEST_BYTES: usize = 128 << 10;
 /// Approximate size of an entry in a message without its data, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
 
@@ -133,11 +130,10 @@ where
     }
 
     fn can_send(&self) -> bool {
-        let sizes = || self.in_flight.iter().map(|append| append.bytes);
+        let sizes = self.in_flight.iter().map(|append| append.bytes);
         !self.requests_ended
             && self.in_flight.len() < MAX_IN_FLIGHT_APPENDS
-            && sizes().all(|bytes| bytes == 0 || bytes >= LARGE_REQUEST_BYTES)
-            && sizes().sum::<usize>() < MAX_IN_FLIGHT_BYTES
+            && sizes.sum::<usize>() < MAX_IN_FLIGHT_BYTES
     }
 
     fn send(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {

@@ -116,27 +116,20 @@ async fn run_other_tasks() {
 }
 
 #[tokio::test]
-async fn only_requests_with_entries_delay_later_ones() {
+async fn requests_do_not_wait_for_earlier_replies() {
     let mut pipeline = TestPipeline::start();
     for (prev, entries) in [(5, 0), (5, 0), (5, 2), (7, 1)] {
         pipeline.request(prev, entries);
     }
     run_other_tasks().await;
-    assert_eq!(pipeline.peer.unanswered(), 3);
+    assert_eq!(pipeline.peer.unanswered(), 4);
     pipeline.peer.confirm();
     pipeline.peer.confirm();
     run_other_tasks().await;
-    assert_eq!(
-        pipeline.peer.unanswered(),
-        1,
-        "the second entries wait for the first"
-    );
     assert_eq!(pipeline.confirmed_index().await, 5);
     assert_eq!(pipeline.confirmed_index().await, 5);
     assert!(pipeline.responses.recv().now_or_never().is_none());
     pipeline.peer.confirm();
-    run_other_tasks().await;
-    assert_eq!(pipeline.peer.unanswered(), 1);
     pipeline.peer.confirm();
     assert_eq!(pipeline.confirmed_index().await, 7);
     assert_eq!(pipeline.confirmed_index().await, 8);
@@ -176,8 +169,8 @@ async fn conflict_and_lost_connection_end_responses() {
 #[tokio::test]
 async fn requests_in_flight_are_limited() {
     let pipeline = TestPipeline::start();
-    for _ in 0..2 * MAX_IN_FLIGHT_APPENDS {
-        pipeline.request(5, 0);
+    for prev in 1..=2 * MAX_IN_FLIGHT_APPENDS as u64 {
+        pipeline.request(prev, 1);
     }
     run_other_tasks().await;
     assert_eq!(pipeline.peer.unanswered(), MAX_IN_FLIGHT_APPENDS);
