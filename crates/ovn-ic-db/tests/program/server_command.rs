@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use ovsdb_testkit::environment::short_temp_dir;
 use serde_json::json;
 use tempfile::TempDir;
 use test_harness::cli::Cli;
@@ -90,7 +91,7 @@ fn link_named_ovsdb_server_runs_that_command() -> Result<()> {
 
 #[test]
 fn detach_returns_when_databases_are_served() -> Result<()> {
-    let directory = tempfile::tempdir()?;
+    let directory = tempfile::tempdir_in(short_temp_dir())?;
     create_database(&directory.path().join("a.db"), &old_schema("nb"))?;
     let link = directory.path().join("ovsdb-server");
     symlink(PROGRAM, &link)?;
