@@ -36,10 +36,8 @@ const KEPT: &[(&str, &str)] = &[
     ("OomScoreAdj", "oom-score-adj"),
     ("PidsLimit", "pids-limit"),
     ("ReadonlyRootfs", "read-only"),
-    ("SecurityOpt", "security-opt"),
     ("ShmSize", "shm-size"),
     ("StorageOpt", "storage-opt"),
-    ("Sysctls", "sysctl"),
     ("UsernsMode", "userns"),
 ];
 
@@ -109,9 +107,11 @@ pub fn of(container: Option<&Container>, default_log_driver: &str) -> Result<Vec
     });
     if !words.iter().any(|it| it.starts_with("--log-opt=max-size=")) {
         let limits: &[&str] = match driver {
-            "json-file" => &["--log-opt=max-size=10m", "--log-opt=max-file=3"],
+            "json-file" if !container.is_some_and(Container::is_podman) => {
+                &["--log-opt=max-size=10m", "--log-opt=max-file=3"]
+            }
             // Podman keeps a single file.
-            "k8s-file" => &["--log-opt=max-size=30m"],
+            "json-file" | "k8s-file" => &["--log-opt=max-size=30m"],
             _ => &[],
         };
         words.extend(limits.iter().copied().map(str::to_owned));
@@ -156,30 +156,16 @@ fn kept(container: &Container) -> Result<Vec<String>> {
     for (member, option) in KEPT {
         add(option, values(of_host(member)));
     }
-    if container.is_podman() {
-        let size = container.text("/HostConfig/LogConfig/Size");
-        if !["", "0B", "-1B"].contains(&size) {
-            add("log-opt", vec![format!("max-size={size}")]);
-        }
+    let of_engine = if container.is_podman() {
+        of_podman(container)
     } else {
-        // Podman says "oci" here, which is no name of a runtime.
-        add("runtime", values(of_host("Runtime")));
+        of_docker(container)
+    };
+    for (option, values) in of_engine {
+        add(option, values);
     }
     add("user", values(container.get("/Config/User")));
     add("stop-timeout", values(container.get("/Config/StopTimeout")));
-    add(
-        "memory-swappiness",
-        Vec::from_iter(
-            of_host("MemorySwappiness")
-                .as_u64()
-                .map(|it| it.to_string()),
-        ),
-    );
-    let cpus = of_host("NanoCpus").as_f64().filter(|it| *it > 0.0);
-    add(
-        "cpus",
-        Vec::from_iter(cpus.map(|it| (it / 1e9).to_string())),
-    );
     let limit = |it: &Value| {
         // Podman describes nofile as RLIMIT_NOFILE.
         let name = values(&it["Name"]).concat().to_lowercase();
@@ -214,6 +200,77 @@ fn kept(container: &Container) -> Result<Vec<String>> {
         add("label", labels);
     }
     Ok(words)
+}
+
+/// Returns the options that the engines describe in different ways, each with its values.
+fn of_docker(container: &Container) -> Vec<(&'static str, Vec<String>)> {
+    vec![
+        ("cpus", cpus(container)),
+        ("memory-swappiness", swappiness(container)),
+        ("runtime", values(container.get("/HostConfig/Runtime"))),
+        (
+            "security-opt",
+            values(container.get("/HostConfig/SecurityOpt")),
+        ),
+        ("sysctl", values(container.get("/HostConfig/Sysctls"))),
+    ]
+}
+
+/// Podman describes the effects of the options. Only its recorded command line tells some of them from the defaults.
+fn of_podman(container: &Container) -> Vec<(&'static str, Vec<String>)> {
+    let of_host = |member: &str| values(container.get(&format!("/HostConfig/{member}")));
+    let mut options = vec![("sysctl", typed(container, "--sysctl"))];
+    // It describes `--cpus` also as a period and a quota, but refuses that combination.
+    if of_host("CpuQuota").is_empty() {
+        options.push(("cpus", cpus(container)));
+    }
+    // An unset swappiness is -1 beside a memory limit, and otherwise 0. With cgroup v2, crun refuses any value.
+    let evidence = [
+        of_host("MemorySwappiness"),
+        of_host("Memory"),
+        typed(container, "--memory-swappiness"),
+    ];
+    if !evidence.concat().is_empty() {
+        options.push(("memory-swappiness", swappiness(container)));
+    }
+    // Without the option, a container that has no limit would get Podman's default one.
+    if of_host("PidsLimit").is_empty() {
+        options.push(("pids-limit", typed(container, "--pids-limit")));
+    }
+    let mut security = of_host("SecurityOpt");
+    // This is an effect of `--privileged`, which the new container does not get.
+    security.retain(|it| it != "unmask=all" || of_host("Privileged").is_empty());
+    options.push(("security-opt", security));
+    for (member, name) in [("LogConfig/Size", "max-size"), ("LogConfig/Tag", "tag")] {
+        let set = of_host(member)
+            .into_iter()
+            .filter(|it| it != "0B" && it != "-1B");
+        options.push(("log-opt", set.map(|it| format!("{name}={it}")).collect()));
+    }
+    options
+}
+
+/// Returns the values of an option in the command that has created a container of Podman.
+fn typed(container: &Container, option: &str) -> Vec<String> {
+    let words: Vec<&str> = container.texts("/Config/CreateCommand").collect();
+    let given = words
+        .windows(2)
+        .filter_map(|pair| match pair[0].strip_prefix(option)? {
+            "" => Some(pair[1]),
+            rest => rest.strip_prefix('='),
+        });
+    given.map(str::to_owned).collect()
+}
+
+fn cpus(container: &Container) -> Vec<String> {
+    let nano = container.get("/HostConfig/NanoCpus").as_f64();
+    Vec::from_iter(nano.filter(|it| *it > 0.0).map(|it| (it / 1e9).to_string()))
+}
+
+/// Unlike with other limits, 0 is a value.
+fn swappiness(container: &Container) -> Vec<String> {
+    let value = container.get("/HostConfig/MemorySwappiness").as_u64();
+    Vec::from_iter(value.map(|it| it.to_string()))
 }
 
 /// Returns the container's mount points, each with the option that mounts it.
@@ -272,7 +329,7 @@ mod tests {
         });
         assert_eq!(
             options(&description)?,
-            "--network=host --cap-drop=ALL --memory=1024 --user=65534 --cpus=1.5 --ulimit=nofile=0:9 -v /etc/ovn:/etc/ovn \
+            "--network=host --cap-drop=ALL --memory=1024 --cpus=1.5 --user=65534 --ulimit=nofile=0:9 -v /etc/ovn:/etc/ovn \
              -v /var/run/ovn:/var/run/ovn -v /var/log/ovn:/var/log/ovn --volume=/srv/keys:/run/tls:ro"
         );
         Ok(())
@@ -292,6 +349,18 @@ mod tests {
         let options = options(&description)?;
         assert!(options.starts_with(expected), "{options}");
         Ok(())
+    }
+
+    #[test]
+    fn scripts() {
+        ovsdb_testkit::check_directory("testdata/container_options", |line| {
+            let container = Container::parse(line.0.as_bytes()).expect("JSON");
+            vec![
+                kept(&container.expect("a container"))
+                    .expect("options")
+                    .join(" "),
+            ]
+        });
     }
 
     #[test]
