@@ -25,6 +25,8 @@ const WITHOUT_SETTING: [&str; 5] = [
     "db-ic-DB-sync-from-addr",
     "db-ic-DB-file",
 ];
+/// The option whose file names the listeners, in place of other options and the rows.
+const CONFIG_FILE: &str = "db-ic-DB-config-file";
 /// Settings that belong together. If the operator has set one of a group, the others are left alone too.
 const GROUPS: [&[&str]; 3] = [
     &["NODE_IPS", "LOCAL_IP", "POD_IP"],
@@ -57,7 +59,7 @@ pub struct Migration {
     pub values: Values,
     /// How the new server would be more open than the old ones, each with what to set.
     pub gaps: Vec<String>,
-    /// Whether a database that accepted only TLS would accept clients without it.
+    /// Whether a database that may have accepted only TLS would accept clients without it.
     pub drops_tls: bool,
 }
 
@@ -68,6 +70,14 @@ impl Migration {
             migration.add_gap(
                 "the options of ovn-ctl use variables, so check these settings against them",
             );
+        }
+        for database in IcDatabase::BOTH {
+            if options.get(database, CONFIG_FILE).is_some() {
+                let name = CONFIG_FILE.replace("DB", database.short());
+                migration.add_tls_gap(&format!(
+                    "the listeners in the file of --{name} may have accepted only TLS"
+                ));
+            }
         }
         for server in servers {
             if server.database == IcDatabase::Northbound && server.is_plain_ovn {
@@ -146,6 +156,9 @@ impl Migration {
             }
         }
         let Some(port) = client_port(server, options) else {
+            if options.get(database, CONFIG_FILE).is_some() {
+                return;
+            }
             return self.add_gap(&format!(
                 "by its options and rows, {name} had no TCP port. The new server opens port {} for it; OVN_IC_DB_LISTEN restricts the addresses, for example to 127.0.0.1",
                 database.default_port()
@@ -162,11 +175,17 @@ impl Migration {
         if port.is_tls_only && has_keys {
             self.set("OVN_IC_DB_PLAINTEXT", "refuse");
         } else if port.is_tls_only && !server.has_ssl_row {
-            self.drops_tls = true;
-            self.add_gap(&format!(
-                "{name} accepted only TLS, but its keys are unknown: set ENABLE_SSL=true, the three key files, and OVN_IC_DB_PLAINTEXT=refuse, or else OVN_IC_DB_PLAINTEXT=allow"
+            self.add_tls_gap(&format!(
+                "{name} accepted only TLS, but its keys are unknown"
             ));
         }
+    }
+
+    fn add_tls_gap(&mut self, cause: &str) {
+        self.drops_tls = true;
+        self.add_gap(&format!(
+            "{cause}: set ENABLE_SSL=true, the three key files, and OVN_IC_DB_PLAINTEXT=refuse, or else OVN_IC_DB_PLAINTEXT=allow"
+        ));
     }
 }
 
@@ -311,6 +330,28 @@ mod tests {
                 gaps.contains(gap) && gaps.is_empty() == gap.is_empty(),
                 "{gaps}"
             );
+        }
+    }
+
+    #[test]
+    fn listeners_in_a_config_file_need_a_decision_about_tls() {
+        for (option, targets, expected) in [
+            ("--db-ic-nb-config-file=/a", ["", "ptcp:6646"], true),
+            (
+                "--db-ic-sb-config-file=/a",
+                ["ptcp:6645", "ptcp:6646"],
+                true,
+            ),
+            (
+                "--db-ic-sb-config-file= --db-nb-config-file=/a",
+                ["ptcp:6645", "ptcp:6646"],
+                false,
+            ),
+        ] {
+            let options = Options::parse(&format!("OVN_CTL_OPTS='{option}'"));
+            let migration = Migration::of(&servers(targets), &options);
+            let found = (migration.drops_tls, migration.gaps.len());
+            assert_eq!(found, (expected, usize::from(expected)), "{migration:?}");
         }
     }
 
