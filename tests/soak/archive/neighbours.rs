@@ -14,7 +14,7 @@ const MAIN_PROCESS: &str = "systemctl show --property=MainPID --value ovn-ic-db"
 const UNIT: &str = "/etc/systemd/system/ovn-ic-db.service";
 const CAP_DAC_OVERRIDE: u64 = 2;
 
-/// Checks that a command fails for this cause and stops nothing, and runs the first command that it suggests.
+/// Checks that a command fails for this cause and stops nothing, and runs the first remedy that it suggests.
 fn follow_advice(host: &DebianHost, command: &str, cause: &str) -> Result<()> {
     let before = host.run(MAIN_PROCESS)?;
     let output = host.run(&format!("! {command}"))?;
@@ -22,8 +22,9 @@ fn follow_advice(host: &DebianHost, command: &str, cause: &str) -> Result<()> {
         output.contains(cause) && host.run(MAIN_PROCESS)? == before,
         "{output}"
     );
-    host.run(output.split('`').nth(1).context(output.clone())?)
-        .map(drop)
+    let mut commands = output.split('`').skip(1).step_by(2);
+    let remedy = commands.find(|it| !it.starts_with("ovn-ic-db check"));
+    host.run(remedy.context(output.clone())?).map(drop)
 }
 
 /// Starts the old servers with these options, installs the archive, and copies their databases.
@@ -89,7 +90,7 @@ fn rpm_servers_are_replaced_and_their_zone_stays_connected() -> Result<()> {
         host.run(&format!("{ENFORCE} && {START}"))?;
         check_identity(host, "ovn-ic-db", CAP_DAC_OVERRIDE)?;
         // A mount that SELinux forbids fails in the same way.
-        host.run(&format!(r"mkdir {UNIT}.d && printf '[Service]\nInaccessiblePaths=/missing\n' >{UNIT}.d/override.conf"))?;
+        host.run(&format!(r"mkdir -p {UNIT}.d && printf '[Service]\nInaccessiblePaths=/missing\n' >{UNIT}.d/override.conf"))?;
         host.run("systemctl daemon-reload")?;
         follow_advice(host, START, "Permission denied")?;
         host.run(START)?;

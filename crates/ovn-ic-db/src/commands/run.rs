@@ -89,12 +89,17 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
         .map_err(|error| program::fail_logged(&logging, &error.into()))?;
     match Host::read(&settings, &directories.databases, false).decide(Starter::Server) {
         Decision::Start => {}
-        Decision::Warn(conflict) => tracing::warn!("{conflict}"),
+        // The log would escape the line breaks within one message.
+        Decision::Warn(conflict) => {
+            for line in conflict.to_string().lines() {
+                tracing::warn!("{line}");
+            }
+        }
         Decision::Refuse(conflict) => {
-            return Err(program::fail_logged(
-                &logging,
-                &anyhow::anyhow!("{conflict}"),
-            ));
+            for line in conflict.to_string().lines() {
+                program::fail_logged(&logging, &anyhow::anyhow!("{line}"));
+            }
+            return Err(ExitCode::FAILURE);
         }
     }
     for database in IcDatabase::BOTH {

@@ -25,15 +25,23 @@ pub struct Conflict {
     pub(super) others: Vec<HostFile>,
 }
 
-/// Returns the paths of files with their dates.
+/// Returns the paths of files with their dates, each on an indented line.
 pub fn describe<'a>(files: impl IntoIterator<Item = &'a HostFile>) -> String {
     let describe_one = |file: &HostFile| {
         let date = Timestamp::try_from(file.modified).map_or("an unknown date".to_owned(), |it| {
             it.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
         });
-        format!("{} ({date})", shell_word(&file.path))
+        format!("  {} ({date})", shell_word(&file.path))
     };
-    Vec::from_iter(files.into_iter().map(describe_one)).join(", ")
+    Vec::from_iter(files.into_iter().map(describe_one)).join("\n")
+}
+
+/// Returns the lines that say how to tell databases apart.
+pub fn comparison_advice<'a>(files: impl IntoIterator<Item = &'a HostFile>) -> String {
+    format!(
+        "A later date does not prove later data. To see how many rows each file has, run:\n  `ovn-ic-db check {}`",
+        paths(files)
+    )
 }
 
 /// Returns the command that moves files to where no server looks for them.
@@ -114,38 +122,40 @@ impl fmt::Display for Conflict {
         let directory = shell_word(&self.directory);
         let (own, others) = (describe(&self.own), describe(&self.others));
         match self.contents {
-            Contents::Nothing => write!(
+            Contents::Nothing => writeln!(
                 out,
-                "{directory} has no databases under the server's names, but this host has {others}."
+                "{directory} has no databases under the server's names, but this host has:\n{others}"
             ),
-            Contents::Trace => write!(
+            Contents::Trace => writeln!(
                 out,
-                "{directory} has no databases, but this host has some that changed after the server's last traces: \
-                 {others}, against {own}."
+                "{directory} has no databases, but this host has some that changed after the server's last traces:\n\
+                 {others}\nThe traces are:\n{own}"
             ),
-            Contents::NewDatabases | Contents::UsedDatabases => write!(
+            Contents::NewDatabases | Contents::UsedDatabases => writeln!(
                 out,
-                "this host has databases that may be newer than those in {directory}: {others}, against {own}."
+                "this host has databases that may be newer than those in {directory}:\n{others}\nThe server has:\n{own}"
             ),
         }?;
-        out.write_str(
-            " Zones delete each transit switch that the server lacks, with its ports. A later date does not prove \
-             later data.",
+        let own_databases = self.own.iter().filter(|it| it.database().is_some());
+        writeln!(
+            out,
+            "Zones delete each transit switch that the server lacks, with its ports.\n{}",
+            comparison_advice(self.others.iter().chain(own_databases))
         )?;
         if self.is_cluster {
-            out.write_str(" Do not copy the files if the other nodes have a quorum.")?;
+            out.write_str("Do not copy the files if the other nodes have a quorum.\n")?;
         }
-        out.write_str(" To continue with those files, stop the old servers and this one, ")?;
+        out.write_str("To continue with the other files, stop the old servers and this one, ")?;
         match self.copy_command() {
-            Some(command) => write!(out, "run `{command}`"),
+            Some(command) => writeln!(out, "and run:\n  `{command}`"),
             None => {
                 let [nb, sb] = IcDatabase::BOTH.map(Directories::database_name);
-                write!(out, "copy them to {directory} as {nb} and {sb}")
+                writeln!(out, "copy them to {directory} as {nb} and {sb}, and run:")
             }
         }?;
         write!(
             out,
-            ", and then `ovn-ic-db-node start`. To continue without them, stop the old servers and run `{}`",
+            "  `ovn-ic-db-node start`\nTo continue without them, stop the old servers, and run:\n  `{}`",
             move_command(&self.others)
         )
     }

@@ -32,9 +32,17 @@ pub struct HostFiles {
     all: Vec<HostFile>,
 }
 
-/// Returns whether an entry of this name shows that this server has used the directory. `ovn-ctl` creates none of them.
+/// Patterns for the entries which show that this server has used a directory. `ovn-ctl` creates none of them.
+pub const TRACE_PATTERNS: [&str; 3] = ["ovn_ic_zones.json", "ovn_ic_events.jsonl", "aside-*"];
+
+/// Returns whether a name matches one of [`TRACE_PATTERNS`].
 pub fn is_trace(name: &str) -> bool {
-    ["ovn_ic_zones.json", "ovn_ic_events.jsonl"].contains(&name) || name.starts_with("aside-")
+    TRACE_PATTERNS
+        .iter()
+        .any(|pattern| match pattern.strip_suffix('*') {
+            Some(prefix) => name.starts_with(prefix),
+            None => name == *pattern,
+        })
 }
 
 impl HostFile {

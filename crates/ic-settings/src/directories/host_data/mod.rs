@@ -12,8 +12,8 @@ use std::time::SystemTime;
 
 use ic_schemas::IcDatabase;
 
-pub use self::conflict::{Conflict, describe, move_command};
-pub use self::files::{HostFile, HostFiles, is_trace};
+pub use self::conflict::{Conflict, comparison_advice, describe, move_command};
+pub use self::files::{HostFile, HostFiles, TRACE_PATTERNS, is_trace};
 use crate::Settings;
 
 /// The default directory of this server.

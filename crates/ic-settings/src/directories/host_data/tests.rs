@@ -116,8 +116,10 @@ fn message_has_the_dates_and_first_warns_a_member() {
     let text = conflict("etc/nb@1 lib/nb@0 lib/sb@60 local/sb@1 cluster").to_string();
     let mut rest = &text[..];
     for part in [
-        "/var/lib/ovn/ovn_ic_sb_db.db (1970-01-01 00:01:00 UTC), against /etc/ovn/ovn_ic_nb_db.db (1970",
+        "\n  /var/lib/ovn/ovn_ic_sb_db.db (1970-01-01 00:01:00 UTC)\n",
+        "\n  /etc/ovn/ovn_ic_nb_db.db (1970",
         "does not prove later data",
+        "\n  `ovn-ic-db check /var/lib/ovn/ovn_ic_nb_db.db /var/lib/ovn/ovn_ic_sb_db.db /etc/ovn/ovn_ic_nb_db.db`\n",
         "Do not copy",
         "`cp --backup=numbered -p /var/lib/ovn/ovn_ic_nb_db.db /var/lib/ovn/ovn_ic_sb_db.db /etc/ovn/`",
         "mv --backup=numbered",
