@@ -22,8 +22,8 @@ use crate::flags::ServerFlags;
 pub struct ServerAddresses {
     pub(super) northbound: Vec<Address>,
     pub(super) southbound: Vec<Address>,
-    /// Whether the other nodes are left out, because the certificate for them has expired.
-    pub has_expired_keys: bool,
+    /// Whether the other nodes are left out, because the certificate for them has expired or is not valid yet.
+    pub has_invalid_certificate: bool,
 }
 
 /// Why the flags do not select servers.
@@ -45,9 +45,9 @@ pub enum RemotesError {
     /// The TLS files cannot be used.
     #[error("TLS: {0} (--private-key, --certificate and --ca-cert name the files)")]
     Keys(String),
-    /// The certificate or its CA has expired.
+    /// The certificate or its CA has expired or is not valid yet.
     #[error("TLS: {0} (--private-key, --certificate and --ca-cert name the files)")]
-    Expired(String),
+    InvalidDates(String),
     /// An environment variable is invalid.
     #[error(transparent)]
     Setting(#[from] SettingError),
@@ -58,8 +58,8 @@ pub enum RemotesError {
 
 impl From<LoadError> for RemotesError {
     fn from(error: LoadError) -> RemotesError {
-        if error.is_expiry() {
-            RemotesError::Expired(error.to_string())
+        if error.is_date_error() {
+            RemotesError::InvalidDates(error.to_string())
         } else {
             RemotesError::Keys(error.to_string())
         }
@@ -76,7 +76,7 @@ impl ServerAddresses {
     }
 
     /// Returns the servers that a command for the whole interconnection queries. Without flags, these are the servers of
-    /// all nodes if this machine is a node of a cluster. With an expired certificate, only the Unix sockets are left.
+    /// all nodes if this machine is a node of a cluster. Without a valid certificate, only the Unix sockets are left.
     /// Errors are handled as in `from_flags`.
     pub fn of_cluster(flags: &ServerFlags) -> Result<ServerAddresses, ExitCode> {
         ServerAddresses::from_environment(|environment| {
@@ -86,12 +86,12 @@ impl ServerAddresses {
                 return Ok(addresses);
             }
             match addresses.clone().with_cluster(flags, environment) {
-                Err(RemotesError::Expired(why)) => {
+                Err(RemotesError::InvalidDates(why)) => {
                     let warning =
                         format!("warning: asking only this node, through its Unix sockets: {why}");
                     program::fail(&warning, ExitCode::SUCCESS);
                     Ok(ServerAddresses {
-                        has_expired_keys: true,
+                        has_invalid_certificate: true,
                         ..addresses
                     })
                 }
@@ -117,7 +117,7 @@ impl ServerAddresses {
         ServerAddresses {
             northbound,
             southbound,
-            has_expired_keys: false,
+            has_invalid_certificate: false,
         }
     }
 
@@ -193,7 +193,7 @@ impl ServerAddresses {
             let files = ic_settings::key_files_or(&flags.keys, environment, listed.clone())?;
             let tls = match Tls::load(files.clone()) {
                 Ok(tls) => tls,
-                Err(error) if files == listed && !error.is_expiry() => continue,
+                Err(error) if files == listed && !error.is_date_error() => continue,
                 Err(error) => return Err(error.into()),
             };
             for address in addresses {

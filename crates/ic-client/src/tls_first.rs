@@ -43,7 +43,7 @@ impl ServerAddresses {
         }
         match keys::load(ic_settings::key_files(&flags.keys, environment)?) {
             Ok(()) => {}
-            Err(error) if has_flags || error.is_expiry() => return Err(error.into()),
+            Err(error) if has_flags || error.is_date_error() => return Err(error.into()),
             // The variables may be meant for a server that has yet to get its keys.
             Err(_) => return Ok(self),
         }

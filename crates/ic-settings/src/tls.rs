@@ -51,12 +51,12 @@ impl RowAuthority {
 }
 
 impl TlsSettings {
-    /// Loads the keys for a start, or says why they cannot be used. They may have expired if the ports accept plaintext,
+    /// Loads the keys for a start, or says why they cannot be used. Dates are ignored if the ports accept plaintext,
     /// as those clients need no certificate. Blocks.
     pub fn load(&self) -> Result<Arc<Tls>, String> {
         let files = self.files.clone();
         let tls = match self.plaintext {
-            Plaintext::Allow => Tls::load_even_if_expired(files, TlsParameters::default()),
+            Plaintext::Allow => Tls::load_ignoring_dates(files, TlsParameters::default()),
             Plaintext::Refuse => Tls::load(files),
         };
         tls.map_err(|error| {

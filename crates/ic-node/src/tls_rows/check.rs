@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ic_observer::reports::tls::{ExpiredAuthority, TlsMismatch, TlsReport};
+use ic_observer::reports::tls::{ExpiredAuthority, FutureCertificate, TlsMismatch, TlsReport};
 use ic_schemas::IcDatabase;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::{RowAuthority, Settings};
@@ -56,6 +56,7 @@ impl TlsCheck {
             let check = Arc::clone(&self);
             let report = catch_blocking(move || TlsReport {
                 expired_authority: expired_authority(&context),
+                future_certificate: future_certificate(&context),
                 ..check.compare(&context).unwrap_or_default()
             })
             .await;
@@ -131,4 +132,12 @@ fn expired_authority(context: &ServerContext) -> Option<ExpiredAuthority> {
         end: end.saturating_mul(1000),
         file: ovsdb_util::text::path(std::path::absolute(file).as_deref().unwrap_or(file)),
     })
+}
+
+/// Returns a certificate in use that is not valid yet, or `None` if there is none.
+fn future_certificate(context: &ServerContext) -> Option<FutureCertificate> {
+    let tls = context.remote_reconciler.remotes().keys().current()?;
+    let (subject, begin) = tls.future_certificate()?;
+    let begin = u64::try_from(begin).unwrap_or(0).saturating_mul(1000);
+    Some(FutureCertificate { subject, begin })
 }

@@ -1,5 +1,5 @@
-//! Client ports whose TLS configuration differs from what the `SSL` and `Connection` rows ask for, and expired
-//! CAs.
+//! Client ports whose TLS configuration differs from what the `SSL` and `Connection` rows ask for, expired CAs,
+//! and certificates that are not valid yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,14 +23,15 @@ const GRACE: Duration = Duration::from_secs(4);
 /// The reports about one database, each with its member's host.
 type Reports<'a> = [(&'a String, &'a TlsReport)];
 
-/// Returns one issue per member with a closed port or an expired CA, and one per database and mismatch, listing all
-/// affected members.
+/// Returns one issue per member with a closed port, an expired CA or a certificate that is not valid yet, and one per
+/// database and mismatch, listing all affected members.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let hosts = members.servers.keys();
     let mut issues: Vec<_> = hosts
         .filter_map(|it| closed_ports::closed(members, now, it))
         .collect();
     issues.extend(members.fresh_reports(now).filter_map(expired_authority));
+    issues.extend(members.fresh_reports(now).filter_map(future_certificate));
     for side in Side::BOTH {
         let all: Vec<_> = members
             .fresh_reports(now)
@@ -74,6 +75,33 @@ fn expired_authority(report: &MemberReport) -> Option<Issue> {
         time.to_string()
     );
     issue.details = vec![authority.end.to_string()];
+    Some(issue)
+}
+
+fn future_certificate(report: &MemberReport) -> Option<Issue> {
+    let mut databases = report.databases.iter();
+    let certificate = databases.find_map(|it| it.tls.future_certificate.as_ref())?;
+    let (kind, host) = (FindingKind::CertificateEnds, &report.host);
+    let what = text!("A certificate of member {:address} is not valid yet", host);
+    let remedy = text!(
+        "Check the member's clock. If it is right, replace the certificate {:code}. No restart is needed.",
+        certificate.subject
+    );
+    let mut issue = phrases::issue(
+        kind,
+        Severity::Critical,
+        "not-yet-valid",
+        host,
+        what,
+        remedy,
+    );
+    let time = utc(certificate.begin).strftime("%-d %B %Y, %H:%M UTC");
+    issue.effect = text!(
+        "TLS connections can fail until the member's clock reaches {}.",
+        time.to_string()
+    );
+    issue.commands = vec![Command::new(host, "date -u")];
+    issue.details = vec![certificate.begin.to_string()];
     Some(issue)
 }
 

@@ -21,6 +21,17 @@ pub struct TlsReport {
     /// `None` unless handshakes fail because a CA has expired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expired_authority: Option<ExpiredAuthority>,
+    /// `None` unless a certificate is not valid yet by the server's own clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub future_certificate: Option<FutureCertificate>,
+}
+
+/// A server's certificate or CA that is not valid yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FutureCertificate {
+    pub subject: String,
+    pub begin: Timestamp,
 }
 
 /// An expired CA that a server's keys depend on.

@@ -60,7 +60,7 @@ impl TlsConfig {
             .ok_or_else(|| why.to_owned())
     }
 
-    /// Loads the keys as a start does. They may have expired if the rows turn TLS on for a client port that other hosts
+    /// Loads the keys as a start does. Dates are ignored if the rows turn TLS on for a client port that other hosts
     /// can also use without it. Blocks.
     pub fn load_keys_for_start(
         &self,
@@ -74,7 +74,7 @@ impl TlsConfig {
         };
         match self.sources.files(&self.resolved) {
             Some(files) if accepts_plaintext && demand::of(self.targets(), port).is_some() => {
-                Tls::load_even_if_expired(files, self.parameters()).map_err(|it| it.to_string())
+                Tls::load_ignoring_dates(files, self.parameters()).map_err(|it| it.to_string())
             }
             _ => self.load_keys(),
         }

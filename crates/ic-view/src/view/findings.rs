@@ -369,9 +369,9 @@ finding_kinds! {
     ///
     /// Fix: Finish the upgrade.
     MixedVersions,
-    /// Nodes: A member's certificate expires within 30 days, or it or its CA has expired.
+    /// Nodes: A member's certificate expires within 30 days, or it or its CA has expired or is not valid yet.
     ///
-    /// Fix: [Renew it](../tls.md#renew-the-certificates).
+    /// Fix: [Renew it](../tls.md#renew-the-certificates), or correct the member's clock.
     CertificateEnds,
     /// Nodes: The running TLS settings differ from those [in the database](tls.md#tls-configured-in-the-database), or
     /// members reject each other's certificates. This is critical if a restart could lock zones out, or if clients can

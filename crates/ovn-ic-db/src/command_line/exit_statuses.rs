@@ -12,7 +12,7 @@ const SERVED: &str = "0 if both databases are available and have a leader, 1 if 
 pub const SPECIAL: &[(&str, &str)] = &[
     (
         "config check",
-        "0 if the server would start, 1 if a key, file or port is unusable or a certificate has expired, 2 if a setting is invalid",
+        "0 if the server would start, 1 if a key, file or port is unusable or a certificate is not valid, 2 if a setting is invalid",
     ),
     ("status", SERVED),
     (

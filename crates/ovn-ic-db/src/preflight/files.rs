@@ -68,7 +68,7 @@ impl ExistingFile {
             Err(_) if is_member => None,
             result => result?,
         };
-        if let Some(error) = row_keys.as_ref().and_then(|it| it.expiry()) {
+        if let Some(error) = row_keys.as_ref().and_then(|it| it.date_error()) {
             *expiry = Some(error.to_string());
         }
         let Some(member) = self.member() else {

@@ -25,7 +25,7 @@ pub struct Objections {
     /// Reasons for which the server would exit, or would lack the data of the running one.
     pub errors: Vec<String>,
     pub warnings: Vec<String>,
-    /// An expired certificate that the server would start with, so that only connections without TLS work.
+    /// A certificate that has expired or is not valid yet. The server would start, but only plaintext would work.
     pub expiry: Option<String>,
 }
 
@@ -37,7 +37,7 @@ pub fn check(
 ) -> Objections {
     let mut found = Objections::default();
     match settings.tls.as_ref().map(TlsSettings::load) {
-        Some(Ok(tls)) => found.expiry = tls.expiry().map(|it| it.to_string()),
+        Some(Ok(tls)) => found.expiry = tls.date_error().map(|it| it.to_string()),
         Some(Err(error)) => found.errors.push(error),
         None => {}
     }

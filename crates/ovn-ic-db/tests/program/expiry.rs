@@ -1,6 +1,7 @@
-//! Tests of nodes whose certificate or CA has expired.
+//! Tests of nodes whose certificate or CA has expired or is not valid yet.
 
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
@@ -16,22 +17,26 @@ const FUTURE: i32 = 4000;
 
 /// Writes the three files, with a certificate and a CA that expire in these years.
 fn write_keys(directory: &Path, certificate_end: i32, authority_end: i32) -> Result<()> {
-    let params = |name, end| {
+    write_keys_for(directory, 2000..certificate_end, 2000..authority_end)
+}
+
+/// Writes the three files, with a certificate and a CA that are valid in these years.
+fn write_keys_for(directory: &Path, own_years: Range<i32>, ca_years: Range<i32>) -> Result<()> {
+    let params = |name, years: Range<i32>| {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
-        params.not_after = rcgen::date_time_ymd(end, 1, 1);
+        params.not_before = rcgen::date_time_ymd(years.start, 1, 1);
+        params.not_after = rcgen::date_time_ymd(years.end, 1, 1);
         params
     };
     let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
-    let mut authority = params("ca", authority_end);
+    let mut authority = params("ca", ca_years);
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     fs::create_dir_all(directory)?;
     let pem = authority.self_signed(&authority_key)?.pem();
     fs::write(directory.join("cacert"), pem)?;
     let issuer = Issuer::new(authority, authority_key);
-    let pem = params("node", certificate_end)
-        .signed_by(&key, &issuer)?
-        .pem();
+    let pem = params("node", own_years).signed_by(&key, &issuer)?.pem();
     fs::write(directory.join("cert"), pem)?;
     Ok(fs::write(directory.join("key"), key.serialize_pem())?)
 }
@@ -115,5 +120,26 @@ fn keys_of_rows_may_have_expired_only_if_the_port_accepts_plaintext() -> Result<
         Client::tcp(([127, 0, 0, 1], port).into())
     ));
     node.cli().wait("doctor", 1, "has expired")?;
+    node.stop()
+}
+
+#[test]
+fn future_certificate_is_accepted_only_at_a_start_with_plaintext() -> Result<()> {
+    let keys = tempfile::tempdir()?;
+    let write_future = || write_keys_for(keys.path(), 3000..FUTURE, 3000..FUTURE);
+    write_future()?;
+    let mut node = with_tls(Node::new()?, keys.path()).set("OVN_IC_DB_PLAINTEXT", "refuse");
+    let (status, said) = node.run_to_end()?;
+    ensure!(status == 1 && said.contains("not valid before"), "{said}");
+
+    node.set_variable("OVN_IC_DB_PLAINTEXT", "allow");
+    node.start()?;
+    let client = Client::tcp(([127, 0, 0, 1], node.port("nb")?).into());
+    ensure!(serves_plain("nb", client));
+    node.cli().wait("doctor", 1, "is not valid yet")?;
+    write_keys(keys.path(), FUTURE, FUTURE)?;
+    node.cli().wait("doctor", 0, "")?;
+    write_future()?;
+    node.wait_for_output("renew the certificate; the old ones stay in use")?;
     node.stop()
 }

@@ -171,21 +171,17 @@ impl Tls {
         Ok(Tls::new(files, parameters, keys))
     }
 
-    /// Loads the files like [`Tls::load_with`], but accepts an expired certificate or CA. Handshakes check peers as
-    /// always, so they fail until the files are renewed.
+    /// Loads the files like [`Tls::load_with`], but accepts a certificate or CA that has expired or is not valid yet.
+    /// Handshakes check the dates as always.
     ///
     /// # Errors
     /// Returns any other reason why the files cannot be used.
-    pub fn load_even_if_expired(
+    pub fn load_ignoring_dates(
         files: Files,
         parameters: TlsParameters,
     ) -> Result<Arc<Tls>, LoadError> {
-        let now = current_time();
-        let keys = KeySet::read(&files, &parameters, now)?;
-        match keys.check_dates(&files, now) {
-            Err(error) if !error.is_expiry() => Err(error),
-            _ => Ok(Tls::new(files, parameters, keys)),
-        }
+        let keys = KeySet::read(&files, &parameters, current_time())?;
+        Ok(Tls::new(files, parameters, keys))
     }
 
     fn new(files: Files, parameters: TlsParameters, keys: KeySet) -> Arc<Tls> {
@@ -197,10 +193,19 @@ impl Tls {
         })
     }
 
-    /// Returns what has expired, or `None` if the own certificate and an authority are still valid.
-    pub fn expiry(&self) -> Option<LoadError> {
-        let result = self.current().check_dates(&self.files, current_time());
-        result.err().filter(LoadError::is_expiry)
+    /// Returns what has expired or is not valid yet, or `None` if the own certificate and an authority are valid.
+    pub fn date_error(&self) -> Option<LoadError> {
+        self.current()
+            .check_dates(&self.files, current_time())
+            .err()
+    }
+
+    /// Returns the subject of a certificate that the connections depend on and that is not valid yet, and when it
+    /// becomes valid, in seconds since 1970. `None` if there is none.
+    pub fn future_certificate(&self) -> Option<(String, i64)> {
+        let keys = self.current();
+        let certificate = keys.future_certificate(current_time())?;
+        Some((certificate.subject.clone(), certificate.not_before))
     }
 
     /// Returns when an authority that the connections depend on expired, in seconds since 1970. `None` if none has.

@@ -1,4 +1,4 @@
-//! Warnings about certificates that expire soon or have expired.
+//! Warnings about certificates that expire soon, have expired or are not valid yet.
 
 use crate::tls::certificate::Certificate;
 use crate::tls::chain::Purpose;
@@ -8,11 +8,12 @@ use crate::tls::key_set::KeySet;
 const WARNING_PERIOD: i64 = 14 * 86_400;
 const SECONDS_PER_DAY: i64 = 86_400;
 
-/// A log line about the expiry of a certificate.
+/// A log line about the validity period of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ExpiryWarning {
     ExpiresSoon(String),
     Expired(String),
+    NotYetValid(String),
 }
 
 impl KeySet {
@@ -51,6 +52,23 @@ impl KeySet {
         is_needed.then_some(authority)
     }
 
+    /// Returns a certificate that makes handshakes fail because it is not valid yet: the own one, one of its issuers, or
+    /// a trusted authority if no other is valid.
+    pub(crate) fn future_certificate(&self, now: i64) -> Option<&Certificate> {
+        let (own, trusted) = (self.certificate(), self.trust.authorities());
+        let is_future = |it: &&Certificate| now < it.not_before;
+        let is_valid = |it: &Certificate| (it.not_before..=it.not_after).contains(&now);
+        let has_chain = || {
+            self.trust
+                .check(own, &self.issuers, now, Purpose::Server)
+                .is_ok()
+        };
+        let issuer = self.issuers.iter().find(is_future).filter(|_| !has_chain());
+        let authority = trusted.iter().find(is_future);
+        let authority = authority.filter(|_| !trusted.iter().any(is_valid));
+        Some(own).filter(is_future).or(issuer).or(authority)
+    }
+
     /// Returns the warnings that are due at a time, in seconds since 1970.
     pub(crate) fn expiry_warnings(&self, now: i64) -> Vec<ExpiryWarning> {
         let advice = "replace it; the new file is loaded automatically";
@@ -70,7 +88,13 @@ impl KeySet {
             let effect = "certificates that it has issued are rejected";
             expiry_warning(&name, effect, advice, authority, now)
         });
-        own.into_iter().chain(authority).collect()
+        let future = self.future_certificate(now).map(|it| {
+            ExpiryWarning::NotYetValid(format!(
+                "the certificate \"{}\" is not valid before {}, so handshakes can fail: check this machine's clock",
+                it.subject, it.begin
+            ))
+        });
+        own.into_iter().chain(authority).chain(future).collect()
     }
 }
 
@@ -115,10 +139,14 @@ mod tests {
     }
 
     fn authority(name: &str, end: i32, key: KeyPair) -> Authority {
+        authority_from(name, 2000, end, key)
+    }
+
+    fn authority_from(name: &str, begin: i32, end: i32, key: KeyPair) -> Authority {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
-        params.not_before = rcgen::date_time_ymd(2000, 1, 1);
+        params.not_before = rcgen::date_time_ymd(begin, 1, 1);
         params.not_after = rcgen::date_time_ymd(end, 1, 1);
         let pem = params.self_signed(&key).expect("signed").pem();
         let issuer = Issuer::new(params, key);
@@ -174,6 +202,27 @@ mod tests {
         // The own certificate causes a warning, too.
         let own = keys.certificate().not_after;
         assert_eq!(keys.expiry_warnings(own - SECONDS_PER_DAY).len(), 2);
+    }
+
+    #[test]
+    fn future_certificate_counts_only_if_needed_and_until_it_is_valid() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let [old, new] = [("old", 1990), ("new", 2005)]
+            .map(|(name, begin)| authority_from(name, begin, 2090, key()));
+        for (issuer, trusted, first_year) in [
+            (&old, &[&*old.pem, &new.pem][..], 2000),
+            (&new, &[&*old.pem, &new.pem], 2005),
+            (&old, &[&*new.pem], 2005),
+        ] {
+            let keys = keys(dir.path(), issuer, trusted);
+            let begin = rcgen::date_time_ymd(first_year, 1, 1).unix_timestamp();
+            let before = keys.expiry_warnings(begin - 1);
+            assert!(
+                matches!(&before[..], [ExpiryWarning::NotYetValid(_)]),
+                "{before:?}"
+            );
+            assert_eq!(keys.expiry_warnings(begin), []);
+        }
     }
 
     #[test]

@@ -126,9 +126,12 @@ pub enum LoadError {
 }
 
 impl LoadError {
-    /// Returns whether the files are in order, apart from a certificate that has expired.
-    pub fn is_expiry(&self) -> bool {
-        matches!(self, LoadError::Expired { .. })
+    /// Returns whether the files are in order, apart from a certificate that has expired or is not valid yet.
+    pub fn is_date_error(&self) -> bool {
+        matches!(
+            self,
+            LoadError::Expired { .. } | LoadError::NotYetValid { .. }
+        )
     }
 
     fn is_not_found(&self) -> bool {

@@ -112,7 +112,7 @@ impl Tls {
         let old = self.current();
         let now = current_time();
         let loaded = KeySet::read(&self.files, &self.parameters, now).and_then(|new| {
-            // The expiry of the certificates in use has its own log line.
+            // The dates of the certificates in use have their own log line.
             if !new.has_same_certificates(&old) {
                 new.check_dates(&self.files, now)?;
             }
@@ -145,12 +145,14 @@ impl Tls {
         }
     }
 
-    /// Logs a warning if a certificate in use expires soon or has expired.
+    /// Logs a warning if a certificate in use expires soon, has expired or is not valid yet.
     fn log_expiry_warnings(&self) {
         for warning in self.current().expiry_warnings(current_time()) {
             match warning {
                 ExpiryWarning::ExpiresSoon(line) => tracing::warn!("TLS: {line}"),
-                ExpiryWarning::Expired(line) => tracing::error!("TLS: {line}"),
+                ExpiryWarning::Expired(line) | ExpiryWarning::NotYetValid(line) => {
+                    tracing::error!("TLS: {line}");
+                }
             }
         }
     }

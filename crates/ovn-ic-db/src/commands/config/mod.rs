@@ -27,7 +27,7 @@ pub struct Forecast {
     pub warnings: Vec<String>,
     /// Reasons for which the server would exit.
     pub errors: Vec<String>,
-    /// An expired certificate that the server would start with, so that only connections without TLS work.
+    /// A certificate that has expired or is not valid yet. The server would start, but only plaintext would work.
     pub expiry: Option<String>,
     /// Whether a server runs that the next one would replace.
     pub has_predecessor: bool,

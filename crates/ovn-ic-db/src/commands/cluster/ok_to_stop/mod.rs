@@ -60,7 +60,7 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
         let reply = timeout(VIEW_TIMEOUT, local.query().view(None)).await;
         let view = reply.ok().and_then(Result::ok).map(|it| it.view);
         let view = view.unwrap_or_default();
-        let has_expired_keys = local.query().servers.has_expired_keys
+        let has_invalid_certificate = local.query().servers.has_invalid_certificate
             || has_finding(&view, |it| {
                 it.kind == FindingKind::CertificateEnds && it.severity == Severity::Critical
             });
@@ -74,7 +74,7 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
                     own: &own,
                     others: &others,
                     reports: &view.members,
-                    has_expired_keys,
+                    has_invalid_certificate,
                     has_failed_link,
                     waited,
                 }

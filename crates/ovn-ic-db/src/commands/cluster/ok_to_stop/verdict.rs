@@ -79,8 +79,8 @@ pub struct Evidence<'a> {
     pub others: &'a [MemberStatus],
     /// The members in the view. Empty if there is no view.
     pub reports: &'a [Member],
-    /// Whether an expired certificate can be why members are missing in `others`.
-    pub has_expired_keys: bool,
+    /// Whether a certificate's dates can be why members are missing in `others`.
+    pub has_invalid_certificate: bool,
     /// Whether the view shows that one member cannot connect to another.
     pub has_failed_link: bool,
     /// The time from the start of the command until `own` was requested.
@@ -172,10 +172,10 @@ impl Evidence<'_> {
         Verdict::new(Answer::Yes, &why)
     }
 
-    /// Returns a verdict if an expired certificate keeps members from being asked, and their reports to this node's
+    /// Returns a verdict if a certificate's dates keep members from being asked, and their reports to this node's
     /// server do not show either that they reach each other.
     fn doubt_after_expiry(&self, working: &[&ServerStatus], needed: usize) -> Option<Verdict> {
-        if !self.has_expired_keys || working.iter().all(|it| self.status_of(it).is_some()) {
+        if !self.has_invalid_certificate || working.iter().all(|it| self.status_of(it).is_some()) {
             return None;
         }
         // The view has a member's program only while that member's report is current.
@@ -192,8 +192,9 @@ impl Evidence<'_> {
         } else {
             return None;
         };
-        let why =
-            format!("the other members cannot be asked with an expired certificate, and {problem}");
+        let why = format!(
+            "the other members cannot be asked while a certificate has expired or is not valid yet, and {problem}"
+        );
         Some(Verdict::new(Answer::Unknown, &why).final_if(has_waited))
     }
 
@@ -296,7 +297,7 @@ mod tests {
             own: &own,
             others: &others,
             reports: &[third],
-            has_expired_keys: false,
+            has_invalid_certificate: false,
             has_failed_link: false,
             waited: Duration::from_secs(seconds),
         };
@@ -370,7 +371,7 @@ mod tests {
                 own: &own,
                 others: &[],
                 reports: &reports,
-                has_expired_keys: true,
+                has_invalid_certificate: true,
                 has_failed_link,
                 waited: Duration::from_secs(seconds),
             };
