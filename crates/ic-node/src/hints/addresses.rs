@@ -29,7 +29,7 @@ pub(super) fn raft_port_hint(error: &io::Error) -> Option<String> {
         "OVN_IC_DB_NB_RAFT_PORT and OVN_IC_DB_SB_RAFT_PORT (the same on all nodes)".to_owned();
     match error.kind() {
         ErrorKind::AddrInUse => Some(format!(
-            "another program uses this port (`ss -ltnp` shows it): stop it, or set another port with {settings}"
+            "another program uses this port, to listen or for an outgoing connection (`ss -atnp` shows it): stop it, or set another port with {settings}"
         )),
         _ => None,
     }
@@ -52,7 +52,7 @@ pub fn with_socket_hint(error: io::Error, path: &Path) -> anyhow::Error {
 fn port_hint(error: &io::Error, port: u16, settings: &str) -> Option<String> {
     match error.kind() {
         ErrorKind::AddrInUse => Some(format!(
-            "another program uses this port (`ss -ltnp sport = :{port}` shows it): stop it, or set another port with {settings}"
+            "another program uses this port, to listen or for an outgoing connection (`ss -atnp sport = :{port}` shows it): stop it, or set another port with {settings}"
         )),
         ErrorKind::PermissionDenied => Some(format!(
             "this user may not use a port below 1024: set another one with {settings}"

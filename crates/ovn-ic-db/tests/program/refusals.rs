@@ -112,7 +112,7 @@ fn second_server_with_the_same_resources_fails_start() -> Result<()> {
     let (status, said) = second.run_to_end()?;
     assert_eq!(status, 1);
     assert!(said.contains("ptcp:") && said.contains("in use"), "{said}");
-    for words in ["`ss -ltnp sport = :", "OVN_IC_DB_NB_PORT or --nb-port"] {
+    for words in ["`ss -atnp sport = :", "OVN_IC_DB_NB_PORT or --nb-port"] {
         assert!(said.contains(words), "{said}");
     }
     assert_eq!(second.run_files()?, Vec::<String>::new());
