@@ -1,5 +1,5 @@
-//! Marks a northbound database that was created empty, from a backup, or by a recovery or repair, and may therefore
-//! lack transit switches that the zones have.
+//! Marks a northbound database that was created empty, from a backup, or by a recovery or repair, or whose file has
+//! lost its tail. It may lack transit switches that the zones have.
 //!
 //! The mark is a key in the global row, so that all members agree on it and it survives restarts. Its value is random,
 //! and distinguishes this database from an earlier one in the same directory.
@@ -28,39 +28,36 @@ pub const PLACEHOLDER: Placeholder = Placeholder {
 pub fn new_database(schema: Arc<Schema>, protects_zones: bool) -> anyhow::Result<Version> {
     let empty = Version::empty(schema);
     if protects_zones {
-        added_to(&empty, Some(&new_empty_value(&empty)))
+        renewed(&empty)
     } else {
         Ok(empty)
     }
 }
 
-/// Returns a new value for the mark of a database that has yet to be filled.
-pub fn new_empty_value(version: &Version) -> String {
+/// Returns a new value for the mark of `version`. An old one is never kept, because servers remember transactions under
+/// it that these contents may lack.
+///
+/// The database counts as a backup unless it has yet to be filled, because the hold of a backup would end by itself.
+pub(crate) fn new_value(version: &Version) -> String {
+    let was_created_empty = value(version).is_some() && !is_of_backup(version);
+    let is_unfilled = was_created_empty || version.row_count() == 0;
+    let prefix = if is_unfilled { "" } else { BACKUP_PREFIX };
     let id: Uuid = Uuid::new_v4();
     match global_row(version).zip(value(version)) {
         // The row remains a placeholder as long as the value ends with its UUID.
-        Some(((row, _), old)) if named_row(old) == Some(row) => format!("{id}-{row}"),
-        _ => id.to_string(),
+        Some(((row, _), old)) if named_row(old) == Some(row) => format!("{prefix}{id}-{row}"),
+        _ => format!("{prefix}{id}"),
     }
 }
 
-/// Returns a new value for the mark of a database that counts as created from a backup.
-pub fn new_backup_value(version: &Version) -> String {
-    format!("{BACKUP_PREFIX}{}", new_empty_value(version))
+/// Returns the same contents with a new mark. A southbound database gets none.
+pub fn renewed(version: &Version) -> anyhow::Result<Version> {
+    added_to(version, &new_value(version))
 }
 
-/// Returns a new value if `version`, which remains after an incomplete write was dropped, has no rows.
-///
-/// Damage can look like an incomplete write, and the dropped record may have had all rows.
-pub fn new_value_after_torn_write(version: &Version) -> Option<String> {
-    (version.row_count() == 0).then(|| new_empty_value(version))
-}
-
-/// Returns the same contents with a mark that has `value`, or else a new one of a backup. A southbound database gets
-/// none.
-pub fn added_to(version: &Version, value: Option<&str>) -> anyhow::Result<Version> {
-    let value = value.map_or_else(|| new_backup_value(version), str::to_owned);
-    match record_with(version, &value) {
+/// Returns the same contents with a mark that has `value`. A southbound database gets none.
+pub fn added_to(version: &Version, value: &str) -> anyhow::Result<Version> {
+    match record_with(version, value) {
         Some(record) => applied(version, &record),
         None => Ok(version.clone()),
     }
@@ -76,9 +73,9 @@ pub(crate) fn record_with(version: &Version, value: &str) -> Option<Value> {
     Some(record_of(row, &pairs))
 }
 
-/// Returns the operations of a transaction that gives a served database a new mark of a backup.
+/// Returns the operations of a transaction that gives a served database a new mark.
 pub fn operations(version: &Version) -> Vec<Value> {
-    let value = new_backup_value(version);
+    let value = new_value(version);
     let pair = json!(["map", [[KEY, value]]]);
     if global_row(version).is_some() {
         let mutations = json!([[COLUMN, "delete", ["set", [KEY]]], [COLUMN, "insert", pair]]);
@@ -88,17 +85,6 @@ pub fn operations(version: &Version) -> Vec<Value> {
         json!({"op": "wait", "table": TABLE, "where": [], "columns": ["_uuid"], "until": "==", "rows": [], "timeout": 0}),
         json!({"op": "insert", "table": TABLE, "uuid": new_row(&value).to_string(), "row": {COLUMN: pair}}),
     ]
-}
-
-/// Returns the contents for a recovered cluster, which counts as created from a backup.
-///
-/// The value is always new, as the old cluster's members know transactions that these contents lack. A database that
-/// has yet to be filled stays one, because the hold of a backup would end by itself.
-pub fn added_after_recovery(version: &Version) -> anyhow::Result<Version> {
-    let was_created_empty = value(version).is_some() && !is_of_backup(version);
-    let is_unfilled = was_created_empty || version.row_count() == 0;
-    let value = is_unfilled.then(|| new_empty_value(version));
-    added_to(version, value.as_deref())
 }
 
 /// Returns whether the database has no row but the one that was created for the mark.
@@ -190,30 +176,28 @@ mod tests {
     }
 
     #[test]
-    fn each_mark_is_new_and_keeps_the_placeholder() -> anyhow::Result<()> {
-        let add = |version: &Version| added_to(version, None);
-        for mark in [add, after_operations] {
-            let first = mark(&empty(IcDatabase::Northbound)?)?;
-            let second = mark(&first)?;
-            let recovered = added_after_recovery(&second)?;
-            assert!(value(&first) != value(&second) && value(&second) != value(&recovered));
-            for version in [&first, &second, &recovered] {
-                assert!(is_of_backup(version) && is_only_row(version));
+    fn each_mark_is_new_and_keeps_its_kind_and_the_placeholder() -> anyhow::Result<()> {
+        let no_rows = empty(IcDatabase::Northbound)?;
+        let unfilled = new_database(no_rows.schema().clone(), true)?;
+        let backup = added_to(&no_rows, &format!("{BACKUP_PREFIX}{}", Uuid::new_v4()))?;
+        let of_client = removed_from(&unfilled)?;
+        for mark in [renewed, after_operations] {
+            for (old, is_backup, is_placeholder) in [
+                (&no_rows, false, true),
+                (&unfilled, false, true),
+                (&backup, true, true),
+                (&of_client, true, false),
+            ] {
+                let first = mark(old)?;
+                let second = mark(&first)?;
+                assert!(value(old) != value(&first) && value(&first) != value(&second));
+                for new in [&first, &second] {
+                    assert_eq!(is_of_backup(new), is_backup);
+                    assert_eq!(is_only_row(new), is_placeholder);
+                }
             }
-            let of_client = mark(&removed_from(&first)?)?;
-            assert!(is_of_backup(&of_client) && !is_only_row(&of_client));
         }
-        assert_eq!(add(&empty(IcDatabase::Southbound)?)?.row_count(), 0);
-        Ok(())
-    }
-
-    #[test]
-    fn recovery_does_not_turn_an_unfilled_database_into_a_backup() -> anyhow::Result<()> {
-        let empty = empty(IcDatabase::Northbound)?;
-        for version in [new_database(empty.schema().clone(), true)?, empty] {
-            let recovered = added_after_recovery(&version)?;
-            assert!(is_only_row(&recovered) && !is_of_backup(&recovered));
-        }
+        assert_eq!(renewed(&empty(IcDatabase::Southbound)?)?.row_count(), 0);
         Ok(())
     }
 }

@@ -59,16 +59,12 @@ pub fn prepare(
     if let Some(dropped) = file.save_torn() {
         tracing::warn!(db, "{dropped}");
     }
-    if protects_zones && let Some(marked) = marked_if_incomplete(database, &Disk, &file)? {
-        match file.rewrite(marked) {
-            Ok(()) => {}
-            // Serving would remove the incomplete record, which is the only sign that rows may be lost.
-            Err(error) if file.version().row_count() == 0 && file.torn().is_some() => {
-                return Err(error.into());
-            }
-            // A server whose disk is full can still serve reads.
-            Err(error) => tracing::error!(db, "zones are not protected from this backup: {error}"),
-        }
+    if protects_zones
+        && let Some(marked) = marked_if_backup(database, &Disk, &file)?
+        && let Err(error) = file.rewrite(marked)
+    {
+        // A server whose disk is full can still serve reads.
+        tracing::error!(db, "zones are not protected from this backup: {error}");
     }
     let Some(conversion) = Conversion::of(policy, file.version(), &schema) else {
         return Ok(file);
@@ -102,33 +98,21 @@ pub fn prepare(
     Ok(file)
 }
 
-/// Returns the data of a northbound file with the [`empty_mark`] added, if the file is a backup that was copied into
-/// place, or has no rows before its incomplete last record. Blocks.
-pub(crate) fn marked_if_incomplete(
+/// Returns the northbound data with the hold's mark, if the file is a copied backup. Blocks.
+pub(crate) fn marked_if_backup(
     database: IcDatabase,
     fs: &dyn FileSystem,
     file: &DatabaseFile,
 ) -> anyhow::Result<Option<Version>> {
-    if database != IcDatabase::Northbound {
+    if database != IcDatabase::Northbound || !copied::is_unserved(fs, file.path())? {
         return Ok(None);
     }
-    let version = file.version();
-    let after_torn_write = file
-        .torn()
-        .and_then(|_| empty_mark::new_value_after_torn_write(version));
-    let (value, reason) = match after_torn_write {
-        Some(value) => (value, "has no rows without its last record"),
-        None if copied::is_unserved(fs, file.path())? => {
-            (empty_mark::new_backup_value(version), "is a backup")
-        }
-        None => return Ok(None),
-    };
     tracing::info!(
         db = database.short(),
-        "{}: {reason}; zones are held back until it has their transit switches",
+        "{}: is a backup; zones are held back until it has their transit switches",
         file.path().display()
     );
-    empty_mark::added_to(version, Some(&value)).map(Some)
+    empty_mark::renewed(file.version()).map(Some)
 }
 
 /// Replaces the data of a file, and returns the path of its backup.

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
+use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock, LogError, Reader};
 use ovsdb_raft::file::ClusterFile;
 use serde_json::Value;
@@ -24,9 +25,15 @@ pub fn cut(lock: &Lock, offset: u64) -> anyhow::Result<PathBuf> {
 /// Does the same as [`cut`], and adds `last` in the same step.
 fn cut_and_append(lock: &Lock, offset: u64, last: Option<Value>) -> anyhow::Result<PathBuf> {
     let path = lock.file();
-    let mut reader = Reader::open(&Disk, path, None)?;
     let copy = crate::backup_name::keep(&Disk, path, "damaged", SystemTime::now())
         .with_context(|| format!("{}: cannot be saved under another name", path.display()))?;
+    replace_tail(lock, offset, last)?;
+    Ok(copy)
+}
+
+/// Replaces all that a file has from `offset` on by `last`, in one step.
+fn replace_tail(lock: &Lock, offset: u64, last: Option<Value>) -> Result<(), LogError> {
+    let mut reader = Reader::open(&Disk, lock.file(), None)?;
     ovsdb_file::replace(&Disk, lock, reader.magic(), |writer| {
         loop {
             match reader.next_record() {
@@ -42,7 +49,22 @@ fn cut_and_append(lock: &Lock, offset: u64, last: Option<Value>) -> anyhow::Resu
             writer.record(|out| out.extend_from_slice(last.to_string().as_bytes()))
         })
     })?;
-    Ok(copy)
+    Ok(())
+}
+
+/// Returns the record that gives `version` a new [`empty_mark`], or `None` for a southbound database.
+fn mark_record(version: &Version, comment: &str) -> Option<Value> {
+    let mut record = empty_mark::record_with(version, &empty_mark::new_value(version))?;
+    record["_comment"] = comment.into();
+    record["_date"] = jiff::Timestamp::now().as_millisecond().into();
+    Some(record)
+}
+
+/// Replaces the incomplete write at `offset` of a standalone file by a new [`empty_mark`], in one step and without a
+/// copy. `version` is the result of the earlier records, which keep their transaction IDs. Blocks.
+pub fn replace_tail_by_mark(lock: &Lock, offset: u64, version: &Version) -> Result<(), LogError> {
+    let mark = mark_record(version, "ovn-ic-db removed an incomplete record");
+    replace_tail(lock, offset, mark)
 }
 
 /// The result of repairing a standalone file.
@@ -56,8 +78,7 @@ pub struct Repaired {
 
 /// Cuts a standalone file at its damage or at its incomplete last write. Returns `None` if it has neither. Blocks.
 ///
-/// A northbound file that may have lost transit switches gets the [`empty_mark`] in the same step. Its value is always
-/// new, as the server remembers the discarded transactions under the old one.
+/// A northbound file that may have lost transit switches gets the [`empty_mark`] in the same step.
 pub fn cut_standalone_file(lock: &Lock, recovered: &Recovered) -> anyhow::Result<Option<Repaired>> {
     let version = recovered
         .file
@@ -65,18 +86,14 @@ pub fn cut_standalone_file(lock: &Lock, recovered: &Recovered) -> anyhow::Result
         .as_ref()
         .context("it has no schema")?;
     let damage = recovered.damage.as_ref().and_then(|it| it.fault.location);
-    let (offset, mark) = match (damage, &recovered.file.torn) {
-        (Some(damage), _) => (damage.offset, Some(empty_mark::new_backup_value(version))),
+    let (offset, needs_mark) = match (damage, &recovered.file.torn) {
+        (Some(damage), _) => (damage.offset, true),
         // This server would drop an incomplete write itself. But `ovn-ctl` cannot convert such a file after a rollback,
         // and replaces it with an empty database.
-        (None, Some(torn)) => (torn.offset, empty_mark::new_value_after_torn_write(version)),
+        (None, Some(torn)) => (torn.offset, version.row_count() == 0),
         (None, None) => return Ok(None),
     };
-    let mut last = mark.and_then(|mark| empty_mark::record_with(version, &mark));
-    if let Some(last) = &mut last {
-        last["_comment"] = "ovn-ic-db repair".into();
-        last["_date"] = jiff::Timestamp::now().as_millisecond().into();
-    }
+    let last = mark_record(version, "ovn-ic-db repair").filter(|_| needs_mark);
     Ok(Some(Repaired {
         holds_zones: last.is_some(),
         copy: cut_and_append(lock, offset, last)?,

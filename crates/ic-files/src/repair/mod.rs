@@ -14,7 +14,7 @@ use ovsdb_util::text::shell_word;
 use crate::inspection::{Recovered, readable_log};
 use crate::local_file::is_clustered;
 
-pub use cut::{Repaired, cut, cut_member_file, cut_standalone_file};
+pub use cut::{Repaired, cut, cut_member_file, cut_standalone_file, replace_tail_by_mark};
 pub use failed_start::{describe_failed_start, note_start};
 
 /// What a repair does, for messages.

@@ -3,8 +3,9 @@
 //! The repair may have discarded acknowledged entries. The zones' own check for stale data is not enough, as it passes
 //! once new entries have taken the indexes of the lost ones.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ic_files::empty_mark;
@@ -15,39 +16,60 @@ use ovsdb_server::own_transaction;
 use ovsdb_util::blocking::run_blocking;
 use serde_json::{Value, json};
 
-use super::NORTHBOUND;
+use super::{Hold, NORTHBOUND};
 
-/// Pause before the member is looked up again, or a failed transaction is repeated. Zones are not held meanwhile.
+/// Pause before the member is looked up again, or a failed transaction is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Gives the database a new mark as soon as there is a quorum, if the file at `path` has a [`pending_hold`].
-/// `is_damaged` tells whether the file may still get one.
-pub(crate) async fn mark_after_repair(
+/// Returns a task that gives the database a new mark as soon as there is a quorum, if the file at `path` has a
+/// [`pending_hold`]. `is_damaged` tells whether the file may still get one.
+///
+/// No zone may resume from this call until the mark is committed. That does not depend on the marker's removal, which can
+/// fail.
+pub(crate) fn mark_after_repair(
+    hold: Arc<Hold>,
     context: Arc<ServerContext>,
     path: PathBuf,
     is_damaged: bool,
-) {
-    let is_pending = || run_blocking(|| pending_hold::exists(&path));
-    if !is_damaged && !is_pending() {
-        return;
+) -> impl Future<Output = ()> {
+    let may_need_mark = is_damaged || is_pending(&path);
+    hold.is_awaiting_mark
+        .store(may_need_mark, Ordering::Release);
+    async move {
+        let is_marked = may_need_mark && mark_if_pending(&context, &path).await;
+        hold.is_awaiting_mark.store(false, Ordering::Release);
+        if is_marked {
+            remove_marker(&path);
+        }
     }
+}
+
+fn is_pending(path: &Path) -> bool {
+    run_blocking(|| pending_hold::exists(path))
+}
+
+/// Commits the mark once there is a quorum. Returns false if the member has reached one without a repair.
+async fn mark_if_pending(context: &ServerContext, path: &Path) -> bool {
     loop {
-        if wait_for_quorum(&context).await {
-            if !is_pending() {
-                return;
+        if wait_for_quorum(context).await {
+            if !is_pending(path) {
+                return false;
             }
-            if add_mark(&context).await {
-                break;
+            if add_mark(context).await {
+                return true;
             }
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
+}
+
+fn remove_marker(path: &Path) {
     let (db, name) = (NORTHBOUND.short(), path.display());
     tracing::info!(
         db,
         "{name}: was repaired; zones that have seen newer data are held back"
     );
-    if let Err(error) = run_blocking(|| pending_hold::remove(&path)) {
+    if let Err(error) = run_blocking(|| pending_hold::remove(path)) {
         tracing::warn!(
             db,
             "{name}: cannot remove the marker of its repair, so the next start holds the zones again: {error}"

@@ -7,6 +7,7 @@
 //! [`empty_mark`] is the stored state. The observer decides when the hold ends.
 
 mod after_repair;
+mod at_startup;
 mod state;
 
 use std::path::Path;
@@ -66,6 +67,8 @@ pub(crate) struct Hold {
     state: Mutex<HoldState>,
     /// Whether the mark is being removed.
     is_ending: AtomicBool,
+    /// Whether this member may have repaired its file, and has yet to commit a new mark. No zone may resume meanwhile.
+    is_awaiting_mark: AtomicBool,
 }
 
 impl Hold {
@@ -80,6 +83,7 @@ impl Hold {
             is_enabled,
             state: Mutex::new(HoldState::new(known)),
             is_ending: AtomicBool::new(false),
+            is_awaiting_mark: AtomicBool::new(false),
         });
         if is_enabled {
             let hold = Arc::clone(&hold);
@@ -121,6 +125,9 @@ impl Hold {
         let monitors = |table| request.monitor.tables.iter().any(|it| it == table);
         if !monitors("Transit_Switch") {
             return true;
+        }
+        if self.is_awaiting_mark.load(Ordering::Acquire) {
+            return false;
         }
         // The guard hides no northbound rows, so clients see the database's real transaction IDs.
         let transaction = short_id(request.since);

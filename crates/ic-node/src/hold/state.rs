@@ -61,6 +61,25 @@ impl HoldState {
         ids.drain(..ids.len().saturating_sub(MAX_TRANSACTIONS));
     }
 
+    /// Adds the IDs of a standalone file that has `mark`, oldest first. It had `former_mark` when it was opened.
+    pub(super) fn learn_from_file(&mut self, former_mark: Option<&str>, mark: &str, ids: &[Uuid]) {
+        let known = &mut self.known;
+        let in_file: HashSet<u64> = ids.iter().copied().map(short_id).collect();
+        if former_mark != Some(&known.mark) {
+            *known = KnownTransactions::default();
+        } else if mark != known.mark {
+            // The IDs after the file's last one belong to its dropped tail.
+            let last = known.ids.iter().rposition(|id| in_file.contains(id));
+            known.ids.truncate(last.map_or(0, |last| last + 1));
+        }
+        mark.clone_into(&mut known.mark);
+        known.ids.retain(|id| !in_file.contains(id));
+        known.ids.extend(ids.iter().copied().map(short_id));
+        known
+            .ids
+            .drain(..known.ids.len().saturating_sub(MAX_TRANSACTIONS));
+    }
+
     /// Adds another member's IDs of the same database. They count as older, so they never displace this member's own.
     pub(super) fn learn_from(&mut self, other: &KnownTransactions) {
         if other.mark != self.known.mark {
@@ -188,6 +207,22 @@ mod tests {
         state.learn_from(&known("a", &Vec::from_iter(10..10_000)));
         assert_eq!(state.known.ids.len(), MAX_TRANSACTIONS);
         assert!(state.has_had(1) && state.has_had(9_999));
+    }
+
+    #[test]
+    fn saved_transactions_stay_known_unless_they_were_dropped() {
+        for (former_mark, mark, in_file, expected) in [
+            (Some("a"), "a", [8, 9], &[1, 2, 3, 8, 9][..]),
+            (Some("a"), "b", [2, 9], &[1, 2, 9]),
+            (Some("a"), "b", [8, 9], &[8, 9]),
+            (Some("b"), "b", [2, 9], &[2, 9]),
+            (None, "b", [2, 9], &[2, 9]),
+        ] {
+            let mut state = HoldState::default();
+            state.learn_from_file(None, "a", &[1, 2, 3].map(Uuid::from_u128));
+            state.learn_from_file(former_mark, mark, &in_file.map(Uuid::from_u128));
+            assert_eq!((&*state.known.mark, &*state.known.ids), (mark, expected));
+        }
     }
 
     #[test]

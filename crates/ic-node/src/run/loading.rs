@@ -12,11 +12,12 @@ use ic_settings::directories::Directories;
 use ic_settings::{ClusterSettings, Settings};
 use ovsdb_daemon::database_server::DatabaseServer;
 use ovsdb_engine::Version;
-use ovsdb_net::tls::Tls;
 use ovsdb_server::standalone::DatabaseFile;
 use tokio::sync::mpsc;
 use tracing::Instrument as _;
 
+use super::Process;
+use crate::hold::Hold;
 use crate::member::own_contents::standalone_data;
 use crate::member::pending_decisions::Decisions;
 use crate::member::{ClusterMember, Host, ThisHost};
@@ -59,14 +60,20 @@ pub(super) async fn open_files(
 
 /// Loads both databases and accepts clients. `failed` receives the error of a member that cannot continue.
 pub(super) async fn load(
-    settings: &Settings,
-    directories: &Directories,
-    tls: &Option<Arc<Tls>>,
-    (servers, found): (&mut [DatabaseServer], [LocalFile; 2]),
+    process: &Process<'_>,
+    servers: &mut [DatabaseServer],
+    found: [LocalFile; 2],
     decisions: &[Arc<Decisions>; 2],
     schemas: &Arc<Schemas>,
+    hold: &Arc<Hold>,
     failed: &mpsc::Sender<anyhow::Error>,
 ) -> anyhow::Result<()> {
+    let Process {
+        settings,
+        directories,
+        tls,
+        ..
+    } = *process;
     let is_member = found.iter().any(|it| matches!(it, LocalFile::Clustered(_)));
     let mut tls_rows = Vec::new();
     for ((database, local_file), server) in IcDatabase::BOTH.into_iter().zip(&found).zip(&*servers)
@@ -92,6 +99,7 @@ pub(super) async fn load(
         _ => None,
     });
     let data: StandaloneData = standalone_data(standalone, &settings.transit_switches);
+    let found = prepare_hold(Arc::clone(hold), directories, found).await?;
     let databases = IcDatabase::BOTH.into_iter().zip(decisions).zip(tls_rows);
     for ((((database, decisions), tls_rows), local_file), server) in
         databases.zip(found).zip(servers)
@@ -124,6 +132,7 @@ pub(super) async fn load(
                     let path = directories.database(database);
                     let is_damaged = local_file.state() == LocalFileState::Damaged;
                     server.spawn(hold::mark_after_repair(
+                        Arc::clone(hold),
                         Arc::clone(&context),
                         path,
                         is_damaged,
@@ -154,6 +163,22 @@ pub(super) async fn load(
         }
     }
     Ok(())
+}
+
+/// Passes a standalone northbound file to the hold, whether it stays standalone or becomes a cluster.
+async fn prepare_hold(
+    hold: Arc<Hold>,
+    directories: &Directories,
+    found: [LocalFile; 2],
+) -> anyhow::Result<[LocalFile; 2]> {
+    let [LocalFile::Standalone(file), southbound] = found else {
+        return Ok(found);
+    };
+    let path = directories.database(IcDatabase::Northbound);
+    let span = ovsdb_daemon::logging::of_database(IcDatabase::Northbound.short());
+    let prepare = move || span.in_scope(|| hold.prepare_file(&path, *file));
+    let file = tokio::task::spawn_blocking(prepare).await??;
+    Ok([LocalFile::Standalone(Box::new(file)), southbound])
 }
 
 async fn serve_standalone(

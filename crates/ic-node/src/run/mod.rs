@@ -170,14 +170,14 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
         .collect();
     let schemas = share_schemas(&databases, settings);
     let zones_file = ZonesFile::open(&directories.databases);
-    let protections = install_hold_and_fence(&databases, settings, &zones_file);
+    let (hold, fence) = install_hold_and_fence(&databases, settings, &zones_file);
     let view = start_view(
         process,
         startup,
         &databases,
         &schemas,
         zones_file,
-        protections,
+        (Arc::clone(&hold), fence),
     );
     let handle = interconnection.insert(view).handle();
 
@@ -202,13 +202,7 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
     let files = loading::open_files(settings, directories).await?;
     crate::guard::expect_rules(&guards, &files);
     loading::load(
-        settings,
-        directories,
-        tls,
-        (servers, files),
-        &decisions,
-        &schemas,
-        &failed,
+        process, servers, files, &decisions, &schemas, &hold, &failed,
     )
     .await?;
     crate::service_manager::report_ready();

@@ -146,7 +146,7 @@ fn wrong_byte_in_a_compacted_file_needs_a_repair() -> Result<()> {
     ensure!(said.contains("bytes that cannot be read"), "{said}");
     cli.expect("repair db/ovn_ic_nb_db.db", 0, "kept: 0 rows")?;
     node.start()?;
-    ensure!(mark(&node)?.is_some_and(|it| it.starts_with("backup-")));
+    ensure!(mark(&node)?.is_some_and(|it| !it.starts_with("backup-")));
     ensure!(resume(&node, FOREIGN)?.is_none());
     cli.wait("restore saved", 0, "")?;
     assert_eq!(node.switches()?, "blue");
@@ -188,6 +188,7 @@ fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
     for (durable, at_beginning) in [("always", true), ("always", false), ("asked", true)] {
         let mut program = Node::new()?.set("OVN_IC_DB_DURABLE", durable);
         program.start()?;
+        program.cli().wait("zone release", 0, "")?;
         add(&program, "first")?;
         let kept = resume(&program, ZERO)?.context("a new zone is held")?;
         for name in ["second", "third"] {
@@ -213,6 +214,7 @@ fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
 #[test]
 fn repaired_members_lose_nothing_that_another_one_has() -> Result<()> {
     let mut cluster = start_three(None)?;
+    cluster.wait(0, "zone release", 0, "")?;
     for name in ["first", "second", "third"] {
         add(cluster.node(0), name)?;
     }
@@ -266,5 +268,30 @@ fn repaired_members_lose_nothing_that_another_one_has() -> Result<()> {
             Ok((is_held && !node.path("db/ovn_ic_nb_db.db.repaired").exists()).then_some(()))
         })?;
     }
+    Ok(())
+}
+
+#[test]
+fn repaired_member_lets_no_zone_resume_before_its_mark_is_committed() -> Result<()> {
+    let mut cluster = start_three(None)?;
+    cluster.wait(0, "zone release", 0, "")?;
+    let since = eventually(|| resume(cluster.node(0), FOREIGN)?.context("still held"))?;
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    let node = cluster.node_mut(0);
+    // The server cannot delete this marker.
+    fs::create_dir(node.path("db/ovn_ic_nb_db.db.repaired"))?;
+    // A member without a quorum cannot commit the mark.
+    for protects_zones in [false, true] {
+        node.kill9();
+        node.set_variable("OVN_IC_DB_PROTECT_ZONES", &protects_zones.to_string());
+        node.launch()?;
+        let own = eventually(|| resume(node, ZERO)?.context("a new zone is held"))?;
+        assert_eq!(resume(node, &own)?.is_none(), protects_zones);
+    }
+    cluster.node_mut(1).launch()?;
+    let node = cluster.node_mut(0);
+    node.wait_for_output("cannot remove the marker")?;
+    eventually(|| resume(node, &since)?.context("still held"))?;
+    ensure!(resume(node, FOREIGN)?.is_none());
     Ok(())
 }

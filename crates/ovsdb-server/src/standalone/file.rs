@@ -9,7 +9,7 @@ use ovsdb_file::{
     Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, SyncPolicy, TornRecord,
 };
 
-use super::replay::{Replayed, replay};
+use super::replay::{Replayed, derived_ids, replay};
 use super::snapshot::Snapshot;
 use super::standalone_log::StandaloneLog;
 use super::transaction_id;
@@ -87,15 +87,16 @@ impl DatabaseFile {
         ids: TransactionIds,
     ) -> Result<DatabaseFile, OpenError> {
         let lock = fs.lock(path)?;
+        let ignore = &mut |_: &Version, _: &History| {};
         let Replayed {
             version,
             history,
             end,
-        } = match (replay(&*fs, &lock, policy, ids, None), policy) {
+        } = match (replay(&*fs, &lock, policy, ids, None, ignore), policy) {
             (Err(OpenError::Record { offset, error, .. }), BadRecordPolicy::DropRest)
                 if offset > 0 =>
             {
-                replay(&*fs, &lock, policy, ids, Some((offset, &error)))?
+                replay(&*fs, &lock, policy, ids, Some((offset, &error)), ignore)?
             }
             (outcome, _) => outcome?,
         };
@@ -166,6 +167,12 @@ impl DatabaseFile {
 
     pub fn version(&self) -> &Version {
         &self.version
+    }
+
+    /// Reads the file again, and returns its last `limit` [derived](TransactionIds::Derived) transaction IDs, oldest
+    /// first. They can reach back further than the history. Blocks.
+    pub fn transaction_ids(&self, limit: usize) -> Result<Vec<Uuid>, OpenError> {
+        derived_ids(&*self.fs, &self.lock, limit)
     }
 
     /// Returns the absolute path of the file, with symbolic links resolved.

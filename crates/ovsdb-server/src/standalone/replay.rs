@@ -1,5 +1,6 @@
 //! Replays a database file.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ovsdb::json::{Document, Json};
@@ -20,13 +21,14 @@ pub(super) struct Replayed {
 }
 
 /// Replays a file. If `until` is set, drops the record at that offset and all later ones, with that error as the
-/// reason.
+/// reason. Calls `on_record` with the version and the history after each record.
 pub(super) fn replay(
     fs: &dyn FileSystem,
     lock: &Lock,
     policy: BadRecordPolicy,
     ids: TransactionIds,
     until: Option<(u64, &Error)>,
+    on_record: &mut dyn FnMut(&Version, &History),
 ) -> Result<Replayed, OpenError> {
     let file = || lock.file().to_path_buf();
     let invalid = |offset, error| OpenError::Record {
@@ -45,6 +47,7 @@ pub(super) fn replay(
     let mut version = Version::empty(Arc::new(schema)).with_id(ids.of_schema(&first));
     drop(first);
     let mut history = History::beginning_after(version.id());
+    on_record(&version, &history);
     while let Some(record) = reader.next_record()? {
         let offset = record.offset;
         if let Some((_, error)) = until.filter(|(last, _)| *last == offset) {
@@ -55,6 +58,7 @@ pub(super) fn replay(
             .map_err(|error| invalid(offset, Error::new(Tag::SyntaxError, error.to_string())))?;
         version = apply(version, document.root(), &mut history)
             .map_err(|error| invalid(offset, error))?;
+        on_record(&version, &history);
     }
     let end = reader.finish()?;
     Ok(Replayed {
@@ -62,6 +66,33 @@ pub(super) fn replay(
         history,
         end,
     })
+}
+
+/// Returns the last `limit` IDs that the transactions of a file have, oldest first.
+pub(super) fn derived_ids(
+    fs: &dyn FileSystem,
+    lock: &Lock,
+    limit: usize,
+) -> Result<Vec<Uuid>, OpenError> {
+    let mut ids = VecDeque::new();
+    let mut collect = |version: &Version, history: &History| {
+        // A snapshot brings the IDs of several transactions.
+        let earlier = history.backwards().map(|(_, before)| before);
+        let all = std::iter::once(version.id()).chain(earlier);
+        let new: Vec<Uuid> = all.take_while(|id| ids.back() != Some(id)).collect();
+        ids.extend(new.into_iter().rev());
+        ids.drain(..ids.len().saturating_sub(limit));
+    };
+    let policy = BadRecordPolicy::None;
+    replay(
+        fs,
+        lock,
+        policy,
+        TransactionIds::Derived,
+        None,
+        &mut collect,
+    )?;
+    Ok(ids.into())
 }
 
 fn apply(version: Version, json: Json<'_>, history: &mut History) -> Result<Version, Error> {

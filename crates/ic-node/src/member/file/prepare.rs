@@ -21,7 +21,7 @@ use ovsdb_server::standalone::DatabaseFile;
 
 use crate::member::give_way::{BackupReason, replace_with_joining};
 use crate::schemas::Schemas;
-use crate::standalone::marked_if_incomplete;
+use crate::standalone::marked_if_backup;
 
 /// The configuration of a new file.
 #[derive(Clone)]
@@ -220,7 +220,7 @@ impl FileBuilder {
         let present = Arc::clone(file.version().schema());
         let mut version = file.version().clone();
         if self.protects_zones {
-            version = marked_if_incomplete(self.database, &*self.fs, &file)?.unwrap_or(version);
+            version = marked_if_backup(self.database, &*self.fs, &file)?.unwrap_or(version);
         }
         if let Some(conversion) = Conversion::of(self.schemas.policy(), &version, selected) {
             let (old, new) = conversion.ids();

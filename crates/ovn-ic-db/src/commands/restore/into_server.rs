@@ -121,7 +121,7 @@ impl RestoreTarget {
         if let Some(mark) = empty_mark::value(&present.version) {
             hold_warnings = reasons_to_hold(&wanted, &ViewQuery { servers, limit }).await;
             if !hold_warnings.is_empty() {
-                wanted = empty_mark::added_to(&wanted, Some(mark))?;
+                wanted = empty_mark::added_to(&wanted, mark)?;
             }
         }
         let difference = Difference::between(&present.version, &wanted);

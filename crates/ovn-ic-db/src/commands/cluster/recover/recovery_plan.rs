@@ -109,7 +109,7 @@ impl RecoveryPlan {
             start_after,
         };
         // The raised index defeats the zones' own check for stale data, so the hold has to protect them.
-        let marked = empty_mark::added_after_recovery(version)?;
+        let marked = empty_mark::renewed(version)?;
         let mark = empty_mark::value(&marked).map(str::to_owned);
         if mark.is_some() {
             description.push_str(HOLD_WARNING);
