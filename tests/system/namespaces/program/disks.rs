@@ -177,7 +177,11 @@ fn full_disk_fails_start_of_cluster_node() -> Result<()> {
         program.path("db").display()
     );
     fails_with(&mut program, &["No space left", &advice])?;
-    check_only_locks(&disk, &program.path("db"))?;
+    // One database's failure ends the process, possibly while the other one still has its temporary file.
+    let is_temporary = |name: &String| name.ends_with(".db.tmp");
+    let mut left = names(&disk, &program.path("db"))?;
+    left.retain(|name| !name.ends_with(".~lock~"));
+    ensure!(left.iter().all(is_temporary), "{left:?}");
     fs::remove_file(disk.path(program.path("db/other")))?;
     program.start()?;
     program.wait("the switch", |program| {
@@ -185,6 +189,10 @@ fn full_disk_fails_start_of_cluster_node() -> Result<()> {
             .switches()
             .is_ok_and(|names| names == "one")
             .then_some(()))
+    })?;
+    program.wait("no temporary file", |program| {
+        let left = names(&disk, &program.path("db"))?;
+        Ok((!left.iter().any(is_temporary)).then_some(()))
     })
 }
 
