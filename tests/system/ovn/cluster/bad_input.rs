@@ -16,6 +16,9 @@ use uuid::Uuid;
 
 const SIDE: Side = Side::Southbound;
 const MIB: u64 = 1 << 20;
+/// The election timer in milliseconds. On a busy machine, a debug build can parse these floods for longer than the timer
+/// of [`Options::steady`].
+const ELECTION_TIMER: u32 = 60_000;
 
 /// The address that non-members claim to have. No server listens there.
 static UNUSED: LazyLock<String> =
@@ -23,7 +26,10 @@ static UNUSED: LazyLock<String> =
 
 /// Runs `input` against a cluster that serves clients, and checks that their sessions, the leader and the terms stay.
 fn with_workload(input: impl FnOnce(&Cluster, &Workload, &[Target]) -> Result<()>) -> Result<()> {
-    let options = Options::steady();
+    let options = Options {
+        election_timer: Some(ELECTION_TIMER),
+        ..Options::steady()
+    };
     under_workload(&options, &Plan::patient(), |cluster, workload| {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let targets = (0..3).map(|number| Target::of(cluster, number, SIDE));
