@@ -108,7 +108,7 @@ fn keep_old_backup(directory: &Path, exports: &[DatabaseExport]) -> anyhow::Resu
     // The mark of a backup lasts while a zone is absent, so the data may be complete.
     let is_of_backup = empty_mark::is_of_backup(&cause.version);
     let reason = if is_of_backup {
-        "the server was restored, recovered or repaired, or dropped an incomplete write, and lacks rows of the old backup"
+        "the server was restored, recovered or repaired, and lacks rows of the old backup"
     } else {
         "the server's data is empty or incomplete"
     };
