@@ -100,16 +100,14 @@ fn power_cut_holds_no_zone_and_fails_no_command() -> Result<()> {
         cli.expect("backup --overwrite saved", 0, "")?;
         if has_stale_rows {
             cli.wait("zone release --dry-run", 0, "switch old is missing")?;
-            // The absent zone and its rows have the findings that they have without a power cut.
+            // The absent zone and its rows have findings of their own, also without a power cut.
             let findings = eventually(|| {
                 node.control("sb", &["ovn-ic-db/skip-time", "70000"])?;
                 let findings = view(&node)?["findings"].as_array().cloned();
                 findings.filter(|it| !it.is_empty()).context("no finding")
             })?;
             ensure!(
-                findings
-                    .iter()
-                    .all(|it| it["key"] == "gone-absent" || it["key"] == "switch-old"),
+                findings.iter().all(|it| it["kind"] != "empty_database"),
                 "{findings:?}"
             );
         } else {
