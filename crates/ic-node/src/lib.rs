@@ -24,4 +24,4 @@ pub mod tls_rows;
 pub mod transit_switches;
 pub mod view;
 pub mod zombie_reaper;
-mod zones_file;
+pub mod zones_file;

@@ -24,9 +24,9 @@ fn old_containers<'a>(site: &'a Site, old: Old, machines: &str) -> Result<Zones<
 
 fn return_to_containers(site: &Site, machines: &str) -> Result<()> {
     if machines.len() > 1 {
-        site.follow("upgrade.md#roll-back-to-the-old-container")?;
+        site.follow("upgrade.md#only-for-clusters-of-early-kube-ovn-releases")?;
     }
-    site.follow_on(machines, "upgrade.md#start-the-old-containers")?;
+    site.follow_on(machines, "upgrade.md#roll-back-to-the-old-container")?;
     let mut all = machines.chars();
     all.try_for_each(|it| wait_until_served(&site.container(it), site.place(it)))
 }

@@ -10,6 +10,8 @@ use ic_view::view::{Command, FindingKind, Subject};
 
 use crate::findings::disconnected_zones::listed;
 
+/// The key of the finding about held zones.
+pub const HELD_KEY: &str = "empty-database";
 /// Time within which a hold ends by itself if nothing is missing.
 const GRACE: Duration = Duration::from_secs(10);
 /// Maximum number of switches that get a command. Further ones get theirs once these have been created.
@@ -34,7 +36,7 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
          the loss, create {}, or, if no missing switch is needed, run `ovn-ic-db zone release`.",
         missing
     );
-    let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());
+    let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(
         "The zones keep their ports for now. Once released, they delete every transit switch that \

@@ -46,14 +46,21 @@ fn one_node_there_and_back() -> Result<()> {
     site.follow_on("A", "upgrade.md#replace-the-old-container")?;
     check(&site, "A", &["before"])?;
     write(&site, 'A', "meanwhile")?;
-    site.follow_on("A", "upgrade.md#start-the-old-containers")?;
+    site.follow_on("A", "upgrade.md#roll-back-to-the-old-container")?;
     check(&site, "A", &["before", "meanwhile"])?;
     site.script(
         r#"state() { docker inspect -f '{{.HostConfig.RestartPolicy}} {{.Id}} {{.State.StartedAt}}' ovn-ic-db; }
         before=$(state); ovn-ic-db-node roll-back; [ "$before" = "$(state)" ]; state | grep 'on-failure.*3'"#,
     )?;
     site.follow_on("A", "upgrade.md#restore-the-pre-migration-backup")?;
-    check(&site, "A", &["before"])
+    check(&site, "A", &["before"])?;
+    // This `sleep` lets the container exit between the two probes.
+    site.script(
+        r#"mkdir /var/backups/crash; cd /var/backups/crash
+        printf '%s\n' '#!/bin/sh' '[ $1 != 5 ] || docker stop ovn-ic-db' >sleep; chmod +x sleep
+        PATH=$PWD:$PATH exits 1 'has exited' ovn-ic-db-node roll-back"#,
+    )
+    .map(drop)
 }
 
 #[test]
@@ -79,8 +86,8 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
         wait_for_status_line(&site, machine, |line| line.contains("leader ssl:"))?;
     }
     write(&site, 'C', "meanwhile")?;
+    site.follow("upgrade.md#only-for-clusters-of-early-kube-ovn-releases")?;
     site.follow("upgrade.md#roll-back-to-the-old-container")?;
-    site.follow("upgrade.md#start-the-old-containers")?;
     check(&site, "ABC", &["before", "meanwhile"])?;
     site.follow("upgrade.md#restore-the-pre-migration-backup")?;
     check(&site, "ABC", &["before"])
@@ -95,8 +102,8 @@ fn one_node_at_a_time_there_and_back_under_writers() -> Result<()> {
     writers.wait_until_all_write()?;
     site.follow("upgrade.md#replace-the-old-container")?;
     writers.wait_until_all_write()?;
+    site.follow("upgrade.md#only-for-clusters-of-early-kube-ovn-releases")?;
     site.follow("upgrade.md#roll-back-to-the-old-container")?;
-    site.follow("upgrade.md#start-the-old-containers")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&places)?;
     println!("{acknowledged} acknowledged writes, and all of them are there");

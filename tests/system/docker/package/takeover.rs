@@ -27,6 +27,11 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     check_served(host)?;
 
     host.run("ovn-ic-nbctl ts-add newer")?;
+    // Without a rollback, Debian's units would serve the files from before that switch.
+    host.apt("install ovn-ic-db")?;
+    host.run("! systemctl start ovn-ic-db && ! systemctl start ovn-ovsdb-server-ic-nb && ! pidof ovsdb-server")?;
+    ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
+    host.apt("install /mnt/0.0.1.deb")?;
     host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
     host.run("systemctl is-enabled ovn-ic-db")?;
     host.run("! test -e /usr/bin/ovn-ic-db")?;
@@ -44,6 +49,7 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     ensure!(output.contains("may be newer than those"), "{output}");
     host.run("! systemctl is-active ovn-ic-db && ! systemctl is-enabled ovn-ic-db")?;
     host.apt("install ovn-ic-db")?;
+    host.run("! find /etc/systemd -name zz-ovn-ic-db.conf | grep .")?;
     host.apt("purge ovn-ic-db-server")?;
     host.run("systemctl is-enabled ovn-ic-db")?;
     host.wait_for("ovn-ic-nbctl ts-list | grep later")?;

@@ -1,8 +1,9 @@
 //! `ovn-ic-db node-helper FILE VERB ...`: handles settings, containers and files for the `ovn-ic-db-node` script.
 //!
-//! The command is hidden, and only that script and the installers call it. The script also calls `check` and `wait` of the other version
-//! during an upgrade or a rollback, so the arguments and exit statuses of those two verbs must not change. Only a
-//! version without this command exits with status 2.
+//! The command is hidden, and only that script and the installers call it. During an upgrade or a rollback, the script
+//! also calls the other version, or passes one version's output to the other. So the arguments, output and exit statuses
+//! of `check`, `wait`, `formats`, `remember`, `revert`, `send` and `receive` must not change. Only a version without this
+//! command exits with status 2.
 
 mod container;
 mod databases;
@@ -11,6 +12,7 @@ mod host_data;
 mod keys;
 mod localize;
 mod migration;
+mod old_units;
 mod options;
 mod roll_back;
 mod service;
@@ -50,7 +52,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let path = Path::new(path);
     let container = || Container::parse(&input()?);
     match words {
-        // This tells the script that the helper is not older than 0.6.0.
+        // This tells the script of version 0.6.0 that the helper has all its verbs.
         [] => Ok(()),
         ["check", state, variables @ ..] => {
             return start::check(path, *state == "running", variables);
@@ -77,6 +79,10 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
                 .restart_policy();
             store::write(Path::new(record), policy.as_bytes(), None)
         }
+        ["old-units", "block", installed, variables @ ..] => {
+            reply(&[old_units::block(path, *installed == "package", variables)?])
+        }
+        ["old-units", "unblock"] => reply(&[old_units::unblock()]),
         ["unit"] => service::unit::check_not_hidden(),
         ["selinux", variables @ ..] => service::selinux::adapt(path, variables),
         ["access", variables @ ..] => service::access::check(path, variables),

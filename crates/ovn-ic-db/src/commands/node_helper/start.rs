@@ -85,7 +85,7 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
     })
 }
 
-fn run_directory(config: &Config) -> Result<PathBuf> {
+pub fn run_directory(config: &Config) -> Result<PathBuf> {
     with_values(&config.file.values(), |it| {
         Ok(Directories::look_for_run(
             Settings::run_folder(&None, it)?,

@@ -21,7 +21,7 @@ const CONTAINER: &str = "ovn-ic-db";
 /// Mounts the subdirectories of `$directory`. `$outside` is the root directory outside the namespace.
 const MOUNTS: &str = r#"
 for pair in etc:/etc/ovn run:/run/ovn log:/var/log/ovn backups:/var/backups sbin:/usr/local/sbin \
-    lib:/var/lib/ovn default:/etc/default; do
+    lib:/var/lib/ovn default:/etc/default systemd:/etc/systemd; do
     target=${pair#*:}
     # A missing mount point must not be created on the real host, so links in a tmpfs replace its parent.
     if [ ! -d $target ]; then
@@ -59,7 +59,7 @@ impl Machine {
         let address = sandbox.address(number)?;
         let place = sandbox.place_named(&name.to_string())?;
         let prefix = sandbox.name(&name.to_string());
-        for part in ["backups", "sbin", "lib", "default"] {
+        for part in ["backups", "sbin", "lib", "default", "systemd"] {
             fs::create_dir(place.path().join(part))?;
         }
         let text = |path: &Path| path.display().to_string();

@@ -1,6 +1,7 @@
 //! Reads the options of `ovn-ctl` from Debian's `/etc/default/ovn-ic`, or from where OVN's RPM unit gets them.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use ic_schemas::IcDatabase;
 
@@ -17,6 +18,8 @@ pub struct Options {
     pub has_expansions: bool,
     /// Whether the host has the settings of OVN's RPM packages.
     pub is_rpm_host: bool,
+    /// The directory of the databases, or `None` if no variable changes it.
+    pub directory: Option<PathBuf>,
 }
 
 impl Options {
@@ -50,6 +53,8 @@ impl Options {
             values: words.filter_map(option).collect(),
             has_expansions,
             is_rpm_host,
+            directory: last_path(&lines, "OVN_DBDIR")
+                .or_else(|| Some(last_path(&lines, "OVN_SYSCONFDIR")?.join("ovn"))),
         }
     }
 
@@ -74,9 +79,45 @@ fn last_assignment(lines: &[&str], variable: &str) -> Option<String> {
     Some(rest.fold(value.to_owned(), |text, line| text + "\n" + line))
 }
 
+/// Returns the first word of a variable's last value, or `None` if it is unset or empty.
+fn last_path(lines: &[&str], variable: &str) -> Option<PathBuf> {
+    let value = last_assignment(lines, variable)?.replace(['"', '\'', ';'], " ");
+    let word = value.lines().next()?.split_whitespace().next()?;
+    Some(Path::new(word).to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn directory_is_read_from_files_and_units() {
+        for (text, expected) in [
+            (
+                "\u{feff}export OVN_DBDIR = '/srv/' # ours\r\n",
+                Some("/srv"),
+            ),
+            (
+                "Environment=\"A=b\" \"OVN_DBDIR=/srv\" C=d\nExecStartPre=chown ${OVN_DBDIR}",
+                Some("/srv"),
+            ),
+            (
+                "Environment=OVN_DBDIR=/a\n==> /etc/sysconfig/ovn <==\nOVN_DBDIR=/b",
+                Some("/b"),
+            ),
+            ("OVN_SYSCONFDIR=/etc", Some("/etc/ovn")),
+            (
+                "OVN_DBDIR=\"\"\n[Install]\n#OVN_DBDIR=/a\nMY_OVN_DBDIR=/b",
+                None,
+            ),
+        ] {
+            assert_eq!(
+                Options::parse(text).directory,
+                expected.map(PathBuf::from),
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn options_are_read_as_people_save_them() {

@@ -1,5 +1,8 @@
 //! `roll-back`: examines the node, and gives `ovn-ic-db-node roll-back` the steps of its way back to `ovsdb-server`.
 
+mod checks;
+mod hold;
+mod node;
 mod plan;
 #[cfg(test)]
 mod tests;
@@ -16,7 +19,7 @@ use ic_settings::{RowAuthority, Settings};
 use ovsdb_engine::Version;
 use ovsdb_server::admission::Plaintext;
 
-use self::plan::{Databases, Node, Services};
+use self::node::{Databases, Node, Services};
 use super::container::Container;
 use super::migration::{self, options::Options};
 use super::{edit, host_data, read, start};
@@ -24,7 +27,7 @@ use crate::preflight::files::ExistingFile;
 
 /// Returns the steps, one on each line. Changes nothing.
 ///
-/// `facts` has the words of [`Services::parse`], and `options` those of `ovn-ctl`. The first line of `input` describes
+/// `facts` has the words of [`Services::parse`], and `options` the old settings. The first line of `input` describes
 /// our container, and the rest lists the host's files.
 pub fn steps(
     path: &Path,
@@ -45,23 +48,29 @@ pub fn steps(
     let files = host_data::files(&values, listing)?;
     let options = Options::parse(options);
     let old_file = |database| options.get(database, "db-ic-DB-file").map(PathBuf::from);
+    let databases = ExistingFile::all(&files.directory);
+    let run_directory = start::run_directory(&config).ok();
     let node = Node {
         services: Services::parse(facts)?,
-        databases: examine(&files.directory, edit::resolve(&values).ok().as_ref()),
+        databases: Databases {
+            hold: hold::examine(&databases, &files.directory, run_directory.as_deref()),
+            ..examine(&databases, edit::resolve(&values).ok().as_ref())
+        },
         old_files: IcDatabase::BOTH.map(old_file),
+        old_directory: options.directory,
         files,
     };
     Ok(node.plan()?.iter().map(ToString::to_string).collect())
 }
 
-/// Reads the databases. `settings` is `None` if they are invalid. Blocks.
-fn examine(directory: &Path, settings: Option<&Settings>) -> Databases {
+/// Returns what the files show, except for the hold. `settings` is `None` if they are invalid.
+fn examine(files: &[ExistingFile], settings: Option<&Settings>) -> Databases {
     let tls = settings.and_then(|it| it.tls.as_ref());
     let mut found = Databases {
         refuses_plaintext: tls.is_some_and(|it| it.plaintext == Plaintext::Refuse),
         ..Databases::default()
     };
-    for file in ExistingFile::all(directory) {
+    for file in files {
         let addresses = file.member().map(migration::addresses).unwrap_or_default();
         let tls_address = addresses.into_iter().find(|it| it.starts_with("ssl:"));
         found.tls_address = found.tls_address.or(tls_address);

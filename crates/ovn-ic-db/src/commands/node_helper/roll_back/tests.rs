@@ -36,9 +36,15 @@ fn plan(line: Line<'_>) -> Result<Vec<String>> {
             tls_address: value("raft=").map(str::to_owned),
             is_guard_enforcing: line.has("enforcing"),
             refuses_plaintext: line.has("tls-only"),
+            hold: value("key=").map(|kind| node::Hold {
+                is_of_backup: kind == "backup",
+                has_held_zones: line.has("held"),
+                missing_switch: value("missing=").map(str::to_owned),
+            }),
         },
         files: HostFiles::new(directory, files.collect()),
         old_files: [None, value("option=").map(PathBuf::from)],
+        old_directory: value("OVN_DBDIR=").map(PathBuf::from),
     };
     Ok(node.plan()?.iter().map(ToString::to_string).collect())
 }
@@ -46,6 +52,11 @@ fn plan(line: Line<'_>) -> Result<Vec<String>> {
 #[test]
 fn scripts() {
     check_directory("testdata/roll_back", |line| {
-        plan(line).unwrap_or_else(|error| vec![format!("refused: {error}")])
+        plan(line).unwrap_or_else(|error| {
+            format!("refused: {error}")
+                .lines()
+                .map(str::to_owned)
+                .collect()
+        })
     });
 }

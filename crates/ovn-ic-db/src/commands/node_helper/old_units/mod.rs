@@ -1,0 +1,105 @@
+//! `old-units`: keeps the systemd units of the old servers from serving outdated databases.
+//!
+//! Each unit gets a drop-in with which it cannot start while our directory has a trace of this server. Unlike a mask,
+//! that ends by itself when any rollback moves our files. The helper may run in a container, so it prints a shell script
+//! that the caller runs on the host.
+
+#[cfg(test)]
+mod tests;
+
+use std::path::{Component, Path, PathBuf};
+
+use anyhow::{Context, Result};
+use ic_settings::config::database_directory;
+use ic_settings::directories::host_data::TRACE_PATTERNS;
+
+use super::{read, start};
+
+const FUNCTIONS: &str = include_str!("install.sh");
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum UnitKind {
+    /// The service of Debian and of OVN's RPM, which has the name of ours.
+    Service,
+    /// One of the two servers that Debian's service starts.
+    DebianServer,
+    /// An instance of the RPM's template.
+    Instance,
+}
+
+const UNITS: [(&str, UnitKind); 6] = [
+    ("ovn-ic-db", UnitKind::Service),
+    ("ovn-ovsdb-server-ic-nb", UnitKind::DebianServer),
+    ("ovn-ovsdb-server-ic-sb", UnitKind::DebianServer),
+    ("ovn-db@ic", UnitKind::Instance),
+    ("ovn-db@ic_nb", UnitKind::Instance),
+    ("ovn-db@ic_sb", UnitKind::Instance),
+];
+
+/// Returns the script that writes the drop-ins for a server with these settings. With `is_package`, Debian's units get
+/// them too, although our package has removed those: installing them again would start them at once.
+pub fn block(path: &Path, is_package: bool, variables: &[&str]) -> Result<String> {
+    let values = start::server_values(&read(path)?, variables)?;
+    let mut directory: PathBuf = Path::new("/").join(database_directory(&values)?);
+    // systemd ignores an assertion whose path has `..`.
+    if directory.components().any(|it| it == Component::ParentDir) {
+        let resolved = directory.canonicalize();
+        directory = resolved.with_context(|| directory.display().to_string())?;
+    }
+    Ok(block_for(&directory, is_package))
+}
+
+fn block_for(directory: &Path, is_package: bool) -> String {
+    script(UNITS.map(|(unit, kind)| {
+        let text = drop_in(kind, directory).replace('\'', r"'\''");
+        let even_if_absent = is_package && kind != UnitKind::Instance;
+        format!("block {unit} '{text}' {even_if_absent}")
+    }))
+}
+
+/// Returns the script that removes the drop-ins.
+pub fn unblock() -> String {
+    script(UNITS.map(|(unit, _)| format!("unblock {unit}")))
+}
+
+fn script(calls: [String; UNITS.len()]) -> String {
+    format!("{FUNCTIONS}\n{}\nfinish", calls.join("\n"))
+}
+
+/// Returns a pattern for a directory. systemd and the shell quote in different ways, so `?` stands for each character
+/// that either of them could interpret.
+fn pattern(directory: &Path) -> String {
+    let is_special = |it: char| it.is_ascii() && !it.is_alphanumeric() && !"/._-".contains(it);
+    let directory: PathBuf = directory.components().collect();
+    directory.to_string_lossy().replace(is_special, "?")
+}
+
+/// Returns the text of a drop-in. The uninstallers read the pattern of its assertion.
+fn drop_in(kind: UnitKind, directory: &Path) -> String {
+    let directory = pattern(directory);
+    let traces = format!("{directory}/{{{}}}", TRACE_PATTERNS.join(","));
+    let settings = match kind {
+        UnitKind::Service => format!(
+            "AssertPathExistsGlob=|!{traces}\n\
+             # The unit of ovn-ic-db itself has the same name.\n\
+             AssertFileIsExecutable=|/usr/bin/ovn-ic-db"
+        ),
+        UnitKind::DebianServer => format!(
+            "AssertPathExistsGlob=!{traces}\n\n\
+             [Service]\n\
+             # Automatic restarts skip assertions.\n\
+             ExecCondition=/bin/sh -c '! ls -d {} 2>/dev/null | grep -q .'",
+            TRACE_PATTERNS
+                .map(|it| format!("{directory}/{it}"))
+                .join(" ")
+        ),
+        UnitKind::Instance => format!("AssertPathExistsGlob=!{traces}"),
+    };
+    format!(
+        "# Written by ovn-ic-db, which has the current databases in {directory}. The old servers would serve\n\
+         # outdated ones, and the zones would delete all newer transit switches with their ports.\n\
+         # To go back, run \"ovn-ic-db-node roll-back\". Without that command, stop ovn-ic-db, copy its databases\n\
+         # to the old servers' directory, and move the files that are named below to another place.\n\
+         [Unit]\n{settings}"
+    )
+}

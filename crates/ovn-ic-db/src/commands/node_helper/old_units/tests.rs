@@ -1,0 +1,176 @@
+use std::fs;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::*;
+
+const OLD: &str = "ExecStart=/usr/share/ovn/scripts/ovn-ctl start_ic_ovsdb";
+const OWN: &str = include_str!("../../../../../../packaging/ovn-ic-db.service");
+/// Knows only whether a unit is active, so the script reads the units' files.
+const SYSTEMCTL: &str = r#"systemctl() { echo "$*" >>calls; [ -e "active-${3-}" ]; }"#;
+
+struct Host(TempDir);
+
+impl Host {
+    /// Takes each unit's directory, name and text.
+    fn with(units: &[(&str, &str, &str)]) -> Result<Host> {
+        let host = Host(tempfile::tempdir()?);
+        for (directory, name, text) in units {
+            host.write(&format!("{directory}/systemd/system/{name}.service"), text)?;
+        }
+        Ok(host)
+    }
+
+    fn write(&self, path: &str, text: &str) -> Result<()> {
+        let path = self.0.path().join(path);
+        fs::create_dir_all(ovsdb_file::parent_dir(&path))?;
+        Ok(fs::write(path, text)?)
+    }
+
+    fn run(&self, script: &str) -> Result<String> {
+        let mut shell = Command::new("sh");
+        shell.args([
+            "-c",
+            &format!("exec 2>&1; {SYSTEMCTL}\n{script}"),
+            "sh",
+            ".",
+        ]);
+        let output = shell.current_dir(&self.0).output()?;
+        assert!(output.status.success(), "{output:?}");
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
+    fn block(&self, is_package: bool) -> Result<String> {
+        self.run(&block_for(Path::new("/etc/ovn"), is_package))
+    }
+
+    fn blocked(&self) -> String {
+        let path = |unit| format!("etc/systemd/system/{unit}.service.d/zz-ovn-ic-db.conf");
+        let units = UNITS.iter().map(|it| it.0);
+        Vec::from_iter(units.filter(|it| self.0.path().join(path(*it)).exists())).join(" ")
+    }
+}
+
+#[test]
+fn only_units_of_old_servers_get_a_drop_in() -> Result<()> {
+    let (old, archive) = (
+        ("usr/lib", "ovn-ic-db", OLD),
+        ("usr/local/lib", "ovn-ic-db", OWN),
+    );
+    let by_hand = |text| ("etc", "ovn-ic-db", text);
+    let debians = "ovn-ic-db ovn-ovsdb-server-ic-nb ovn-ovsdb-server-ic-sb";
+    for (units, is_package, expected) in [
+        (vec![], false, ""),
+        (vec![old], false, "ovn-ic-db"),
+        (
+            vec![("lib", "ovn-db@", OLD)],
+            false,
+            "ovn-db@ic ovn-db@ic_nb ovn-db@ic_sb",
+        ),
+        (vec![archive], false, ""),
+        (vec![archive, old], false, "ovn-ic-db"),
+        (vec![("usr/lib", "ovn-ic-db", OWN)], true, debians),
+        (
+            vec![old, by_hand("ExecStart=/usr/bin/podman start -a ic")],
+            false,
+            "",
+        ),
+        (
+            vec![
+                old,
+                by_hand("ExecStart=docker run ic /usr/bin/ovn-ic-db run"),
+            ],
+            false,
+            "",
+        ),
+        (
+            vec![old, by_hand("ExecStart=/opt/ovn-ic-db\r\n")],
+            false,
+            "",
+        ),
+        (
+            vec![old, by_hand("ExecStart=ovn-ic-db-node start")],
+            false,
+            "",
+        ),
+    ] {
+        let host = Host::with(&units)?;
+        let said = host.block(is_package)?;
+        assert_eq!(host.blocked(), expected, "{units:?}");
+        assert_eq!(
+            said.lines().count(),
+            usize::from(!expected.is_empty()),
+            "{said}"
+        );
+        assert_eq!(
+            host.run("cat calls")?.contains("daemon-reload"),
+            !expected.is_empty()
+        );
+        assert_eq!(host.block(is_package)?, "");
+        assert_eq!(host.run(&unblock())? + &host.blocked(), "");
+    }
+    Ok(())
+}
+
+#[test]
+fn drop_ins_follow_the_directory_and_the_unit() -> Result<()> {
+    let host = Host::with(&[])?;
+    host.block(true)?;
+    host.write(
+        "etc/systemd/system/ovn-ic-db.service",
+        "ExecStart=docker start -a ic",
+    )?;
+    host.run(&block_for(Path::new("/srv/ic/"), false))?;
+    assert_eq!(
+        host.blocked(),
+        "ovn-ovsdb-server-ic-nb ovn-ovsdb-server-ic-sb"
+    );
+    let line = "AssertPathExistsGlob=!/srv/ic/{ovn_ic_zones.json,ovn_ic_events.jsonl,aside-*}\n";
+    assert_eq!(host.run("grep -rh ^Assert etc")?, line.repeat(2));
+    Ok(())
+}
+
+#[test]
+fn failure_and_active_unit_are_warnings() -> Result<()> {
+    let host = Host::with(&[("lib", "ovn-db@", OLD)])?;
+    host.write("etc/systemd/system/ovn-db@ic.service.d", "")?;
+    host.write("active-ovn-db@ic_sb.service", "")?;
+    let said = host.block(false)?;
+    assert!(said.contains("ovn-db@ic can still serve"), "{said}");
+    assert!(said.contains("ovn-db@ic_sb is active"), "{said}");
+    assert_eq!(host.blocked(), "ovn-db@ic_nb ovn-db@ic_sb");
+    assert!(!host.run("cat calls")?.contains("stop"));
+    Ok(())
+}
+
+#[test]
+fn condition_fails_with_each_trace_in_any_directory() -> Result<()> {
+    let directory = "a b'c\"$d%e{f,g}\\ü";
+    let text = drop_in(UnitKind::DebianServer, Path::new(directory));
+    let (_, condition) = text.split_once("ExecCondition=").context("no condition")?;
+    assert!(!condition.contains(['$', '%', '\\']), "{condition}");
+    for (name, status) in [
+        ("ovn_ic_nb_db.db", "0\n"),
+        ("ovn_ic_zones.json", "1\n"),
+        ("ovn_ic_events.jsonl", "1\n"),
+        ("aside-1/ovn_ic_nb_db.db", "1\n"),
+    ] {
+        let host = Host::with(&[])?;
+        host.write(&format!("{directory}/{name}"), "")?;
+        assert_eq!(
+            host.run(&format!("{condition}; echo $?"))?,
+            status,
+            "{name}"
+        );
+    }
+    Ok(())
+}
+
+/// The script cannot ask the helper for this rule, as it also works with the helpers of older versions.
+#[test]
+fn node_script_spares_the_same_units() {
+    let rule = FUNCTIONS.lines().find_map(|it| it.split_once("grep -qE "));
+    let script = include_str!("../../../../../../packaging/ovn-ic-db-node");
+    assert!(script.contains(rule.expect("a pattern").1));
+}

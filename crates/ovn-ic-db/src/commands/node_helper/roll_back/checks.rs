@@ -1,0 +1,205 @@
+//! The reasons to refuse a rollback, or to ask first. It performs no I/O.
+
+use std::path::Path;
+
+use anyhow::{Result, bail, ensure};
+use ic_schemas::IcDatabase;
+use ic_settings::directories::host_data::{
+    DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFile, comparison_advice, describe, move_command,
+};
+use ovsdb_util::text::shell_word;
+
+use super::node::{Hold, Installation, Node, OldContainer, distribution_path};
+
+const BY_HAND: &str = "follow docs/user/upgrade.md#without-a-service";
+/// The lock file that `ovsdb-server` leaves beside its northbound database.
+const LOCK_NAME: &str = ".ovn_ic_nb_db.db.~lock~";
+
+impl Hold {
+    /// Returns `None` if no zone is known to depend on the hold. A healthy server can keep its key for long.
+    fn warning(&self) -> Option<String> {
+        let cause = match &self.missing_switch {
+            Some(name) => format!(
+                "the northbound database lacks the transit switch {}",
+                shell_word(name)
+            ),
+            None if self.has_held_zones => "zones are held back".to_owned(),
+            None => return None,
+        };
+        Some(format!(
+            "{cause}, and ovsdb-server has no hold: the zones delete each missing switch with its ports. See \
+             `ovn-ic-db doctor`"
+        ))
+    }
+}
+
+impl Node {
+    pub fn check_for_container(&self, old: OldContainer) -> Result<()> {
+        ensure!(
+            old.is_running || !self.services.has_two_old_containers,
+            "this host has two old containers, ovn-ic-db and ovn-ic-db-old: remove or rename the one that is not to be \
+             used, and repeat this command"
+        );
+        ensure!(
+            !old.is_unmounted,
+            "the old container does not use the host's {DEFAULT_DIRECTORY}, so it would serve outdated databases: \
+             create it again with -v {DEFAULT_DIRECTORY}:{DEFAULT_DIRECTORY}, or remove it"
+        );
+        ensure!(
+            self.files.directory == Path::new(DEFAULT_DIRECTORY),
+            "the databases are in {}, but the old container uses {DEFAULT_DIRECTORY}: stop the server, copy them \
+             there, and unset OVN_DBDIR",
+            shell_word(&self.files.directory)
+        );
+        if let Some(address) = &self.databases.tls_address {
+            bail!(
+                "a member has the Raft address {address}, but the old container has no keys for it. First see \
+                 docs/user/reference/tls.md#turn-raft-tls-off"
+            );
+        }
+        Ok(())
+    }
+
+    /// Fails unless there is evidence that a service will serve the files in the distribution's directory.
+    pub fn check_for_service(&self) -> Result<()> {
+        let (services, recreate) = (&self.services, self.recreation_advice());
+        ensure!(
+            services.instances.is_empty(),
+            "this command does not know the directory and options of these enabled units: {}. To go back to them, \
+             {BY_HAND}. Otherwise disable them",
+            services.instances.join(", ")
+        );
+        ensure!(
+            services.installation != Installation::Container || services.old_service.is_some(),
+            "this host has neither a container ovn-ic-db-old nor a distribution's service ovn-ic-db to go back to.\n\
+             {recreate}.\nOtherwise {BY_HAND}"
+        );
+        let usual = Path::new(DISTRIBUTION_DIRECTORY);
+        if let Some(directory) = self.old_directory.as_ref().filter(|it| *it != usual) {
+            bail!(
+                "by the old service's settings, its OVN_DBDIR is {} and not {DISTRIBUTION_DIRECTORY}: {BY_HAND}",
+                shell_word(directory)
+            );
+        }
+        for (database, named) in IcDatabase::BOTH.into_iter().zip(&self.old_files) {
+            if let Some(path) = named
+                .as_ref()
+                .filter(|it| **it != distribution_path(database))
+            {
+                bail!(
+                    "the old server would not use the file in {DISTRIBUTION_DIRECTORY}, but {}: remove --db-ic-{}-file \
+                     from the options of ovn-ctl",
+                    shell_word(path),
+                    database.short()
+                );
+            }
+        }
+        ensure!(
+            services.is_debian
+                || services.installation == Installation::Package
+                || self.has_had_service(),
+            "{DISTRIBUTION_DIRECTORY} has neither a northbound database nor its lock file, so the old service may use \
+             another directory.\n{recreate}.\nOtherwise {BY_HAND}"
+        );
+        Ok(())
+    }
+
+    fn has_had_service(&self) -> bool {
+        let database = distribution_path(IcDatabase::Northbound);
+        [database.with_file_name(LOCK_NAME), database]
+            .iter()
+            .any(|it| self.files.get(it).is_some())
+    }
+
+    fn recreation_advice(&self) -> String {
+        let engine = if self.services.is_podman {
+            "podman"
+        } else {
+            "docker"
+        };
+        format!(
+            "If the old servers ran in a container, create it again with its original image and options, as in \
+             `{engine} create --name=ovn-ic-db-old --network=host -v /etc/ovn:/etc/ovn OPTIONS IMAGE COMMAND`, and \
+             repeat this command"
+        )
+    }
+
+    /// Fails if the copies of these databases would replace files that may be better.
+    pub fn check_copies(&self, copies: &[&HostFile], is_old_running: bool) -> Result<()> {
+        if copies.is_empty() {
+            return Ok(());
+        }
+        let newest = self.files.own_databases().map(|it| it.modified).max();
+        ensure!(
+            !is_old_running,
+            "a server is using the databases in {DISTRIBUTION_DIRECTORY}, so they cannot be replaced. Stop it with \
+             `systemctl stop ovn-ic-db` or with ovn-ctl, and repeat this command"
+        );
+        let replaced: Vec<&HostFile> = copies
+            .iter()
+            .filter_map(|it| self.replaced_by(it))
+            .collect();
+        // A file with the date of ours is the copy that an interrupted rollback has made.
+        let replaces_other_data = |own: &&HostFile| {
+            self.replaced_by(own)
+                .is_some_and(|it| it.modified != own.modified)
+        };
+        let has_started_empty = self
+            .databases
+            .hold
+            .as_ref()
+            .is_some_and(|it| !it.is_of_backup);
+        ensure!(
+            !has_started_empty || !copies.iter().any(replaces_other_data),
+            "this server has started empty, so it may lack transit switches of the files that it would replace:\n{}\n\
+             To go back with those files, run:\n  `ovn-ic-db-node set-aside`\n\
+             To go back with this server's data, run this while it serves:\n  `ovn-ic-db zone release`\n\
+             Then repeat this command",
+            describe(replaced.iter().copied())
+        );
+        ensure!(
+            replaced.iter().all(|it| Some(it.modified) <= newest),
+            "the rollback would replace a database that is newer than both of this server:\n{}\nThis server has:\n{}\n\
+             {}\nTo go back with this server's data, run:\n  `{}`\n\
+             To go back with the other files, run:\n  `ovn-ic-db-node set-aside`\nThen repeat this command",
+            describe(replaced.iter().copied()),
+            describe(self.files.own_databases()),
+            comparison_advice(replaced.iter().copied().chain(self.files.own_databases())),
+            move_command(replaced.iter().copied())
+        );
+        Ok(())
+    }
+
+    /// Returns the warnings for both targets, or fails if a file is damaged.
+    pub fn warnings(&self) -> Result<Vec<String>> {
+        if let Some((path, damage)) = &self.databases.damage {
+            let path = shell_word(path);
+            bail!(
+                "{path}: {damage}. The old server could replace this file by an empty database; see \
+                 `ovn-ic-db check {path}`"
+            );
+        }
+        let mut warnings = Vec::from_iter(self.databases.hold.as_ref().and_then(Hold::warning));
+        let has_databases = self.files.own_databases().next().is_some();
+        if !has_databases && self.files.traces().next().is_some() {
+            warnings.push(format!(
+                "{} has no databases to go back with, so the old server may lack transit switches",
+                shell_word(&self.files.directory)
+            ));
+        }
+        let has_lost_container =
+            self.services.recorded_policy.is_some() && self.services.old_container.is_none();
+        if has_lost_container && !self.has_had_service() {
+            warnings.push(format!(
+                "the old container is gone, so the databases move to {DISTRIBUTION_DIRECTORY} for Debian's service. A \
+                 container that uses {DEFAULT_DIRECTORY} would then start empty"
+            ));
+        }
+        if self.databases.is_guard_enforcing {
+            let text = "the guard is enforcing, but ovsdb-server has none: all routes and ports that it withholds \
+                        become visible";
+            warnings.push(text.to_owned());
+        }
+        Ok(warnings)
+    }
+}

@@ -1,0 +1,143 @@
+//! The state of a node, from which its way back follows.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, bail};
+use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::directories::host_data::{DISTRIBUTION_DIRECTORY, HostFile, HostFiles};
+
+/// How ovn-ic-db is installed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Installation {
+    #[default]
+    Container,
+    Package,
+    Archive,
+}
+
+/// The container of the old servers.
+#[derive(Debug, Clone, Copy)]
+pub struct OldContainer {
+    /// Whether its name is `ovn-ic-db-old`, and not yet `ovn-ic-db` again.
+    pub is_renamed: bool,
+    pub is_running: bool,
+    /// Whether its `/etc/ovn` is not that of the host.
+    pub is_unmounted: bool,
+}
+
+/// What the script has found out from Docker, systemd and the processes.
+#[derive(Debug, Default)]
+pub struct Services {
+    pub installation: Installation,
+    /// Whether our server runs.
+    pub is_running: bool,
+    /// Whether the container `ovn-ic-db` is one of ours.
+    pub has_own_container: bool,
+    /// Whether the `/etc/ovn` of our container is not that of the host.
+    pub is_unmounted: bool,
+    pub old_container: Option<OldContainer>,
+    /// Whether `ovn-ic-db` and `ovn-ic-db-old` are both containers of old servers.
+    pub has_two_old_containers: bool,
+    /// The old container's restart policy at the migration, or `None` if none was recorded.
+    pub recorded_policy: Option<String>,
+    /// Whether the old container now has a restart policy other than `no`.
+    pub has_policy: bool,
+    pub is_podman: bool,
+    /// Whether the distribution's service is enabled, or `None` if it is not installed.
+    pub old_service: Option<bool>,
+    /// Whether a process has locked a database in the distribution's directory.
+    pub is_locked: bool,
+    /// Whether the old service is Debian's, or will be once ours is uninstalled.
+    pub is_debian: bool,
+    /// The enabled instances of `ovn-db@.service`.
+    pub instances: Vec<String>,
+    /// Whether the script can remove the drop-ins of the old units. That of version 0.6.0 cannot.
+    pub can_unblock: bool,
+}
+
+/// What is known about a northbound database that has the hold's key.
+#[derive(Debug)]
+pub struct Hold {
+    /// Whether the database has started with older data, and not empty.
+    pub is_of_backup: bool,
+    pub has_held_zones: bool,
+    /// One of the switches that the zones have had, and that the database lacks.
+    pub missing_switch: Option<String>,
+}
+
+/// What our databases and settings show.
+#[derive(Debug, Default)]
+pub struct Databases {
+    /// A file with more damage than an incomplete last write, and that damage.
+    pub damage: Option<(PathBuf, String)>,
+    /// The Raft address of a member that uses TLS.
+    pub tls_address: Option<String>,
+    pub is_guard_enforcing: bool,
+    pub refuses_plaintext: bool,
+    pub hold: Option<Hold>,
+}
+
+/// The input of the decision.
+#[derive(Debug)]
+pub struct Node {
+    pub services: Services,
+    pub databases: Databases,
+    pub files: HostFiles,
+    /// The files that the options of `ovn-ctl` name for each database, or `None` for the default.
+    pub old_files: [Option<PathBuf>; 2],
+    /// The directory that the variables of the old service name, or `None` for the default.
+    pub old_directory: Option<PathBuf>,
+}
+
+impl Services {
+    /// Reads the script's words, such as `installed=container server=running old=exited`. An empty value means that
+    /// there is no such thing.
+    pub fn parse(facts: &str) -> Result<Services> {
+        let mut found = Services::default();
+        for fact in facts.split_whitespace() {
+            match fact.split_once('=').unwrap_or((fact, "yes")) {
+                (_, "" | ",unmounted") | ("installed", "container") => {}
+                ("installed", "package") => found.installation = Installation::Package,
+                ("installed", "archive") => found.installation = Installation::Archive,
+                ("server", status) => found.is_running = status == "running",
+                ("unmounted", _) => found.is_unmounted = true,
+                ("own", _) => found.has_own_container = true,
+                // If both exist, the script names `ovn-ic-db` last.
+                (name @ ("old" | "other"), status) => {
+                    found.has_two_old_containers = found.old_container.is_some();
+                    found.old_container = Some(OldContainer {
+                        is_renamed: name == "old",
+                        is_running: status.starts_with("running"),
+                        is_unmounted: status.ends_with(",unmounted"),
+                    });
+                }
+                ("policy", policy) => found.recorded_policy = Some(policy.to_owned()),
+                ("present-policy", policy) => found.has_policy = policy != "no",
+                ("engine", engine) => found.is_podman = engine == "podman",
+                ("debian", _) => found.is_debian = true,
+                ("instance", unit) => found.instances.push(unit.to_owned()),
+                ("can-unblock", _) => found.can_unblock = true,
+                ("service", state) => found.old_service = Some(state == "enabled"),
+                ("locked", _) => found.is_locked = true,
+                _ => bail!("unknown fact about the node: {fact}"),
+            }
+        }
+        Ok(found)
+    }
+
+    pub fn has_own_server(&self) -> bool {
+        self.installation != Installation::Container || self.has_own_container
+    }
+}
+
+pub fn distribution_path(database: IcDatabase) -> PathBuf {
+    Path::new(DISTRIBUTION_DIRECTORY).join(Directories::database_name(database))
+}
+
+impl Node {
+    /// Returns the file that a copy of one of our databases replaces, or `None` if there is none.
+    pub fn replaced_by(&self, own: &HostFile) -> Option<&HostFile> {
+        self.files.get(&distribution_path(own.database()?))
+    }
+}

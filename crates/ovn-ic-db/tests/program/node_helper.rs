@@ -1,0 +1,71 @@
+//! What the helper of `ovn-ic-db-node` finds out about a server and its files.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use test_harness::node::Node;
+use test_harness::wait::eventually;
+
+use crate::empty_server::{FOREIGN, resume};
+
+fn helper(node: &Node, words: &str) -> Result<String> {
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\nOVN_RUNDIR=run\n")?;
+    let line = format!("ovn-ic-db node-helper file {words} </dev/null");
+    let (status, said) = node.cli().shell(&line)?;
+    ensure!(status == 0, "{said}");
+    Ok(said)
+}
+
+/// After a failed upgrade of the package, the script compares the output of two versions.
+#[test]
+fn output_of_formats_never_changes() -> Result<()> {
+    let mut node = Node::new()?.set("OVN_IC_DB_SCHEMA", "22.09");
+    let expected = "OVN_IC_Northbound standalone 1.0.0 \"45589876 3383\"\n\
+        OVN_IC_Southbound standalone 1.1.0 \"2309827842 6784\"\n";
+    node.start()?;
+    assert_eq!(helper(&node, "formats")?, expected);
+    node.stop()?;
+    let mut node = node.single_member()?;
+    node.start()?;
+    node.cli().wait("health", 0, "leader")?;
+    assert_eq!(
+        helper(&node, "formats")?,
+        expected.replace("standalone", "clustered")
+    );
+    Ok(())
+}
+
+#[test]
+fn rollback_warns_only_if_zones_depend_on_the_hold() -> Result<()> {
+    // The key of a backup leads to no refusal, whichever databases this machine has in /var/lib/ovn.
+    let mut node = Node::started()?;
+    node.cli().expect("backup saved", 0, "")?;
+    node.stop()?;
+    node.lose_disk()?;
+    node.cli().expect("restore --to db saved", 0, "")?;
+    node.start()?;
+    let warns = |node: &Node, words: &str| {
+        helper(node, "roll-back installed=package ''").map(|it| it.contains(words))
+    };
+    ensure!(!warns(&node, "warn")?);
+    eventually(|| {
+        ensure!(resume(&node, FOREIGN)?.is_none());
+        ensure!(warns(&node, "warn zones are held back")?);
+        Ok(())
+    })?;
+
+    let datapath = json!({"op": "insert", "table": "Datapath_Binding", "row": {"transit_switch": "blue", "tunnel_key": 1}});
+    node.client("sb")?
+        .transact("OVN_IC_Southbound", &[datapath])?;
+    node.stop()?;
+    ensure!(warns(&node, "lacks the transit switch blue")?);
+    node.start()?;
+    node.cli()
+        .wait("zone release --yes", 0, "All zones are served")?;
+    ensure!(!warns(&node, "warn")?);
+
+    node.stop()?;
+    let torn = std::fs::read_to_string(node.file("nb"))? + "OVSDB JS";
+    std::fs::write(node.file("nb"), torn)?;
+    ensure!(warns(&node, "lacks the transit switch blue")?);
+    Ok(())
+}
