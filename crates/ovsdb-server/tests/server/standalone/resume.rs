@@ -20,6 +20,7 @@ use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, StandaloneLog, TransactionIds};
+use ovsdb_testkit::environment::short_temp_dir;
 use ovsdb_testkit::wait::wait_until;
 use proptest::prelude::*;
 use tokio::runtime::Runtime;
@@ -118,7 +119,7 @@ struct ResumeTest {
 
 impl ResumeTest {
     fn new(seed: u64, policy: SyncPolicy) -> ResumeTest {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir_in(short_temp_dir()).unwrap();
         let path = dir.path().join("a.db");
         let disk = SimulatedDisk::new(seed, Writeback::InOrder);
         let file =
