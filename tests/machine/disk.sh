@@ -14,6 +14,7 @@ open_disk() {
     cp "$PACKAGE" "$root/root/"
     echo 'OVN_CTL_OPTS="--db-ic-nb-create-insecure-remote=yes --db-ic-sb-create-insecure-remote=yes"' \
         >"$root/etc/default/ovn-ic"
+    echo 'Dpkg::Use-Pty false;' >"$root/etc/apt/apt.conf.d/no-progress"
     configure_access
     shorten_boot
 }

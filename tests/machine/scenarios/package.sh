@@ -25,6 +25,7 @@ move_from_service_to_container
 enter docker update --restart=no ovn-ic-db
 enter docker stop ovn-ic-db
 enter apt-get install --yes "./${PACKAGE##*/}"
+enter "grep '^[A-Z]' /etc/ovn/ovn-ic-db.env | xargs ovn-ic-db-node set"
 enter ovn-ic-db-node start
 # Our unit has the name of the old one, and so it also has that unit's drop-in.
 enter 'systemctl cat ovn-ic-db | grep ^Assert'
