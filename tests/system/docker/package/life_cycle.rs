@@ -76,7 +76,13 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     let output = host.apt("purge ovn-ic-db-server")?;
     ensure!(output.contains("The databases stay"), "{output}");
     host.run("test ! -e /etc/default/ovn-ic-db")?;
-    host.run("! find /etc/logrotate.d /etc/systemd -name '*ic-db*' | grep .")?;
+    // The drop-ins of Debian's units stay as long as the databases do.
+    let leftovers = "find /etc/logrotate.d /etc/systemd -name '*ic-db*'";
+    let names = host.run(&format!("{leftovers} ! -type d -printf '%f '"))?;
+    ensure!(
+        names.split_whitespace().eq(["zz-ovn-ic-db.conf"; 3]),
+        "{names}"
+    );
     host.apt("install /mnt/0.0.2.deb")?;
     host.run("systemctl start ovn-ic-db")?;
     check_served(host)?;
@@ -86,6 +92,7 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     )?;
     host.apt("purge ovn-ic-db-server")?;
     host.run("test ! -e /etc/ovn -a ! -e /var/log/ovn")?;
+    host.run(&format!("! {leftovers} | grep ."))?;
     Ok(())
 }
 
