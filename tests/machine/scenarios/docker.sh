@@ -2,7 +2,6 @@
 # From Debian's service to our container and back. In between, someone restarts the old service out of habit.
 . tests/machine/common.sh
 
-# The units ovn-db@ic* exist only in OVN's RPM packages.
 old_units=(ovn-ic-db ovn-ovsdb-server-ic-{nb,sb})
 
 expect_old_units_to_refuse() {
@@ -21,6 +20,9 @@ expect_server ovn-ic-db
 enter docker stop ovn-ic-db
 expect_old_units_to_refuse
 expect_no_server
+# Only OVN's RPM packages have this template.
+enter "printf '%s\\n' [Service] ExecStart=/bin/true >/etc/systemd/system/ovn-db@.service"
+old_units+=(ovn-db@ic{,_nb,_sb})
 enter ovn-ic-db-node start
 expect_server ovn-ic-db
 
@@ -34,3 +36,11 @@ expect_server ovsdb-server
 
 reboot_guest
 expect_server ovsdb-server
+
+# An automatic restart skips the assertion. Only the helper itself writes the drop-ins while the old servers run.
+enter 'touch /etc/ovn/ovn_ic_events.jsonl && ovn-ic-db node-helper /etc/ovn/ovn-ic-db.env old-units block container | sh'
+enter systemctl kill --signal=KILL ovn-ovsdb-server-ic-{nb,sb}
+for unit in ovn-ovsdb-server-ic-{nb,sb}; do
+    eventually guest "journalctl --boot --unit=$unit | grep exec-condition"
+done
+expect_no_server
