@@ -217,7 +217,7 @@ impl ClusteredDatabase {
         if let Some(node) = self.node.get() {
             node.stop().await;
         }
-        self.stop.cancel();
+        self.cancel_tasks();
         self.service.set_leaderless(&self.name, false);
         let driver = self.driver.lock().take();
         if let Some(driver) = driver
@@ -230,13 +230,19 @@ impl ClusteredDatabase {
     /// Stops serving the database after this server has left the cluster, so that clients go to another member. The
     /// member still reports its status.
     pub fn withdraw(&self) {
-        // A concurrent update would add the row to `_Server` again.
-        let _updating = self.row_index.lock();
-        if !self.stop.is_cancelled() {
-            self.stop.cancel();
+        if self.cancel_tasks() {
             self.service.withdraw(&self.name);
             self.service.set_leaderless(&self.name, false);
         }
+    }
+
+    /// Tells the tasks to end, and returns false if they were told before. It waits for an update of `_Server` that is in
+    /// progress, which could otherwise add the database's row again after its removal.
+    fn cancel_tasks(&self) -> bool {
+        let _updating = self.row_index.lock();
+        let was_running = !self.stop.is_cancelled();
+        self.stop.cancel();
+        was_running
     }
 
     fn cluster(&self) -> Option<Uuid> {

@@ -97,3 +97,55 @@ impl ClusteredDatabase {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ovsdb_file::{Disk, Lock};
+    use ovsdb_raft::file::{ClusterFile, Identity, NewLogFile};
+    use ovsdb_raft::node::NodeConfig;
+
+    use super::*;
+    use crate::service::Service;
+
+    /// Returns a database whose member has stopped before it could join, and whose own tasks still run.
+    async fn without_member(dir: &std::path::Path) -> Arc<ClusteredDatabase> {
+        let address = |name: &str| format!("unix:{}", dir.join(name).display());
+        let identity = Identity {
+            server_id: Uuid::new_v4(),
+            cluster_id: None,
+            name: "D".to_owned(),
+            local_address: address("own"),
+        };
+        let joining = NewLogFile::joining(identity, vec![address("absent")]).expect("header");
+        let lock = Lock::acquire(&dir.join("d.db")).expect("lock");
+        let file = ClusterFile::create(Arc::new(Disk), lock, &joining).expect("file");
+        let settings = NodeConfig {
+            db: "D".to_owned(),
+            listen: Vec::new(),
+            wire: Default::default(),
+            log: Default::default(),
+            announcement: ClusteredDatabase::announcement(),
+        };
+        let (service, disk) = (Service::new().expect("service"), Arc::new(Disk));
+        let start = ClusteredDatabase::start(service, Arc::default(), file, disk, settings, None);
+        let clustered = start.await.expect("started");
+        clustered.node().expect("member").stop().await;
+        clustered
+    }
+
+    #[test]
+    fn stop_waits_for_update_in_progress_so_removed_row_stays_away() {
+        let dir = tempfile::tempdir().expect("directory");
+        let runtime = tokio::runtime::Runtime::new().expect("runtime");
+        let clustered = runtime.block_on(without_member(dir.path()));
+        std::thread::scope(|scope| {
+            let _updating = clustered.row_index.lock();
+            scope.spawn(|| runtime.block_on(clustered.stop()));
+            std::thread::sleep(Duration::from_millis(200));
+            assert!(!clustered.stop.is_cancelled());
+        });
+        clustered.service.remove("D");
+        clustered.update_row(None);
+        assert_eq!(clustered.service.names(), ["_Server"]);
+    }
+}
