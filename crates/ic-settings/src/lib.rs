@@ -12,7 +12,7 @@ use std::time::Duration;
 use ic_schemas::{IcDatabase, Release, SchemaPolicy};
 use ovsdb_daemon::logging::Shape;
 use ovsdb_daemon::settings::{
-    Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
+    Given, Sources, client_memory_limit, hosts, level, log_shape, own_address, sync_policy,
 };
 use ovsdb_daemon::threads::worker_threads;
 use ovsdb_file::SyncPolicy;
@@ -58,8 +58,10 @@ pub struct Settings {
     pub nb_port: u16,
     /// The client port of the southbound database. 0 selects a free one.
     pub sb_port: u16,
-    /// The addresses on which clients are accepted. Empty for all IPv6 and IPv4 addresses.
+    /// The addresses on which clients are accepted. See also [`Settings::listens_everywhere`].
     pub listen: Vec<IpAddr>,
+    /// The host names in `OVN_IC_DB_LISTEN`. `run` moves those that resolve at startup into `listen`.
+    pub listen_hosts: Vec<Host>,
     /// The host name on whose addresses clients are accepted instead, until `run` has resolved it into `listen`.
     pub listen_name: Option<Host>,
     /// The name of the flag or variable that sets `listen`.
@@ -137,11 +139,17 @@ impl Settings {
             return Err(given.reject("the northbound database uses this port already"));
         }
         let listen = sources.either("--listen", &flags.listen, "OVN_IC_DB_LISTEN")?;
+        let mut listen_hosts = Vec::new();
         let (listen_source, listen, listen_name) = match (listen, only_address.flatten()) {
             (Some(given), _) if given.word() == "localhost" => {
                 (given.source, vec![Ipv4Addr::LOCALHOST.into()], None)
             }
-            (Some(given), _) => (given.source, addresses(&given)?, None),
+            (Some(given), _) => {
+                listen_hosts = hosts(&given)?;
+                let addresses = listen_hosts.iter().filter_map(Host::ip).collect();
+                listen_hosts.retain(Host::is_name);
+                (given.source, addresses, None)
+            }
             (None, Some((source, host))) => match host.ip() {
                 Some(ip) => (source, vec![ip], None),
                 None => (source, Vec::new(), Some(host)),
@@ -181,6 +189,7 @@ impl Settings {
             nb_port,
             sb_port,
             listen,
+            listen_hosts,
             listen_name,
             listen_source,
             cluster,
@@ -275,6 +284,16 @@ impl Settings {
     ) -> Result<Option<PathBuf>, SettingError> {
         let variables = ["OVN_IC_DB_DB_DIR", "OVN_DBDIR"];
         Sources { environment }.path("--db-dir", flag, &variables)
+    }
+
+    /// Returns whether no address or name is listed, so that clients are accepted on all IPv6 and IPv4 addresses.
+    pub fn listens_everywhere(&self) -> bool {
+        self.listen.is_empty() && self.listen_hosts.is_empty()
+    }
+
+    /// Returns whether `OVN_IC_DB_LISTEN` or its flag lists the addresses.
+    pub fn is_listen_set(&self) -> bool {
+        !self.listens_everywhere() && matches!(self.listen_source, "OVN_IC_DB_LISTEN" | "--listen")
     }
 
     /// Returns the client port of a database.

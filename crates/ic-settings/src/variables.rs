@@ -55,7 +55,7 @@ pub const VARIABLES: &[Variable] = variables! {
     switches: "OVN_IC_DB_PROTECT_ZONES", Some("--protect-zones"), "true",
         "If the databases start empty, hold back existing zones, which would otherwise delete their transit switches.";
     clients: "OVN_IC_DB_LISTEN", Some("--listen"), "all addresses",
-        "Comma-separated addresses on which to listen for clients.";
+        "Comma-separated addresses or host names on which to listen for clients.";
     files: "OVN_IC_DB_DURABLE", Some("--durable"), "always",
         "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
          `asked`, a power failure can lose acknowledged writes.";

@@ -263,6 +263,7 @@ fn open_resources(
         control,
         renew_files: false,
         listeners: Vec::new(),
+        port: None,
         remotes: Vec::new(),
         run_dir: paths.run_dir.clone(),
         keys,

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_server::own_transaction;
 use ovsdb_server::remotes::{
     ColumnPath, DefaultOptions, DesiredRemotes, RemoteManager, differences,
@@ -120,9 +122,8 @@ impl RemoteReconciler {
 
     /// Opens and closes remotes and loads keys as the configuration says. Blocks. Must be called in a tokio runtime.
     ///
-    /// # Errors
-    /// The lookups in databases that failed. All other remotes are reconciled nevertheless.
-    fn reconcile_blocking(&self) -> Result<(), String> {
+    /// Returns the result of [`reconcile`](Self::reconcile), and the host names whose first lookup has begun.
+    fn reconcile_blocking(&self) -> (Result<(), String>, Vec<Host>) {
         let mut state = self.state.lock();
         let mut errors = Vec::new();
         let mut wanted = DesiredRemotes::new();
@@ -143,7 +144,7 @@ impl RemoteReconciler {
             }
         }
         self.load_keys(&mut state, &mut errors);
-        self.remotes.set(&wanted);
+        let new_names = self.remotes.set(&wanted);
         if state.logged_errors != errors {
             for error in &errors {
                 tracing::warn!("{error}");
@@ -151,9 +152,9 @@ impl RemoteReconciler {
             state.logged_errors.clone_from(&errors);
         }
         if errors.is_empty() {
-            Ok(())
+            (Ok(()), new_names)
         } else {
-            Err(errors.join("\n"))
+            (Err(errors.join("\n")), new_names)
         }
     }
 
@@ -237,11 +238,21 @@ impl RemoteReconciler {
     /// # Errors
     /// The lookups in databases that failed. All other remotes are reconciled nevertheless.
     pub async fn reconcile(self: &Arc<Self>) -> Result<(), String> {
+        let (result, new_names) = self.reconcile_once().await;
+        if new_names.is_empty() {
+            return result;
+        }
+        // The other remotes are open by now. Most names resolve at once, and should not have to wait for a retry.
+        names::resolve_all(new_names.iter().collect(), names::FIRST_LOOKUP_WAIT).await;
+        self.reconcile_once().await.0
+    }
+
+    async fn reconcile_once(self: &Arc<Self>) -> (Result<(), String>, Vec<Host>) {
         let reconciler = Arc::clone(self);
         let result = tokio::task::spawn_blocking(move || reconciler.reconcile_blocking()).await;
         result.unwrap_or_else(|error| {
             tracing::error!("maintenance task for remotes failed: {error}");
-            Err(error.to_string())
+            (Err(error.to_string()), Vec::new())
         })
     }
 

@@ -20,6 +20,8 @@ const MAX_AGE_TO_CONNECT: Duration = Duration::from_secs(1);
 const MAX_AGE: Duration = Duration::from_secs(5);
 /// Time that [`resolve`] waits for a lookup before it returns an earlier answer.
 const MAX_REFRESH_WAIT: Duration = Duration::from_millis(200);
+/// Time that a listener waits for the first lookup of its name. A later answer is used by a later attempt.
+pub const FIRST_LOOKUP_WAIT: Duration = Duration::from_millis(200);
 /// Maximum number of names, as peers can send any. At the limit one is forgotten, preferably one without addresses.
 const MAX_NAMES: usize = 256;
 
@@ -148,6 +150,18 @@ pub fn local_addresses(host: &Host) -> io::Result<Vec<IpAddr>> {
         return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
     }
     Ok(all)
+}
+
+/// Returns the address that a listener for clients binds for a host name, without waiting. As in `ovsdb-server`, that is
+/// a single address, and one of IPv4 if possible. It is the lowest one, because name servers rotate their answers.
+///
+/// # Errors
+/// If this machine has none of its addresses.
+pub fn listen_address(name: &Host) -> io::Result<IpAddr> {
+    // Some name servers answer with `0.0.0.0` for a blocked name, which must not open all addresses.
+    let local = local_addresses(name)?.into_iter();
+    let lowest = local.filter(|ip| !ip.is_unspecified()).min();
+    lowest.ok_or_else(|| unresolved(name))
 }
 
 /// Returns whether an IP address is one of the [`addresses`] of a host.

@@ -3,6 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use ovsdb_net::address::Host;
+
 /// Default port of `ptcp:` and `pssl:`.
 const DEFAULT_PORT: &str = "6640";
 
@@ -32,7 +34,7 @@ pub enum RemoteError {
         /// Text of the port.
         port: String,
     },
-    /// The address is not an IP address. Host names are not supported.
+    /// The address is not an IP address. [`NetworkTarget`] also reads host names.
     #[error("{remote}: bad IP address \"{address}\"")]
     Address {
         /// Text of the remote.
@@ -60,11 +62,7 @@ impl std::str::FromStr for Remote {
             Some(("pssl", rest)) => (rest, Remote::Tls),
             _ => return Err(RemoteError::Method(text.to_owned())),
         };
-        let (port, address) = rest.split_once(':').unwrap_or((rest, ""));
-        let port = match port {
-            "" => DEFAULT_PORT,
-            port => port,
-        };
+        let (port, address) = port_and_address(rest);
         let port: u16 = port.parse().map_err(|_| RemoteError::Port {
             remote: text.to_owned(),
             port: port.to_owned(),
@@ -81,12 +79,71 @@ impl std::str::FromStr for Remote {
     }
 }
 
+/// What can be read of a `ptcp:` or `pssl:` remote. Its method counts even if the rest is invalid.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NetworkTarget {
+    pub is_tls: bool,
+    /// The port, or `None` if it is invalid.
+    pub port: Option<u16>,
+    /// The IP address or host name, or `None` if it is invalid.
+    pub host: Option<Host>,
+}
+
+impl NetworkTarget {
+    /// Reads a remote. Returns `None` if it has another method.
+    pub fn parse(text: &str) -> Option<NetworkTarget> {
+        let (method @ ("ptcp" | "pssl"), rest) = text.split_once(':')? else {
+            return None;
+        };
+        let (port, address) = port_and_address(rest);
+        let host = match parse_address(address, 0) {
+            Some(address) => Some(address.ip().into()),
+            None if address.is_empty() => Some(Host::V4(Ipv4Addr::UNSPECIFIED)),
+            None => Host::parse(without_brackets(address)).filter(Host::is_name),
+        };
+        Some(NetworkTarget {
+            is_tls: method == "pssl",
+            port: port.parse().ok(),
+            host,
+        })
+    }
+
+    /// Returns the IP address, or `None` if the host is a name or invalid.
+    pub fn ip(&self) -> Option<IpAddr> {
+        self.host.as_ref()?.ip()
+    }
+
+    /// Returns the host name, or `None` if the host is an IP address or invalid.
+    pub fn name(&self) -> Option<&Host> {
+        self.host.as_ref().filter(|host| host.is_name())
+    }
+
+    pub fn is_valid(&self) -> bool {
+        self.port.is_some() && self.host.is_some()
+    }
+
+    /// Returns whether the remote has this port, or an invalid one that may stand for it.
+    pub fn may_have_port(&self, port: u16) -> bool {
+        self.port.is_none_or(|own| own == port)
+    }
+}
+
+/// Splits `[PORT][:ADDRESS]`.
+fn port_and_address(text: &str) -> (&str, &str) {
+    match text.split_once(':').unwrap_or((text, "")) {
+        ("", address) => (DEFAULT_PORT, address),
+        parts => parts,
+    }
+}
+
+fn without_brackets(text: &str) -> &str {
+    let bare = text.strip_prefix('[').and_then(|t| t.strip_suffix(']'));
+    bare.unwrap_or(text)
+}
+
 /// Parses an IPv4 or IPv6 address. The latter may have brackets and a numeric scope.
 fn parse_address(text: &str, port: u16) -> Option<SocketAddr> {
-    let bare = text
-        .strip_prefix('[')
-        .and_then(|t| t.strip_suffix(']'))
-        .unwrap_or(text);
+    let bare = without_brackets(text);
     if let Ok(address) = bare.parse::<IpAddr>() {
         return Some(SocketAddr::new(address, port));
     }
@@ -135,6 +192,22 @@ mod tests {
             let remote: Remote = text.parse().expect(text);
             assert_eq!(remote.to_string(), printed);
         }
+    }
+
+    #[test]
+    fn target_keeps_its_valid_parts() {
+        for (text, port, host) in [
+            ("pssl:", Some(6640), "0.0.0.0"),
+            ("pssl:1:[fe80::1%3]", Some(1), "fe80::1"),
+            ("pssl:1:DB1.test.", Some(1), "db1.test"),
+            ("pssl:1:[db1]", Some(1), "db1"),
+            ("pssl:1:10.0.0.256", Some(1), ""),
+            ("pssl:x:10.0.0.1", None, "10.0.0.1"),
+        ] {
+            let target = NetworkTarget::parse(text).expect(text);
+            assert_eq!((target.port, target.host), (port, Host::parse(host)));
+        }
+        assert_eq!(NetworkTarget::parse("ssl:db1:1"), None);
     }
 
     #[test]

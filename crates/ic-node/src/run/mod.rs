@@ -1,7 +1,9 @@
 //! `ovn-ic-db run`: serves both interconnection databases in one process.
 
+mod listen_hosts;
 mod listen_name;
 mod loading;
+mod row_addresses;
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -82,6 +84,7 @@ pub async fn run(
         };
         (settings.listen, settings.listen_name) = (addresses, None);
     }
+    listen_hosts::take_resolved(&mut settings).await;
     let mut running = RunningServers {
         startup,
         ..RunningServers::default()
@@ -198,6 +201,9 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
         return Ok(());
     }
 
+    for (database, server) in IcDatabase::BOTH.into_iter().zip(&mut *servers) {
+        listen_hosts::start(database, settings, server);
+    }
     let (failed, mut failures) = mpsc::channel(1);
     let files = loading::open_files(settings, directories).await?;
     crate::guard::expect_rules(&guards, &files);
@@ -205,6 +211,9 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
         process, servers, files, &decisions, &schemas, &hold, &failed,
     )
     .await?;
+    for (database, server) in IcDatabase::BOTH.into_iter().zip(servers) {
+        row_addresses::start(database, settings, server);
+    }
     crate::service_manager::report_ready();
     if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
         StartScreen::new(settings, directories, ports, http_origin).show();
@@ -245,7 +254,7 @@ fn open_servers(
             .listeners
             .iter()
             .find_map(Listener::port)
-            .unwrap_or_default();
+            .unwrap_or(settings.port(database));
         let options = ServingOptions {
             version: VERSION.to_owned(),
             default_options,
@@ -387,7 +396,7 @@ fn open_resources(
     let control = listen_unix(directories.control(database))?;
     let any = [IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
     let addresses = match settings.listen.as_slice() {
-        [] => &any,
+        _ if settings.listens_everywhere() => &any,
         addresses => addresses,
     };
     let port = settings.port(database);
@@ -411,6 +420,7 @@ fn open_resources(
         renew_files: true,
         remotes: remotes.collect(),
         listeners,
+        port: settings.listen_name.is_none().then_some(port),
         run_dir: directories.run.clone(),
         keys,
         tcp: match &settings.tls {

@@ -19,6 +19,16 @@ pub fn for_clients(listen: IpAddr) -> IpAddr {
     choose(&addresses, default_interface(&routes))
 }
 
+/// Returns whether this machine has an IPv6 address that can be routed.
+pub fn has_ipv6() -> bool {
+    let mut addresses = interface_addresses().into_iter();
+    addresses.any(|(_, address)| address.is_ipv6() && is_routable(address))
+}
+
+fn is_routable(address: IpAddr) -> bool {
+    !address.is_loopback() && !is_link_local(address.into())
+}
+
 /// Returns the addresses of all running interfaces with their names, or none if the system does not list them.
 fn interface_addresses() -> Vec<(String, IpAddr)> {
     let entries = getifaddrs().into_iter().flatten();
@@ -49,7 +59,7 @@ fn default_interface(routes: &str) -> Option<&str> {
 fn choose(addresses: &[(String, IpAddr)], default_interface: Option<&str>) -> IpAddr {
     addresses
         .iter()
-        .filter(|(_, address)| !address.is_loopback() && !is_link_local((*address).into()))
+        .filter(|(_, address)| is_routable(*address))
         .min_by_key(|(name, address)| (Some(name.as_str()) != default_interface, address.is_ipv6()))
         .map_or(Ipv4Addr::LOCALHOST.into(), |(_, address)| *address)
 }

@@ -1,6 +1,6 @@
 //! The screen that `run` shows on a terminal: the addresses for the zones, and how to check the server's status.
 
-mod host_address;
+pub(crate) mod host_address;
 
 use std::fmt;
 use std::io::{self, Write};
@@ -42,16 +42,18 @@ impl StartScreen {
     ) -> Self {
         let listen = settings.listen.iter().copied();
         let listen = listen.min_by_key(IpAddr::is_loopback);
+        let awaited = settings.listen_hosts.first().filter(|_| listen.is_none());
         let listen = listen.unwrap_or(Ipv6Addr::UNSPECIFIED.into());
         // With a separate network for clients, the other nodes' addresses in it are not known.
         let cluster = settings.cluster.as_ref().filter(|cluster| {
             let is_own = |ip: &IpAddr| names::has_address(&cluster.nodes.own, *ip);
-            listen.is_unspecified() || settings.listen.iter().any(is_own)
+            (listen.is_unspecified() && awaited.is_none()) || settings.listen.iter().any(is_own)
         });
         let file = directories.database(IcDatabase::Northbound);
         StartScreen {
             hosts: match cluster {
                 Some(cluster) => cluster.nodes.all.clone(),
+                None if let Some(name) = awaited => vec![name.clone()],
                 None => vec![host_address::for_clients(listen).into()],
             },
             ports,

@@ -100,7 +100,7 @@ impl TlsCheck {
             needs_tls: port
                 .row_admission()
                 .is_some_and(|it| it.plaintext == Plaintext::Refuse),
-            mismatch: port.failure().map(|_| TlsMismatch::Closed).or(mismatch),
+            mismatch: port.key_failure().map(|_| TlsMismatch::Closed).or(mismatch),
             key_error,
             ..TlsReport::default()
         })

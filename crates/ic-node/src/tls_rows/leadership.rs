@@ -27,7 +27,10 @@ pub(super) async fn avoid_while_closed(
         .is_some_and(|it| it.keys.current().is_none())
     {
         let leads = member.leadership().borrow().leading.is_some();
-        if let Some(node) = member.node().filter(|_| leads && port.failure().is_some()) {
+        if let Some(node) = member
+            .node()
+            .filter(|_| leads && port.key_failure().is_some())
+        {
             let mut others = node.members();
             others.retain(|id, _| *id != node.identity().server_id && node.is_connected(*id));
             if let Some(next) = others.keys().cycle().nth(transfers).copied() {

@@ -4,7 +4,7 @@ use ic_observer::reports::tls::TlsMismatch;
 use ic_settings::RowAuthority;
 use ic_settings::tls_rows::demand::{self, PlainClients};
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::remote::Remote;
+use ovsdb_server::remote::NetworkTarget;
 
 /// The state of the keys named in the `SSL` row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,10 +40,8 @@ pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
     let tls_ports: Vec<_> = facts
         .targets
         .iter()
-        .filter_map(|it| match it.parse() {
-            Ok(Remote::Tls(address)) => Some(address.port()),
-            _ => None,
-        })
+        .filter_map(|it| NetworkTarget::parse(it).filter(|it| it.is_tls))
+        .map(|it| it.port.unwrap_or(facts.port))
         .collect();
     let lacks_keys = matches!(facts.keys, RowKeys::Missing | RowKeys::Unusable);
     let is_chosen = matches!(
@@ -147,6 +145,8 @@ mod tests {
     fn each_difference_is_named_with_its_cause() {
         for (words, expected) in [
             ("pssl:1", OpenUntilRestart),
+            ("pssl:1:db1.test", OpenUntilRestart),
+            ("pssl:x", OpenUntilRestart),
             ("pssl:1 allows", OpenUntilRestart),
             ("pssl:1 ptcp:1:127.0.0.1", OpenUntilRestart),
             ("pssl:2", ClosesAtRestart),

@@ -1,6 +1,7 @@
 //! Derives the TLS requirements of a client port from the `Connection` rows.
 
-use ovsdb_server::remote::Remote;
+use ovsdb_net::address::Host;
+use ovsdb_server::remote::NetworkTarget;
 
 /// Where the rows of a port with TLS admit clients without it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,22 +14,21 @@ pub enum PlainClients {
 /// Returns what the `targets` of a database's rows ask of its client port, or `None` if they do not ask for TLS there.
 ///
 /// A database that has only `pssl:` rows asks for TLS whatever their ports are: otherwise a port that `ovsdb-server` did
-/// not open would take writes from any host.
+/// not open would take writes from any host. An invalid `pssl:` row asks for TLS too, but an invalid `ptcp:` row admits
+/// no client.
 pub fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<PlainClients> {
-    let (mut tls, mut plain) = (Vec::new(), Vec::new());
-    for target in targets {
-        match target.parse() {
-            Ok(Remote::Tls(address)) => tls.push(address),
-            Ok(Remote::Tcp(address)) => plain.push(address),
-            Ok(Remote::Unix(_)) | Err(_) => {}
-        }
-    }
-    let has_only_tls = !tls.is_empty() && plain.is_empty();
-    if !has_only_tls && tls.iter().all(|address| address.port() != port) {
+    let targets = targets.filter_map(NetworkTarget::parse);
+    let (tls, mut plain): (Vec<_>, Vec<_>) = targets.partition(|it| it.is_tls);
+    plain.retain(NetworkTarget::is_valid);
+    // A `ptcp:` row with a host name admits clients only there. Versions before 0.8.0 ignore it and require TLS, so an
+    // upgrade would otherwise open all addresses.
+    let has_only_tls = !tls.is_empty() && plain.iter().all(|it| it.name().is_some());
+    if !has_only_tls && !tls.iter().any(|it| it.may_have_port(port)) {
         return None;
     }
-    plain.retain(|address| address.port() == port);
-    Some(match plain.iter().any(|it| it.ip().is_unspecified()) {
+    plain.retain(|it| it.port == Some(port));
+    let mut addresses = plain.iter().filter_map(NetworkTarget::ip);
+    Some(match addresses.any(|ip| ip.is_unspecified()) {
         true => PlainClients::Everywhere,
         false if plain.is_empty() => PlainClients::Nowhere,
         false => PlainClients::AtSomeAddresses,
@@ -36,9 +36,13 @@ pub fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<Plain
 }
 
 /// Returns whether a `ptcp:` row lets other hosts connect to the client port.
-pub fn has_public_plain_row<'a>(mut targets: impl Iterator<Item = &'a str>, port: u16) -> bool {
-    targets.any(|target| {
-        matches!(target.parse(), Ok(Remote::Tcp(it)) if it.port() == port && !it.ip().is_loopback())
+pub fn has_public_plain_row<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> bool {
+    let plain = targets
+        .filter_map(NetworkTarget::parse)
+        .filter(|it| !it.is_tls && it.port == Some(port));
+    plain.filter_map(|it| it.host).any(|host| match host {
+        Host::Name(name) => name != "localhost",
+        address => address.ip().is_some_and(|ip| !ip.is_loopback()),
     })
 }
 
@@ -52,7 +56,13 @@ mod tests {
         for (targets, expected) in [
             ("", None),
             ("ptcp:6645", None),
-            ("punix:a ssl:10.0.0.1:6645 pssl:x", None),
+            ("punix:a ssl:10.0.0.1:6645", None),
+            ("punix:a ssl:10.0.0.1:6645 pssl:x", Some(Nowhere)),
+            ("pssl:x ptcp:7645", Some(Nowhere)),
+            ("pssl:6645:[fe80::1%eth0] ptcp:6645:?", Some(Nowhere)),
+            ("pssl:6645:db1.test", Some(Nowhere)),
+            ("pssl:7645 ptcp:6645:db1.test", Some(AtSomeAddresses)),
+            ("pssl:x ptcp:6645", Some(Everywhere)),
             ("pssl:6645", Some(Nowhere)),
             ("pssl:6645:[::] punix:a", Some(Nowhere)),
             ("pssl:6645:10.0.0.1 pssl:6645:[fd00::1]", Some(Nowhere)),

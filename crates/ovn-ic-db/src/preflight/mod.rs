@@ -2,6 +2,7 @@
 
 pub mod files;
 mod keys;
+mod listen_hosts;
 mod ports;
 
 use ic_settings::config::has_databases;
@@ -72,6 +73,7 @@ pub fn check(
             directory_of(running).display()
         ));
     }
+    listen_hosts::check(settings, predecessor, &mut found);
     found.errors.extend(ports::check(settings, predecessor));
     found
 }

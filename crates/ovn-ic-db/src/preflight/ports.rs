@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
+use ovsdb_net::names;
 use ovsdb_util::text::os_error_text;
 
 use super::Predecessor;
@@ -12,13 +13,16 @@ use super::Predecessor;
 fn sockets(settings: &Settings) -> Vec<(String, SocketAddr)> {
     let any = IpAddr::from(Ipv4Addr::UNSPECIFIED);
     let mut all = Vec::from_iter(settings.http.map(|it| ("OVN_IC_DB_HTTP".to_owned(), it)));
+    let named = settings.listen_hosts.iter().flat_map(names::listen_address);
+    let named: Vec<_> = named.collect();
     for database in IcDatabase::BOTH {
         let prefix = format!("OVN_IC_DB_{}", database.short().to_uppercase());
         for ip in settings
             .listen
             .iter()
             .copied()
-            .chain(settings.listen.is_empty().then_some(any))
+            .chain(named.iter().copied())
+            .chain(settings.listens_everywhere().then_some(any))
         {
             all.push((
                 format!("{prefix}_PORT"),

@@ -75,10 +75,12 @@ impl ServerContext {
     /// Returns the remotes that stay open regardless of the configuration, with the methods that they accept now.
     pub fn fixed_remotes(&self) -> Vec<String> {
         let port = self.remote_reconciler.remotes().served_port();
+        let mut remotes = self.remotes.clone();
+        remotes.extend(port.into_iter().flat_map(|port| port.late_remotes()));
         let Some(rules) = port.and_then(|port| port.row_admission()) else {
-            return self.remotes.clone();
+            return remotes;
         };
-        let with_tls = self.remotes.iter().flat_map(|name| {
+        let with_tls = remotes.iter().flat_map(|name| {
             let tls = name.strip_prefix("ptcp:").map(|at| format!("pssl:{at}"));
             let stays = tls.is_none() || rules.plaintext == Plaintext::Allow;
             [tls, stays.then(|| name.clone())]

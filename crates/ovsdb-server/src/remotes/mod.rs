@@ -3,6 +3,7 @@
 
 mod active_remote;
 mod column;
+mod host_names;
 mod rows;
 mod served_port;
 mod status;
@@ -13,6 +14,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ovsdb_net::address::Host;
 use ovsdb_net::probe;
 use ovsdb_net::renewable_listener::RenewableListener;
 use ovsdb_net::tls::SharedTls;
@@ -20,12 +22,13 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
+use host_names::HostNames;
 use served_port::RemoteRelation;
 
 use crate::admission::{Admission, Plaintext};
 use crate::dial;
 use crate::listener::Listener;
-use crate::remote::Remote;
+use crate::remote::{NetworkTarget, Remote};
 use crate::remote_context::{RemoteContext, SessionOptions};
 use crate::service::Service;
 
@@ -92,6 +95,7 @@ struct State {
     open: BTreeMap<String, Open>,
     /// Remotes that could not be opened, with the last logged error.
     failed: BTreeMap<String, String>,
+    names: HostNames,
     /// Whether clients are accepted.
     accepting: bool,
     /// Whether the server is shutting down. A reconciliation on a blocking thread can still arrive then.
@@ -149,19 +153,28 @@ impl RemoteManager {
 
     /// Opens and closes remotes to match `desired`. Must be called inside a tokio runtime. A remote that cannot
     /// be opened is logged once, and tried again on the next call.
-    pub fn set(&self, desired: &DesiredRemotes) {
+    ///
+    /// Returns the host names whose first lookup has just begun. Their failures are left to the next call to log.
+    pub fn set(&self, desired: &DesiredRemotes) -> Vec<Host> {
         let _span = self.service.span.enter();
         let mut state = self.state.lock();
         if state.is_closed {
-            return;
+            return Vec::new();
         }
+        let new_names = state.names.update(desired);
+        let has_new_name = |name: &str| {
+            let host = NetworkTarget::parse(name).and_then(|it| it.host);
+            host.is_some_and(|it| new_names.contains(&it))
+        };
         if let Some(served) = &self.served {
-            served.set(desired, &self.service);
+            served.set(desired, &state.names, &self.service);
         }
         let mut others = desired.clone();
-        others.retain(|name, _| self.relation_to(name) != RemoteRelation::Same);
+        others.retain(|name, _| {
+            let resolved = state.names.resolve(name);
+            !resolved.is_ok_and(|it| self.relation_to(&it) == RemoteRelation::Same)
+        });
         let desired = &others;
-        let accepting = state.accepting;
         let closed: Vec<(String, Open)> = state
             .open
             .extract_if(.., |name, open| {
@@ -185,11 +198,12 @@ impl RemoteManager {
                     open.remote.set_options(options.clone());
                     self.service.options_changed(&open.remote);
                 }
-                None => match self.open(name, options, accepting) {
+                None => match self.open(name, options, &state) {
                     Ok(open) => {
                         state.failed.remove(name);
                         state.open.insert(name.clone(), open);
                     }
+                    Err(_) if has_new_name(name) => {}
                     Err(error) => {
                         let error = error.to_string();
                         if state.failed.get(name) != Some(&error) {
@@ -200,11 +214,13 @@ impl RemoteManager {
                 },
             }
         }
+        new_names
     }
 
     /// Returns whether some remotes could not be opened by the last call of [`set`](Self::set).
     pub fn has_failed(&self) -> bool {
-        !self.state.lock().failed.is_empty()
+        let state = self.state.lock();
+        !state.failed.is_empty() || state.names.is_waiting()
     }
 
     /// Starts accepting clients and connecting to active remotes. Until then, clients wait in the listen
@@ -268,12 +284,13 @@ impl RemoteManager {
         served.map_or(RemoteRelation::Other, |served| served.relation_to(name))
     }
 
-    fn open(&self, name: &str, options: &SessionOptions, accepting: bool) -> io::Result<Open> {
-        if self.relation_to(name) == RemoteRelation::NeedsTls {
+    fn open(&self, name: &str, options: &SessionOptions, state: &State) -> io::Result<Open> {
+        let resolved = state.names.resolve(name)?;
+        if self.relation_to(&resolved) == RemoteRelation::NeedsTls {
             let why = "this port is served without TLS; ENABLE_SSL=true turns it on, or without that variable a restart with the keys in the row SSL";
             return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
         }
-        let kind = match name.parse::<Remote>() {
+        let kind = match resolved.parse::<Remote>() {
             Ok(remote) => OpenKind::Passive(Arc::new(self.listen(&remote, options)?)),
             Err(why) => match dial::address(name) {
                 Ok(_) => OpenKind::Active(active_remote::RemoteState::new()),
@@ -285,7 +302,7 @@ impl RemoteManager {
             kind,
             task: None,
         };
-        if accepting {
+        if state.accepting {
             self.start_task(&mut open);
         }
         Ok(open)

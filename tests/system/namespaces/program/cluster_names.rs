@@ -17,8 +17,8 @@ use test_harness::world::Side;
 const NAMES: &str = "NODE_IPS=db1.test,DB2.test.,db3.test";
 
 /// A mount namespace in which only the test's own file resolves names.
-struct Hosts {
-    mounts: Namespace,
+pub(super) struct Hosts {
+    pub mounts: Namespace,
     files: TempDir,
 }
 
@@ -27,7 +27,7 @@ impl Hosts {
         Hosts::isolated(&[Isolation::Mounts])
     }
 
-    fn isolated(isolation: &[Isolation]) -> Result<Hosts> {
+    pub fn isolated(isolation: &[Isolation]) -> Result<Hosts> {
         let files = tempfile::tempdir()?;
         fs::write(files.path().join("nsswitch.conf"), "hosts: files\n")?;
         fs::write(files.path().join("hosts"), "")?;
@@ -52,7 +52,12 @@ impl Hosts {
 
     /// Replaces all names. The lines of the file are separated by semicolons.
     fn resolve(&self, nodes: &Cluster, lines: &str) -> Result<()> {
-        let text = nodes.addressed(lines).replace(';', "\n");
+        self.write(&nodes.addressed(lines))
+    }
+
+    /// Replaces all names by lines with literal addresses.
+    pub fn write(&self, lines: &str) -> Result<()> {
+        let text = lines.replace(';', "\n");
         Ok(fs::write(self.files.path().join("hosts"), text + "\n")?)
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of a node that listens on all addresses, as it does by default.
+//! Tests of a node that listens on all addresses, as it does by default, or at host names.
 
 use std::net::TcpListener;
 use std::os::fd::OwnedFd;
@@ -10,11 +10,13 @@ use test_harness::client::Client;
 use test_harness::fixtures::tls_rows::{ctl_with_tls, serves_plain, with_tls_rows};
 use test_harness::fixtures::zones::SOUTHBOUND;
 use test_harness::keys::create_pki;
-use test_harness::namespace::Namespace;
+use test_harness::namespace::{Isolation, Namespace};
 use test_harness::node::Node;
 use test_harness::process::Process;
 use test_harness::programs::tool;
 use test_harness::wait::eventually;
+
+use super::cluster_names::Hosts;
 
 /// Returns a network namespace with a loopback device.
 fn network() -> Result<Namespace> {
@@ -133,6 +135,7 @@ fn port_is_served_as_its_rows_ask() -> Result<()> {
     create_pki(&keys)?;
     program.start()?;
     program.wait_for_output("OVN_IC_DB_PLAINTEXT=allow admits them")?;
+    program.wait_for_output("to restrict it, set OVN_IC_DB_LISTEN")?;
     // The tool gives up if its handshake takes more than a second.
     eventually(|| ctl_with_tls(&network.enter(), &keys, "127.0.0.1", nb, "ts-add kept"))?;
     ensure!(ctl_with_tls(&network.enter(), &keys, "127.0.0.2", nb, "ts-list").is_err());
@@ -166,5 +169,53 @@ fn port_is_served_as_its_rows_ask() -> Result<()> {
         eventually(|| ctl_with_tls(&network.enter(), &keys, "127.0.0.1", nb, "ts-list"))?
             .contains("kept")
     );
+    program.stop()
+}
+
+#[test]
+fn names_are_served_once_they_resolve_and_delay_nothing_else() -> Result<()> {
+    let hosts = Hosts::isolated(&[Isolation::Mounts, Isolation::Network])?;
+    let network = &hosts.mounts;
+    network.ip("link set lo up\n")?;
+    hosts.write("127.0.0.2 early.test;0.0.0.0 late.test")?;
+    let (program, nb, sb) = with_tls_rows(r#"{"target":"pssl:PORT:late.test"}"#)?;
+    // Entering a mount namespace resets the working directory, to which the row's paths are relative.
+    let mut within = network.enter();
+    within.extend(["env".into(), "-C".into(), program.path(".").into()]);
+    let mut program = program
+        .on_all_addresses(&within)
+        .set("OVN_IC_DB_LISTEN", "late.test, Early.test");
+    let keys = program.path("keys");
+    create_pki(&keys)?;
+    program.start()?;
+    let with_tls = |host| ctl_with_tls(&network.enter(), &keys, host, nb, "ts-list");
+    let is_plain = |db, host, port| serves_plain(db, connect(network, host, port));
+    let wait_for_southbound = |host, port| {
+        eventually(|| {
+            ensure!(is_plain("sb", host, port), "{host}:{port} is closed");
+            Ok(())
+        })
+    };
+    program.wait_for_output("OVN_IC_DB_LISTEN: the name late.test does not resolve")?;
+    program.ctl(
+        "sb",
+        &[
+            "set-connection",
+            "ptcp:7001:early.test",
+            "ptcp:7002:late.test",
+        ],
+    )?;
+    wait_for_southbound("127.0.0.2", sb)?;
+    wait_for_southbound("127.0.0.2", 7001)?;
+    ensure!(!is_plain("nb", "127.0.0.2", nb) && with_tls("127.0.0.2").is_err());
+
+    hosts.write("127.0.0.3 late.test")?;
+    wait_for_southbound("127.0.0.3", sb)?;
+    wait_for_southbound("127.0.0.3", 7002)?;
+    eventually(|| with_tls("127.0.0.3"))?;
+    ensure!(!is_plain("nb", "127.0.0.3", nb) && with_tls("127.0.0.2").is_err());
+    for port in [sb, 7001, 7002] {
+        ensure!(!is_plain("sb", "127.0.0.1", port), "{port}");
+    }
     program.stop()
 }

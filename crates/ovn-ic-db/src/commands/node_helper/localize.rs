@@ -20,8 +20,13 @@ pub fn own_address(values: &Values) -> Option<Host> {
 
 /// Returns the valid entries of `NODE_IPS`.
 pub fn nodes(values: &Values) -> Vec<Host> {
+    hosts_in(values, "NODE_IPS")
+}
+
+/// Returns the valid entries of a setting that lists hosts.
+pub fn hosts_in(values: &Values, name: &str) -> Vec<Host> {
     values
-        .get("NODE_IPS")
+        .get(name)
         .into_iter()
         .flat_map(|it| list_items(it))
         .filter_map(Host::parse)
@@ -72,7 +77,10 @@ pub fn translate(
                 (Some(host), None, _) if host == *from => to.to_string(),
                 (host, ..) => {
                     is_foreign |= host.is_some_and(|it| {
-                        it.ip().is_some_and(|ip| !ip.is_unspecified()) && !is_local(&it)
+                        let is_specific = it
+                            .ip()
+                            .map_or(name == "OVN_IC_DB_LISTEN", |ip| !ip.is_unspecified());
+                        is_specific && !is_local(&it)
                     });
                     part.to_owned()
                 }

@@ -173,6 +173,7 @@ impl Destination<'_> {
             "{own} is a member of a cluster, and {from} is not: run copy-to on a member instead, or add --force"
         );
 
+        running::resolve_names(localize::hosts_in(sent, "OVN_IC_DB_LISTEN").iter());
         let mut values = localize::translate(sent, present, (&from, &own), is_local);
         if !files.is_empty() && database_directory(&values)? != directory {
             // The node would start without its databases.

@@ -15,9 +15,10 @@ use tokio::net::TcpStream;
 
 use crate::admission::{Admission, Plaintext};
 use crate::listener::Listener;
-use crate::remote::Remote;
+use crate::remote::{NetworkTarget, Remote};
 use crate::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
 use crate::remotes::DesiredRemotes;
+use crate::remotes::host_names::HostNames;
 use crate::remotes::status::RemoteStatus;
 use crate::service::Service;
 
@@ -103,7 +104,6 @@ fn best_match(remotes: &[MatchingRemote], endpoint: ClientEndpoint) -> Option<&M
 #[derive(Debug)]
 pub struct ServedPort {
     port: u16,
-    addresses: Vec<IpAddr>,
     /// Whether the settings have turned TLS on.
     tls: bool,
     /// Options of clients that no remote matches.
@@ -113,6 +113,14 @@ pub struct ServedPort {
 
 #[derive(Debug, Default)]
 struct State {
+    /// The addresses of the listeners.
+    addresses: Vec<IpAddr>,
+    /// The remotes of the listeners that were opened after startup.
+    late_remotes: Vec<String>,
+    /// Why the port has no listener yet, or `None` if it has one.
+    address_error: Option<String>,
+    /// All `ptcp:` and `pssl:` remotes, with the addresses of those host names that have resolved.
+    targets: Vec<(NetworkTarget, SessionOptions)>,
     /// Matching remotes, sorted by name.
     remotes: Vec<MatchingRemote>,
     /// The `pssl:` remotes of all ports.
@@ -127,12 +135,19 @@ struct State {
 }
 
 impl State {
+    fn has_address(&self, ip: IpAddr) -> bool {
+        let mut addresses = self.addresses.iter();
+        addresses.any(|own| *own == ip || own.is_unspecified() && covers(*own, ip))
+    }
+
     fn admits(&self, endpoint: ClientEndpoint) -> bool {
         let Some((rules, _)) = &self.by_rows else {
             return true;
         };
         let is_tls_address = || {
-            self.tls_remotes.is_empty()
+            // A name that has not resolved stands for no address, not for all of them.
+            let mut targets = self.targets.iter();
+            !targets.any(|(it, _)| it.is_tls && it.host.is_some())
                 || rules
                     .member_address
                     .iter()
@@ -146,23 +161,68 @@ impl State {
 }
 
 impl ServedPort {
-    /// Returns the port of the TCP listeners, or `None` if there are none. `defaults` has the options of
-    /// clients that no remote matches.
-    pub fn of_listeners(
+    /// Creates the port of the TCP `listeners`, or port `number` if there are none yet. `has_tls` says whether the
+    /// settings have turned TLS on. `defaults` has the options of clients that no remote matches.
+    pub fn new(
+        number: u16,
         listeners: &[Listener],
+        has_tls: bool,
         defaults: SessionOptions,
-    ) -> Option<Arc<ServedPort>> {
+    ) -> Arc<ServedPort> {
         let addresses: Vec<SocketAddr> = listeners.iter().filter_map(Listener::address).collect();
-        let port = addresses.first()?.port();
-        Some(Arc::new(ServedPort {
-            port,
-            addresses: addresses.iter().map(SocketAddr::ip).collect(),
-            tls: listeners
-                .iter()
-                .any(|listener| listener.admission().is_some()),
+        Arc::new(ServedPort {
+            port: addresses.first().map_or(number, SocketAddr::port),
+            tls: has_tls,
             defaults,
-            state: Mutex::default(),
-        }))
+            state: Mutex::new(State {
+                addresses: addresses.iter().map(SocketAddr::ip).collect(),
+                ..State::default()
+            }),
+        })
+    }
+
+    /// Returns the addresses of the listeners.
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        self.state.lock().addresses.clone()
+    }
+
+    /// Reserves an address for a further listener. Returns false if the port includes it already.
+    pub fn add_address(&self, ip: IpAddr) -> bool {
+        let mut state = self.state.lock();
+        let is_new = !state.has_address(ip);
+        state.addresses.extend(is_new.then_some(ip));
+        is_new
+    }
+
+    /// Records that the listener for an [added address](Self::add_address) is open.
+    pub fn listener_opened(&self, listener: &Listener) {
+        let mut state = self.state.lock();
+        state.late_remotes.extend(listener.remotes());
+        state.address_error = None;
+    }
+
+    /// Records why a further listener is not open, if the port has no other.
+    pub fn listener_failed(&self, error: String) {
+        let mut state = self.state.lock();
+        if state.addresses.is_empty() || state.address_error.is_some() {
+            state.address_error = Some(error);
+        }
+    }
+
+    /// Returns why the port has no listener, or `None` if it has one.
+    pub fn address_error(&self) -> Option<String> {
+        self.state.lock().address_error.clone()
+    }
+
+    /// Returns the remotes of the listeners that were opened after startup.
+    pub fn late_remotes(&self) -> Vec<String> {
+        self.state.lock().late_remotes.clone()
+    }
+
+    /// Returns the configured remotes of all ports, with the addresses of those host names that have resolved.
+    pub fn targets(&self) -> Vec<NetworkTarget> {
+        let state = self.state.lock();
+        state.targets.iter().map(|(it, _)| it.clone()).collect()
     }
 
     /// Returns the relation of a remote to this port.
@@ -173,12 +233,8 @@ impl ServedPort {
             _ => return RemoteRelation::Other,
         };
         let ip = address.ip();
-        let here = ip.is_unspecified()
-            || self
-                .addresses
-                .iter()
-                .any(|own| *own == ip || own.is_unspecified() && covers(*own, ip));
         let state = self.state.lock();
+        let here = ip.is_unspecified() || state.has_address(ip);
         let may_have_tls = self.tls || state.by_rows.is_some() || state.is_paused;
         match address.port() == self.port && here {
             false => RemoteRelation::Other,
@@ -222,6 +278,14 @@ impl ServedPort {
 
     /// Returns why the port rejects all clients from other hosts, or `None` if it admits some.
     pub fn failure(&self) -> Option<String> {
+        let closed = |why| format!("port {} is not open yet: {why}", self.port);
+        self.address_error()
+            .map(closed)
+            .or_else(|| self.key_failure())
+    }
+
+    /// Returns the [failure](Self::failure) that is due to missing keys, if any.
+    pub fn key_failure(&self) -> Option<String> {
         let state = self.state.lock();
         let (rules, _) = state.by_rows.as_ref()?;
         let is_closed = rules.plaintext == Plaintext::Refuse
@@ -238,26 +302,29 @@ impl ServedPort {
     }
 
     /// Replaces the remotes. `desired` also includes the remotes of other ports.
-    pub(crate) fn set(&self, desired: &DesiredRemotes, service: &Service) {
-        let passive = desired.iter().filter_map(|(name, options)| {
-            let (address, tls) = match name.parse().ok()? {
-                Remote::Tcp(address) => (address, false),
-                Remote::Tls(address) => (address, true),
-                Remote::Unix(_) => return None,
+    pub(super) fn set(&self, desired: &DesiredRemotes, names: &HostNames, service: &Service) {
+        let (mut remotes, mut tls_remotes, mut targets) = (Vec::new(), Vec::new(), Vec::new());
+        for (name, options) in desired {
+            let resolved = names.resolve(name).unwrap_or_else(|_| name.clone());
+            let Some(target) = NetworkTarget::parse(&resolved) else {
+                continue;
             };
-            Some(MatchingRemote {
-                name: name.clone(),
-                address: address.ip(),
-                tls,
-                options: options.clone(),
-            })
-        });
-        let (mut remotes, mut tls_remotes): (Vec<_>, Vec<_>) =
-            (passive.clone().collect(), passive.collect());
-        remotes.retain(|remote| self.relation_to(&remote.name) == RemoteRelation::Same);
-        tls_remotes.retain(|remote| remote.tls);
+            if let Some(address) = target.ip() {
+                let remote = MatchingRemote {
+                    name: name.clone(),
+                    address,
+                    tls: target.is_tls,
+                    options: options.clone(),
+                };
+                if self.relation_to(&resolved) == RemoteRelation::Same {
+                    remotes.push(remote.clone());
+                }
+                tls_remotes.extend(target.is_tls.then_some(remote));
+            }
+            targets.push((target, options.clone()));
+        }
         let mut state = self.state.lock();
-        (state.remotes, state.tls_remotes) = (remotes, tls_remotes);
+        (state.remotes, state.tls_remotes, state.targets) = (remotes, tls_remotes, targets);
         self.update_sessions(&state, service);
     }
 
@@ -280,14 +347,26 @@ impl ServedPort {
     }
 
     fn options(&self, state: &State, endpoint: ClientEndpoint) -> SessionOptions {
-        // A client must not gain rights by using a port or an address that no row names.
-        let strictest = || {
-            let remotes = state.tls_remotes.iter();
-            let remotes = remotes.filter(|_| endpoint.tls && state.by_rows.is_some());
-            remotes.max_by_key(|its| (its.options.read_only, its.options.role.is_some()))
+        // A client must not gain rights by using a port or an address that no row names, or by connecting before the
+        // name in its row has resolved.
+        let may_apply = |target: &NetworkTarget| {
+            let is_awaited = target.name().is_some() && target.port == Some(self.port);
+            if target.is_tls {
+                endpoint.tls && (is_awaited || state.by_rows.is_some())
+            } else {
+                is_awaited
+            }
         };
-        let remote = best_match(&state.remotes, endpoint).or_else(strictest);
-        remote.map_or_else(|| self.defaults.clone(), |its| its.options.clone())
+        let strictest = || {
+            let targets = state.targets.iter().filter(|(it, _)| may_apply(it));
+            let options = targets.map(|(_, options)| options);
+            options.max_by_key(|its| (its.read_only, its.role.is_some()))
+        };
+        let matching = best_match(&state.remotes, endpoint).map(|its| &its.options);
+        matching
+            .or_else(strictest)
+            .unwrap_or(&self.defaults)
+            .clone()
     }
 
     /// Returns the status of a remote, or `None` if it does not match this port.

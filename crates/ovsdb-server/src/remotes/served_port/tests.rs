@@ -5,10 +5,12 @@ use super::*;
 fn port(addresses: &[&str], tls: bool) -> ServedPort {
     ServedPort {
         port: 6645,
-        addresses: addresses.iter().map(|a| a.parse().expect("IP")).collect(),
         tls,
         defaults: SessionOptions::default(),
-        state: Mutex::default(),
+        state: Mutex::new(State {
+            addresses: addresses.iter().map(|a| a.parse().expect("IP")).collect(),
+            ..State::default()
+        }),
     }
 }
 
@@ -129,7 +131,7 @@ fn following(rows: &[&str], plaintext: Plaintext) -> ServedPort {
         };
         (row.trim_end_matches(" ro").to_owned(), options)
     });
-    port.set(&rows.collect(), &service);
+    port.set(&rows.collect(), &HostNames::default(), &service);
     port
 }
 
@@ -138,6 +140,7 @@ async fn port_that_follows_the_rows_admits_what_they_name() {
     let (tls, plain, refuse) = (true, false, Plaintext::Refuse);
     let both = ["pssl:6645:[::]", "ptcp:6645:127.0.0.1"];
     let one_address = ["pssl:6645:10.0.0.1 ro"];
+    let unresolved = ["ptcp:6645:a ro"];
     let other_port = ["pssl:7645:10.0.0.1 ro", "pssl:8645:10.0.0.1"];
     for (rows, plaintext, address, tls, expected) in [
         (&both[..], refuse, "fd00::1", tls, "writes"),
@@ -152,6 +155,11 @@ async fn port_that_follows_the_rows_admits_what_they_name() {
         (&other_port, refuse, "10.0.0.2", tls, "rejected"),
         (&other_port, refuse, "10.0.0.1", plain, "rejected"),
         (&["ptcp:7645"], refuse, "10.0.0.1", plain, "rejected"),
+        (&["pssl:6645:a"], refuse, "10.0.0.1", tls, "rejected"),
+        (&["pssl:6645:? ro"], refuse, "10.0.0.1", tls, "reads"),
+        (&["pssl:x:10.0.0.2"], refuse, "10.0.0.1", tls, "rejected"),
+        (&unresolved, refuse, "10.0.0.1", plain, "rejected"),
+        (&unresolved, Plaintext::Allow, "10.0.0.1", plain, "reads"),
         (&[], refuse, "10.0.0.1", plain, "rejected"),
         (&[], refuse, "10.0.0.1", tls, "writes"),
     ] {
