@@ -66,13 +66,40 @@ fn later_zone_gets_a_certificate_of_the_first_ca() -> Result<()> {
     openssl(at, "verify -x509_strict -CAfile cacert zone2.cert cert")?;
     ensure!(fs::metadata(at.join("zone2.key"))?.mode() & 0o777 == 0o600);
     pki(at, "--name zone3 --name zone1", 1, "--renew")?;
-    pki(at, "", 1, "--name with a new name adds a zone")?;
+    pki(at, "", 1, "--client with a new name adds a zone")?;
     ensure!(files() == before && !at.join("zone3.key").exists());
 
     fs::rename(at.join("cakey"), at.join("moved"))?;
     pki(at, "--name zone3", 1, "copy the CA's private key back")?;
     fs::copy(at.join("key"), at.join("cakey"))?;
     pki(at, "--renew", 1, "cakey is not the key of a certificate")?;
+    Ok(())
+}
+
+#[test]
+fn client_certificate_is_not_valid_for_a_server_even_after_a_renewal() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let at = directory.path();
+    pki(at, "--client ../a", 1, "--client=../a")?;
+    pki(at, "--client a --name a", 1, "both --client and --name")?;
+    pki(at, "--client first --name both", 0, "first.key")?;
+    let verify = |rest: &str| {
+        openssl(
+            at,
+            &format!("verify -x509_strict -CAfile cacert -purpose {rest}"),
+        )
+    };
+    for flags in [
+        "--client later",
+        "--renew --name first --client both",
+        "--renew-ca",
+    ] {
+        pki(at, flags, 0, "")?;
+        verify("sslclient cert both.cert first.cert later.cert")?;
+        verify("sslserver cert both.cert")?;
+        ensure!(verify("sslserver first.cert").is_err(), "{flags}");
+        ensure!(verify("sslserver later.cert").is_err(), "{flags}");
+    }
     Ok(())
 }
 

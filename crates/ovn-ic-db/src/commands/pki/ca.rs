@@ -7,7 +7,7 @@ use rcgen::{
     SubjectPublicKeyInfo,
 };
 use time::{Duration, OffsetDateTime};
-use x509_parser::oid_registry::OID_X509_EXT_SUBJECT_ALT_NAME;
+use x509_parser::oid_registry::{OID_X509_EXT_EXTENDED_KEY_USAGE, OID_X509_EXT_SUBJECT_ALT_NAME};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// How long before their creation certificates become valid, as clocks of other machines may be slow.
@@ -30,6 +30,14 @@ pub struct Ca {
 pub struct KeyPairPem {
     pub key: String,
     pub certificate: String,
+}
+
+/// What a certificate is valid for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Usage {
+    /// Clients do not check a server's name, so only this keeps the key of one zone from posing as the server.
+    Client,
+    ServerAndClient,
 }
 
 impl Ca {
@@ -92,16 +100,27 @@ impl Ca {
         })
     }
 
-    /// Creates a key and a certificate that are valid for servers and clients.
-    pub fn issue(&self, name: &str, expiry: OffsetDateTime) -> anyhow::Result<KeyPairPem> {
+    /// Creates a key and a certificate.
+    pub fn issue(
+        &self,
+        name: &str,
+        usage: Usage,
+        expiry: OffsetDateTime,
+    ) -> anyhow::Result<KeyPairPem> {
         let key = KeyPair::generate()?;
+        let mut params = params(subject_with(name), expiry);
+        let usages = &mut params.extended_key_usages;
+        if usage == Usage::ServerAndClient {
+            usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        }
+        usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         Ok(KeyPairPem {
-            certificate: self.sign(params(subject_with(name), expiry), &key)?,
+            certificate: self.sign(params, &key)?,
             key: key.serialize_pem(),
         })
     }
 
-    /// Returns a new certificate with the key, the subject and the alternative names of one that this CA has issued.
+    /// Returns a new certificate with the key, subject, alternative names and usage of one that this CA has issued.
     pub fn renew(&self, old: &[u8], expiry: OffsetDateTime) -> anyhow::Result<String> {
         let old = pem::parse(old).map_err(|_| anyhow!("it is not in PEM form"))?;
         let old = parse(old.contents())?;
@@ -111,10 +130,16 @@ impl Ca {
             "it is not a certificate that this CA has issued to a server or a client"
         );
         let mut params = params(subject_of(&old)?, expiry);
-        if let Some(names) = old.get_extension_unique(&OID_X509_EXT_SUBJECT_ALT_NAME)? {
-            let oid: Vec<_> = names.oid.iter().into_iter().flatten().collect();
-            let mut copy = CustomExtension::from_oid_content(&oid, names.value.to_vec());
-            copy.set_criticality(names.critical);
+        for kept in [
+            OID_X509_EXT_SUBJECT_ALT_NAME,
+            OID_X509_EXT_EXTENDED_KEY_USAGE,
+        ] {
+            let Some(extension) = old.get_extension_unique(&kept)? else {
+                continue;
+            };
+            let oid: Vec<_> = kept.iter().into_iter().flatten().collect();
+            let mut copy = CustomExtension::from_oid_content(&oid, extension.value.to_vec());
+            copy.set_criticality(extension.critical);
             params.custom_extensions.push(copy);
         }
         self.sign(
@@ -132,10 +157,6 @@ impl Ca {
         params.not_after = params.not_after.min(self.expiry);
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        ];
         params.use_authority_key_identifier_extension = true;
         let issuer = Issuer::from_ca_cert_der(&self.certificate.as_slice().into(), &self.key)?;
         Ok(params.signed_by(key, &issuer)?.pem())

@@ -45,7 +45,7 @@ impl NewFiles {
         for (path, _) in &self.files {
             if path.symlink_metadata().is_ok() {
                 bail!(
-                    "{}: exists already and is not replaced; --name with a new name adds a zone, and --renew renews certificates",
+                    "{}: exists already and is not replaced; --client with a new name adds a zone, and --renew renews certificates",
                     path.display()
                 );
             }

@@ -8,14 +8,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use ic_client::exit;
 use ovsdb_daemon::program;
 use ovsdb_util::text::shell_word;
 use time::{Duration, OffsetDateTime};
 
 use crate::command_line::PkiFlags;
-use ca::Ca;
+use ca::{Ca, Usage};
 use files::{Content, NewFiles};
 
 /// The common name in the servers' certificate, which is the file `cert`.
@@ -31,14 +31,14 @@ pub fn main(flags: &PkiFlags) -> Result<ExitCode, ExitCode> {
 
 fn run(flags: &PkiFlags) -> anyhow::Result<()> {
     let directory = &flags.directory;
-    for name in &flags.name {
-        check_name(name)?;
+    for (name, usage) in named(flags) {
+        check_name(name, usage)?;
     }
     let now = OffsetDateTime::now_utc();
     let expiry = now + Duration::days(flags.days.into());
     let renews = flags.renew || flags.renew_ca;
     // Without a name, there is nothing to add, and the error names the file that exists.
-    let is_new = !renews && (flags.name.is_empty() || !directory.join("cacert").exists());
+    let is_new = !renews && (named(flags).is_empty() || !directory.join("cacert").exists());
     let ca = match is_new {
         true => Ca::new(expiry).context("cannot create the CA")?,
         false if flags.renew_ca => read_ca(directory)?.renewed(expiry)?,
@@ -72,6 +72,13 @@ fn run(flags: &PkiFlags) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Returns the names of `--name` and `--client`, each with the usage of a new certificate.
+fn named(flags: &PkiFlags) -> Vec<(&str, Usage)> {
+    let both = flags.name.iter().map(|it| (&**it, Usage::ServerAndClient));
+    let clients = flags.client.iter().map(|it| (&**it, Usage::Client));
+    both.chain(clients).collect()
+}
+
 /// Reads the CA of a directory.
 fn read_ca(directory: &Path) -> anyhow::Result<Ca> {
     let read = |name: &str, advice: &str| {
@@ -89,7 +96,7 @@ fn read_ca(directory: &Path) -> anyhow::Result<Ca> {
     Ca::parse(&key, &certificates).with_context(|| directory.display().to_string())
 }
 
-/// Writes a key and a certificate for each `--name`. For a new CA, also writes the CA's files and the nodes' key and
+/// Writes a key and a certificate for each name. For a new CA, also writes the CA's files and the nodes' key and
 /// certificate. Returns the lines that tell the user what the files are for.
 fn create(
     flags: &PkiFlags,
@@ -97,23 +104,26 @@ fn create(
     expiry: OffsetDateTime,
     is_new: bool,
 ) -> anyhow::Result<String> {
-    let issue = |name: &str| {
-        let pair = ca.issue(name, expiry);
+    if let Some(name) = flags.client.iter().find(|it| flags.name.contains(it)) {
+        bail!("{name} is given to both --client and --name; for a zone, use only --client");
+    }
+    let issue = |name: &str, usage| {
+        let pair = ca.issue(name, usage, expiry);
         pair.with_context(|| format!("cannot create the certificate {name}"))
     };
     let directory = flags.directory.display();
     let mut files = NewFiles::in_directory(&flags.directory);
     let mut text = String::new();
     if is_new {
-        let own = issue(SERVER_NAME)?;
+        let own = issue(SERVER_NAME, Usage::ServerAndClient)?;
         files.add("cacert", Content::Certificate(ca.certificates_pem()));
         files.add("cakey", Content::Key(ca.key_pem()));
         files.add("key", Content::ServerKey(own.key));
         files.add("cert", Content::Certificate(own.certificate));
         text += &format!("{directory}/key and {directory}/cert: for the nodes\n");
     }
-    for name in &flags.name {
-        let pair = issue(name)?;
+    for (name, usage) in named(flags) {
+        let pair = issue(name, usage)?;
         let [key, certificate] = ["key", "cert"].map(|kind| format!("{name}.{kind}"));
         files.add(&key, Content::Key(pair.key));
         files.add(&certificate, Content::Certificate(pair.certificate));
@@ -125,7 +135,11 @@ fn create(
 }
 
 /// Checks that a name can be used in file names.
-fn check_name(name: &str) -> anyhow::Result<()> {
+fn check_name(name: &str, usage: Usage) -> anyhow::Result<()> {
+    let flag = match usage {
+        Usage::Client => "--client",
+        Usage::ServerAndClient => "--name",
+    };
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let is_valid = !name.is_empty()
         && name.len() <= 64
@@ -133,7 +147,7 @@ fn check_name(name: &str) -> anyhow::Result<()> {
         && name.chars().all(is_allowed);
     ensure!(
         is_valid,
-        "--name={name}: must consist of letters, digits, \"-\", \"_\" and \".\""
+        "{flag}={name}: must consist of letters, digits, \"-\", \"_\" and \".\""
     );
     Ok(())
 }

@@ -9,22 +9,22 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use time::OffsetDateTime;
 
-use super::SERVER_NAME;
 use super::ca::Ca;
 use super::files::replace_certificate;
+use super::{SERVER_NAME, named};
 use crate::command_line::PkiFlags;
 
 /// Replaces the certificates that the flags select, once all new ones are made. Returns a text that names them.
 pub fn renew(flags: &PkiFlags, ca: &Ca, expiry: OffsetDateTime) -> anyhow::Result<String> {
     let directory = &flags.directory;
-    let (paths, advice) = match flags.name.as_slice() {
+    let (paths, advice) = match named(flags).as_slice() {
         [] => (all_certificates(directory)?, "--name selects the others"),
         names => (
             names
                 .iter()
-                .map(|name| certificate_of(directory, name))
+                .map(|(name, _)| certificate_of(directory, name))
                 .collect::<Vec<_>>(),
-            "--name without --renew adds a zone",
+            "--client without --renew adds a zone",
         ),
     };
     let mut renewed = Vec::new();
@@ -50,6 +50,9 @@ pub fn renew(flags: &PkiFlags, ca: &Ca, expiry: OffsetDateTime) -> anyhow::Resul
         replace_certificate(path, certificate)
             .with_context(|| format!("{text}{}: cannot be replaced", path.display()))?;
         text += &format!("{}: renewed\n", path.display());
+    }
+    if !flags.client.is_empty() {
+        text += "Each certificate keeps its usage: one from --name is still valid for a server.\n";
     }
     Ok(text + "Copy each file to where it is used. The keys stay, and nodes need no restart.\n")
 }
