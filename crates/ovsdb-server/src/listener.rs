@@ -246,15 +246,18 @@ fn named(name: &str, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{name}: {error}"))
 }
 
+/// Returns whether a socket that is bound to `bound` accepts clients at `address`. `::` includes both families.
+pub fn includes(bound: IpAddr, address: IpAddr) -> bool {
+    bound == address || bound.is_unspecified() && (bound.is_ipv6() || address.is_ipv4())
+}
+
 /// Removes addresses that another address in the list includes, as binding both would fail.
 fn without_covered(addresses: &[IpAddr]) -> Vec<IpAddr> {
-    let has = |wanted: IpAddr| addresses.contains(&wanted);
-    let any_ipv6 = IpAddr::from([0u16; 8]);
-    let any_ipv4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
     let mut remaining: Vec<IpAddr> = Vec::new();
     for &address in addresses {
-        let covered = (has(any_ipv6) && address != any_ipv6)
-            || (has(any_ipv4) && address.is_ipv4() && address != any_ipv4);
+        let covered = addresses
+            .iter()
+            .any(|&it| it != address && includes(it, address));
         if !covered && !remaining.contains(&address) {
             remaining.push(address);
         }

@@ -12,6 +12,7 @@ use ovsdb_daemon::database_server::DatabaseServer;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_server::database_handles::DatabaseHandle;
+use ovsdb_server::listener;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::ticks;
 
@@ -88,10 +89,10 @@ fn beyond_rows(
         .iter()
         .filter(|it| !has_own_rows || it.port == Some(port));
     let includes = |row: &NetworkTarget, own: IpAddr| match row.ip() {
-        Some(ip) if ip.is_unspecified() => {
-            ip.is_ipv6() || own.is_ipv4() || own.is_unspecified() && !has_ipv6()
+        Some(ip) => {
+            listener::includes(ip, own)
+                || ip.is_unspecified() && own.is_unspecified() && !has_ipv6()
         }
-        Some(ip) => ip == own,
         // A name that has not resolved may stand for any single address.
         None => row.name().is_some() && !own.is_unspecified(),
     };

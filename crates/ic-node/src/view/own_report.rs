@@ -160,6 +160,10 @@ impl OwnReporter {
                 .members()
                 .flat_map(|member| unreachable(&member, &node_of))
                 .collect(),
+            listen_error: self
+                .servers
+                .iter()
+                .find_map(|(_, it)| it.port.as_ref()?.address_error()),
             violations: self.violations(),
             expected_by: self
                 .servers

@@ -1,4 +1,4 @@
-//! Members whose client port is closed, as they lack the keys that the rows name.
+//! Members whose client port is closed, as they lack the keys that the rows name, or an address to listen at.
 //!
 //! Reports travel over the southbound client port, so such a member may be unable to fetch the others' reports or to
 //! serve its own.
@@ -58,6 +58,14 @@ impl Members {
 /// Returns an issue if a member reports a closed port, or its port behaves like one.
 pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Issue> {
     let (what, remedy, grace) = match members.fresh(now, host) {
+        Some(report) if let Some(error) = &report.listen_error => (
+            text!("Member {:address} has no address for clients", host),
+            text!(
+                "Correct the name resolution, which needs no restart, or `OVN_IC_DB_LISTEN`: {}.",
+                error
+            ),
+            GRACE,
+        ),
         Some(report) => {
             let tls = closed_ports(report).next()?;
             let remedy = match &tls.key_error {

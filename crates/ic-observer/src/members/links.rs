@@ -89,13 +89,29 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
         report.host,
         address
     );
-    let remedy = text!(
-        "Open ports {} in the firewall between all members.",
-        members.ports()
-    );
+    let target = list.iter().find(|it| is_address_of(address, &it.host))?;
+    let remedy = remedy_for_refusal(members, &target.host, address).unwrap_or_else(|| {
+        text!(
+            "Open ports {} in the firewall between all members.",
+            members.ports()
+        )
+    });
     let mut issue = warning("unreachable", &report.host, what, remedy);
     issue.grace = RESTART_TIME;
     Some(issue)
+}
+
+/// Returns the remedy if a request to a member's client port was refused, as it is where nothing listens. That member's
+/// settings are unknown, because its report would come through the same port.
+fn remedy_for_refusal(members: &Members, host: &str, failure: &str) -> Option<Text> {
+    failure.contains("connection refused").then(|| {
+        text!(
+            "If `OVN_IC_DB_LISTEN` is set on {:address}, add that address to it and restart the node, because members \
+             query each other there. Otherwise run `ovn-ic-db health` on it, and check that no firewall rejects ports {}.",
+            host,
+            members.ports()
+        )
+})
 }
 
 fn on_loopback(member: &Member) -> Option<Issue> {
@@ -133,6 +149,7 @@ fn without_reports(members: &Members, now: Timestamp, member: &Member) -> Option
         "Run `ovn-ic-db health` on that node. If that passes, check that the node is reachable and that ports {} are open in the firewall.",
         members.ports()
     );
+    let remedy = remedy_for_refusal(members, host, failure).unwrap_or(remedy);
     let mut issue = warning("client-ports", host, what, remedy);
     issue.effect = Text::from(
         "The member counts toward the quorum, but the state of its clients and its disk is unknown.",

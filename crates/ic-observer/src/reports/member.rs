@@ -76,6 +76,9 @@ pub struct MemberReport {
     pub nodes: Vec<String>,
     /// The loopback address that its own name resolves to, if other nodes have real addresses.
     pub loopback_address: Option<String>,
+    /// Why a client port has no listener, as with a host name that does not resolve. `None` if both have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub listen_error: Option<String>,
     pub deployment: Deployment,
     /// Whether `ovn-ic-db-node` manages it.
     pub uses_node_script: bool,

@@ -379,9 +379,10 @@ finding_kinds! {
     ///
     /// Fix: Correct the `SSL` and `Connection` tables or the key files, or set `OVN_IC_DB_PLAINTEXT`.
     TlsMismatch,
-    /// Nodes: A member accepts no clients, because it lacks the key files that the `SSL` table names.
+    /// Nodes: A member accepts no clients, because it lacks the key files that the `SSL` table names, or because no
+    /// name in `OVN_IC_DB_LISTEN` resolves to it.
     ///
-    /// Fix: Copy the files to its node. No restart is needed.
+    /// Fix: Copy the files to its node, or correct the name resolution. No restart is needed.
     PortClosed,
     /// Nodes: A database keeps its old schema, because some rows violate the [selected one](schemas.md).
     ///

@@ -1,4 +1,4 @@
-//! Checks the host names in `OVN_IC_DB_LISTEN`.
+//! Checks `OVN_IC_DB_LISTEN`.
 
 use std::time::Duration;
 
@@ -31,6 +31,9 @@ pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>, found: &m
     let closes_port = settings.listen.is_empty()
         && errors.len() == hosts.len()
         && running.is_some_and(|it| it != hosts);
+    if errors.is_empty() {
+        found.warnings.extend(without_own_address(settings));
+    }
     for error in errors {
         if closes_port {
             found.errors.push(format!("OVN_IC_DB_LISTEN: {error}, so no zone could connect; correct the name, or use an address"));
@@ -40,4 +43,15 @@ pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>, found: &m
             ));
         }
     }
+}
+
+/// Returns a warning if the other members would find no client port at this node's address.
+fn without_own_address(settings: &Settings) -> Option<String> {
+    let own = settings.cluster.as_ref()?.nodes.own.ip()?;
+    let named = settings.listen_hosts.iter().flat_map(names::listen_address);
+    let mut addresses = settings.listen.iter().copied().chain(named);
+    let is_included = addresses.any(|it| ovsdb_server::listener::includes(it, own));
+    (settings.is_listen_set() && !is_included).then(|| {
+        format!("OVN_IC_DB_LISTEN lacks {own}, at which the other members query this node; add it")
+    })
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
 use crate::admission::{Admission, Plaintext};
-use crate::listener::Listener;
+use crate::listener::{Listener, includes};
 use crate::remote::{NetworkTarget, Remote};
 use crate::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
 use crate::remotes::DesiredRemotes;
@@ -136,8 +136,7 @@ struct State {
 
 impl State {
     fn has_address(&self, ip: IpAddr) -> bool {
-        let mut addresses = self.addresses.iter();
-        addresses.any(|own| *own == ip || own.is_unspecified() && covers(*own, ip))
+        self.addresses.iter().any(|own| includes(*own, ip))
     }
 
     fn admits(&self, endpoint: ClientEndpoint) -> bool {
@@ -382,11 +381,6 @@ impl ServedPort {
             .sum();
         Some(RemoteStatus::listening(connections, Some(self.port)))
     }
-}
-
-/// Returns whether the wildcard address `own` includes `address`. `::` includes both families.
-fn covers(own: IpAddr, address: IpAddr) -> bool {
-    own.is_ipv6() || address.is_ipv4()
 }
 
 impl RemoteLookup for ServedPort {
