@@ -284,6 +284,8 @@ tests:
     input_series:
       - { series: 'ovn_ic_db_certificate_expiry_timestamp_seconds{instance="a"}', values: "864000x20" }
       - { series: 'ovn_ic_db_authority_expiry_timestamp_seconds{instance="b"}', values: "864000x20" }
+      - { series: 'ovn_ic_db_findings{instance="a", kind="zone_certificate_ends", severity="warning"}', values: "1x20" }
+      - { series: 'ovn_ic_db_findings{instance="b", kind="zone_certificate_ends", severity="warning"}', values: "1x20" }
       - { series: 'ovn_ic_db_refused_connections_total{instance="a", database="N", reason="certificate"}', values: "0+1x20" }
       - { series: 'ovn_ic_db_raft_failed_handshakes_total{instance="b", database="N"}', values: "0+1x20" }
     promql_expr_test:
@@ -291,4 +293,5 @@ tests:
         eval_time: 15m
         exp_samples:
           - { labels: '{alertname="OvnIcDbCertificateEnds"}', value: 2 }
+          - { labels: '{alertname="OvnIcDbZoneCertificateEnds"}', value: 1 }
           - { labels: '{alertname="OvnIcDbCertificateRefused"}', value: 2 }

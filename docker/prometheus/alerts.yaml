@@ -306,6 +306,15 @@ groups:
           summary: "The certificate of {{ $labels.instance }}, or of a CA there, expires in {{ $value | humanizeDuration }}"
           description: "Clients and members reject an expired certificate. `ovn-ic-db doctor` and the log show which certificate is expiring. The server loads new certificate files without a restart."
 
+      - alert: OvnIcDbZoneCertificateEnds
+        expr: max by (job, kind) (ovn_ic_db_findings{kind="zone_certificate_ends", severity="warning"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of a connected zone is about to expire, or has expired"
+          description: "The zone cannot reconnect with an expired certificate. `ovn-ic-db doctor` names the certificate and its host."
+
       - alert: OvnIcDbCertificateRefused
         expr: >-
           increase(ovn_ic_db_refused_connections_total{reason=~"certificate|alert"}[10m]) > 0

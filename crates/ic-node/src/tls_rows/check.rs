@@ -4,14 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ic_observer::reports::tls::{ExpiredAuthority, FutureCertificate, TlsMismatch, TlsReport};
+use ic_observer::reports::tls::{
+    ExpiredAuthority, FutureCertificate, MAX_ZONE_CERTIFICATES, TlsMismatch, TlsReport,
+    ZoneCertificate,
+};
 use ic_schemas::IcDatabase;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::{RowAuthority, Settings};
+use ic_view::view::Timestamp;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::peer::LOCAL_SOCKET;
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::service::Service;
+use ovsdb_server::service::{ClientSession, Service};
 use ovsdb_util::panics::catch_blocking;
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
@@ -23,6 +27,8 @@ use crate::view::sessions::is_ovn_ic;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum length of each of a report's two host lists, TLS and plaintext. Further hosts are omitted.
 const MAX_HOSTS: usize = 1_024;
+/// Number of characters at which the name of a certificate is cut.
+const MAX_NAME: usize = 128;
 
 /// The comparison for one database.
 pub struct TlsCheck {
@@ -106,7 +112,7 @@ impl TlsCheck {
         })
     }
 
-    /// Returns the last result, with the hosts from which an `ovn-ic` is connected now.
+    /// Returns the last result, with the hosts and certificates of the open `ovn-ic` sessions.
     pub(crate) fn report(&self, service: &Service) -> TlsReport {
         let mut sessions = service.open_sessions();
         sessions.retain(|it| it.host != LOCAL_SOCKET && is_ovn_ic(self.database, &it.behavior));
@@ -115,7 +121,12 @@ impl TlsCheck {
             let hosts: BTreeSet<_> = sessions.map(|it| &it.host).collect();
             hosts.into_iter().take(MAX_HOSTS).cloned().collect()
         };
+        let distinct: BTreeSet<_> = sessions.iter().filter_map(zone_certificate).collect();
+        let mut zone_certificates = Vec::from_iter(distinct);
+        zone_certificates.sort_by_key(ZoneCertificate::due);
+        zone_certificates.truncate(MAX_ZONE_CERTIFICATES);
         TlsReport {
+            zone_certificates,
             plain_hosts: hosts(false),
             tls_hosts: hosts(true),
             ..self.last.lock().clone()
@@ -123,13 +134,30 @@ impl TlsCheck {
     }
 }
 
+fn zone_certificate(session: &ClientSession) -> Option<ZoneCertificate> {
+    let report = session.behavior.certificate_report.as_ref()?;
+    let name = session.behavior.certificate.as_ref();
+    let name = name.unwrap_or(&report.subject);
+    Some(ZoneCertificate {
+        name: name.chars().take(MAX_NAME).collect(),
+        host: session.host.clone(),
+        begin: report.not_before.map(timestamp),
+        end: timestamp(report.not_after),
+    })
+}
+
+/// Converts seconds since 1970.
+fn timestamp(seconds: i64) -> Timestamp {
+    u64::try_from(seconds).unwrap_or(0).saturating_mul(1000)
+}
+
 /// Returns the expired CA of the keys in use, or `None` if they have none.
 fn expired_authority(context: &ServerContext) -> Option<ExpiredAuthority> {
     let tls = context.remote_reconciler.remotes().keys().current()?;
-    let end = u64::try_from(tls.end_of_expired_authority()?).unwrap_or(0);
+    let end = timestamp(tls.end_of_expired_authority()?);
     let file = &tls.files().authorities;
     Some(ExpiredAuthority {
-        end: end.saturating_mul(1000),
+        end,
         file: ovsdb_util::text::path(std::path::absolute(file).as_deref().unwrap_or(file)),
     })
 }
@@ -138,6 +166,6 @@ fn expired_authority(context: &ServerContext) -> Option<ExpiredAuthority> {
 fn future_certificate(context: &ServerContext) -> Option<FutureCertificate> {
     let tls = context.remote_reconciler.remotes().keys().current()?;
     let (subject, begin) = tls.future_certificate()?;
-    let begin = u64::try_from(begin).unwrap_or(0).saturating_mul(1000);
+    let begin = timestamp(begin);
     Some(FutureCertificate { subject, begin })
 }

@@ -16,3 +16,4 @@ mod stale_data;
 pub mod visits;
 pub mod withdrawals;
 pub mod write_loops;
+pub mod zone_certificates;

@@ -243,7 +243,7 @@ impl Members {
     }
 
     /// Returns all reports that are not too old.
-    fn fresh_reports(&self, now: Timestamp) -> impl Iterator<Item = &MemberReport> {
+    pub(crate) fn fresh_reports(&self, now: Timestamp) -> impl Iterator<Item = &MemberReport> {
         self.servers
             .keys()
             .filter_map(move |host| self.fresh(now, host))

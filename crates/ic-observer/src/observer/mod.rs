@@ -32,7 +32,7 @@ use crate::events::zone_changes::ZoneChanges;
 use crate::findings::rejections::Rejections;
 use crate::findings::{
     counters, deleted_switches, duplicate_zones, elections, failures, former_subnets,
-    registrations, visits, withdrawals, write_loops,
+    registrations, visits, withdrawals, write_loops, zone_certificates,
 };
 use crate::guard::GuardObserver;
 use crate::hold;
@@ -334,6 +334,7 @@ impl Observer {
     fn issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let mut issues = members::issues::issues(&self.members, now);
         issues.extend(self.elections.issue(now));
+        issues.extend(zone_certificates::issues(&self.members, now, &self.zones));
         issues.extend(members::tls::issues(&self.members, now));
         for zone in self.zones.iter() {
             if let Some(contest) = self.contests.get(&zone.name) {
@@ -382,6 +383,7 @@ impl Observer {
             switches: self.contents.switches(),
             missing_switches: self.missing_switches(),
             zones: self.zones.to_vec(),
+            zone_certificates: zone_certificates::ends(&self.members, now),
             findings: self.tracker.findings().to_vec(),
             pending: self.tracker.pending().to_vec(),
             events: self.events.by_time(),

@@ -3,6 +3,12 @@
 use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::members::issues::CERTIFICATE_WARNING;
+use crate::time::Time;
+
+/// Maximum number of zones' certificates in a report and in the view. Those that are due last are omitted.
+pub const MAX_ZONE_CERTIFICATES: usize = 100;
+
 /// The TLS state of one client port. Versions before 0.3.0 report none, which deserializes as the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -18,12 +24,37 @@ pub struct TlsReport {
     pub plain_hosts: Vec<String>,
     /// Those whose `ovn-ic` is connected with TLS.
     pub tls_hosts: Vec<String>,
+    /// The certificates of those sessions, including the ones that followers have handed over.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub zone_certificates: Vec<ZoneCertificate>,
     /// `None` unless handshakes fail because a CA has expired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expired_authority: Option<ExpiredAuthority>,
     /// `None` unless a certificate is not valid yet by the server's own clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub future_certificate: Option<FutureCertificate>,
+}
+
+/// The certificate with which an `ovn-ic` has opened its session.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ZoneCertificate {
+    /// Its common name, or its subject if it has none.
+    pub name: String,
+    /// The client's address.
+    pub host: String,
+    /// `None` if a follower older than 0.8.0 has handed the session over.
+    pub begin: Option<Timestamp>,
+    pub end: Timestamp,
+}
+
+impl ZoneCertificate {
+    /// Returns when it becomes a finding. That is within the last quarter of its lifetime, because automatic renewals
+    /// of short-lived certificates come before that.
+    pub fn due(&self) -> Timestamp {
+        let lifetime = self.end.since(self.begin.unwrap_or(0));
+        self.end.minus(CERTIFICATE_WARNING.min(lifetime / 4))
+    }
 }
 
 /// A server's certificate or CA that is not valid yet.

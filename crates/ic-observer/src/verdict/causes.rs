@@ -58,7 +58,7 @@ const HIDES: &[Rule] = &[
 /// not be restarted.
 #[rustfmt::skip]
 const HIDDEN_BY_EMPTY_DATABASE: &[FindingKind] =
-    &[SwitchMismatch, NoSwitch, LockOwnerStalls, WriteLoop, WaitHeldUp, StaleData];
+    &[SwitchMismatch, NoSwitch, LockOwnerStalls, WriteLoop, WaitHeldUp, StaleData, ZoneCertificateEnds];
 
 /// These symptoms stay visible, because their cause does not explain lost packets, but their remedy is deferred. A
 /// disconnected zone's router may well have a port that nothing registers, and adding a second one would make its

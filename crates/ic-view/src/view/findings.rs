@@ -200,6 +200,11 @@ finding_kinds! {
     ///
     /// Fix: Check the client's address, ports and certificate. Ports 6647 and 6648 are only for Raft.
     HostFailing,
+    /// Sessions: The certificate of a connected `ovn-ic` has less than 30 days and less than a quarter of its lifetime
+    /// left.
+    ///
+    /// Fix: [Renew it](../tls.md#renew-the-certificates), and restart that `ovn-ic`.
+    ZoneCertificateEnds,
     /// Paths: Zones lost their ports when a transit switch was deleted.
     ///
     /// Fix: Reattach each zone's router port. Recreating the switch or restoring a backup is not enough.

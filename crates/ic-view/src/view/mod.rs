@@ -12,6 +12,7 @@ mod platform;
 mod role;
 mod trace;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -57,6 +58,9 @@ pub struct View {
     pub missing_switches: Vec<String>,
     /// The zones, by name.
     pub zones: Vec<Arc<Zone>>,
+    /// When the certificates of the connected `ovn-ic` expire, by common name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub zone_certificates: BTreeMap<String, Timestamp>,
     /// What is wrong. Critical findings come first, then the oldest.
     pub findings: Vec<Finding>,
     /// What is wrong now, but has not lasted for its delay. These have no number, and count in no exit status.

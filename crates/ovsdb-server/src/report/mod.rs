@@ -147,6 +147,9 @@ pub struct CertificateReport {
     pub issuer: String,
     /// The last second of its validity, in seconds since 1970.
     pub not_after: i64,
+    /// The first second of its validity. `None` from versions before 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_before: Option<i64>,
 }
 
 impl CertificateReport {
@@ -155,6 +158,7 @@ impl CertificateReport {
             subject: it.subject,
             issuer: it.issuer,
             not_after: it.not_after,
+            not_before: Some(it.not_before),
         })
     }
 }

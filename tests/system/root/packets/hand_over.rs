@@ -76,6 +76,11 @@ pub fn play(guard: Guard, keys: Option<&Path>) -> Result<()> {
             "db3",
             &format!("grep '{method}:{zone}:[0-9]*: connected through {member}' *-sb.log"),
         )?;
+if keys.is_some() {
+// This member has neither the session of `az1` nor its connection.
+let line = r#"grep -m1 'zone_certificates":{"az1' <(timeout 5 ovn-ic-db status --watch --format json)"#;
+world.run_until_ok("db2", line)?;
+}
         check_lock_has_one_owner(world)?;
         // `az3` has no server then, and keeps its routes.
         world.run("db3", "stop database KILL")?;
@@ -89,7 +94,7 @@ fn each_zone_knows_another_member_with_tls_and_the_guard() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let keys = directory.path().join("keys");
     let mut pki = Command::new(executable(Program::OvnIcDb)?);
-    let names = ZONES.map(|zone| format!("--name=az{zone}"));
+    let names = ZONES.map(|zone| format!("--client=az{zone}"));
     output_of(pki.arg("pki").arg(&keys).args(names))?;
     play(Guard::Enforcing, Some(&keys))
 }

@@ -70,6 +70,8 @@ catalogue! {
             "1 if the zone's `ovn-ic` is connected. Omitted if unknown.";
         ZONE_LAST_CHANGE: Gauge "ovn_ic_db_zone_last_change_timestamp_seconds" ["zone"]
             "When the zone's rows last changed. Omitted if unknown.";
+        ZONE_CERTIFICATE_EXPIRY: Gauge "ovn_ic_db_zone_certificate_expiry_timestamp_seconds" ["certificate"]
+            "When the certificate of an `ovn-ic` at any member expires, by common name. At most 100 are exported.";
         FINDINGS: Gauge "ovn_ic_db_findings" ["kind", "severity"]
             "Findings that are not accepted. The severity is `critical` or `warning`.";
         ACCEPTED_FINDINGS: Gauge "ovn_ic_db_accepted_findings" ["kind"]

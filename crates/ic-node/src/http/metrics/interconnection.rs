@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use ic_view::view::{Connection, FindingKind, Severity, Timestamp, View, Zone};
 
 use super::catalogue::{
-    ACCEPTED_FINDINGS, DISK_FREE, FINDINGS, GATEWAYS, ZONE_CONNECTED, ZONE_GONE_ACCEPTED,
-    ZONE_LAST_CHANGE, ZONES,
+    ACCEPTED_FINDINGS, DISK_FREE, FINDINGS, GATEWAYS, ZONE_CERTIFICATE_EXPIRY, ZONE_CONNECTED,
+    ZONE_GONE_ACCEPTED, ZONE_LAST_CHANGE, ZONES,
 };
 use super::exposition::{Exposition, float};
 
@@ -22,6 +22,9 @@ pub const OTHER_ZONES: &str = "(others)";
 /// Adds the metrics of a view.
 pub fn add(exposition: &mut Exposition, view: &View) {
     add_zones(exposition, view);
+    for (name, end) in &view.zone_certificates {
+        exposition.number(&ZONE_CERTIFICATE_EXPIRY, &[name], end / 1000);
+    }
     if let Some(guard) = &view.guard {
         super::guard::add_view(exposition, guard);
     }
