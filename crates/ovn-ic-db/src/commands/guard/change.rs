@@ -62,7 +62,7 @@ impl<'a> Change<'a> {
             self.notes
                 .push(format!("no zone {} is registered yet", short_name(&name)));
         }
-        self.make_in(copies, |copy| edit::set_zone(&copy.rules, &name, flags))
+        self.apply_to_copies(copies, |copy| edit::set_zone(&copy.rules, &name, flags))
             .await
     }
 
@@ -89,7 +89,7 @@ impl<'a> Change<'a> {
             self.notes.push(format!("both names are registered; if {old} is left over, remove it with \"ovn-ic-db zone remove\""));
         }
         let force = self.force;
-        self.make_in(copies, |copy| {
+        self.apply_to_copies(copies, |copy| {
             edit::rename(&copy.rules, (&old, &new), &copy.zones, force)
         })
         .await
@@ -98,7 +98,7 @@ impl<'a> Change<'a> {
     /// Sets the mode.
     pub async fn mode(mut self, mode: Mode) -> anyhow::Result<ExitCode> {
         self.is_of_mode = true;
-        self.make(|copy| {
+        self.apply(|copy| {
             let mut stored = copy.rules.stored().clone();
             stored.insert(MODE_KEY.to_owned(), mode.to_string());
             Ok(stored)
@@ -106,16 +106,16 @@ impl<'a> Change<'a> {
         .await
     }
 
-    /// Shows what an edit of the rules does, and makes it.
-    pub async fn make(
+    /// Shows what an edit of the rules does, and applies it.
+    pub async fn apply(
         self,
         edit: impl Fn(&RulesCopy) -> anyhow::Result<StoredRules>,
     ) -> anyhow::Result<ExitCode> {
         let copies = RulesCopy::read_both(self.query).await?;
-        self.make_in(copies, edit).await
+        self.apply_to_copies(copies, edit).await
     }
 
-    async fn make_in(
+    async fn apply_to_copies(
         self,
         (mut southbound, northbound): (RulesCopy, RulesCopy),
         edit: impl Fn(&RulesCopy) -> anyhow::Result<StoredRules>,

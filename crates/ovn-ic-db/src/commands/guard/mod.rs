@@ -60,7 +60,7 @@ async fn run(
             let wanted = file::read(&flags.file)?;
             let change = change(&flags.change, flags.force);
             change
-                .make(|copy| edit::replace_all(&copy.rules, &wanted, flags.force))
+                .apply(|copy| edit::replace_all(&copy.rules, &wanted, flags.force))
                 .await
         }
         Some(GuardCommand::Zone(flags)) => change(&flags.change, flags.force).zone(flags).await,
@@ -76,13 +76,13 @@ async fn run(
             };
             let (change, hosts) = (change(&flags.change, false), flags.hosts.hosts());
             change
-                .make(|copy| Ok(edit::add_hosts(&copy.rules, role, &hosts)))
+                .apply(|copy| Ok(edit::add_hosts(&copy.rules, role, &hosts)))
                 .await
         }
         Some(GuardCommand::Remove(flags)) => {
             let (name, hosts) = (flags.name.as_deref(), flags.hosts.hosts());
             change(&flags.change, false)
-                .make(|copy| edit::remove(&copy.rules, name, &hosts))
+                .apply(|copy| edit::remove(&copy.rules, name, &hosts))
                 .await
         }
         Some(GuardCommand::Report(flags)) => change(flags, false).mode(Mode::Report).await,
