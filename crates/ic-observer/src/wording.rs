@@ -2,7 +2,7 @@
 
 use ic_view::format::{count, utc};
 use ic_view::text::{Text, text};
-use ic_view::view::Timestamp;
+use ic_view::view::{LocalAuthor, Timestamp};
 
 use crate::reports::clients::ClientChange;
 
@@ -48,13 +48,23 @@ pub fn shorten(text: &mut String, max: usize) {
     }
 }
 
-/// Returns the suffix for a sentence about a change: the client's certificate and command line, if any.
+/// Returns the suffix for a sentence about a local client: its node and user, as far as they are known.
+pub fn authorship(author: &LocalAuthor) -> Text {
+    match (&author.node, author.uid) {
+        (None, _) => Text::new(),
+        (Some(node), None) => text!(" (on {:address})", node),
+        (Some(node), Some(uid)) => text!(" (on {:address}, uid {})", node, uid.to_string()),
+    }
+}
+
+/// Returns the suffix for a sentence about a change: the client's certificate or user, and its command line, if any.
 pub fn means(change: &ClientChange) -> Text {
-    let (certificate, command) = (&change.certificate, &change.command);
-    match (certificate.is_empty(), command.is_empty()) {
-        (true, true) => Text::new(),
-        (true, false) => text!(": {:code}", command),
-        (false, true) => text!(" (certificate {:name})", certificate),
-        (false, false) => text!(" (certificate {:name}): {:code}", certificate, command),
+    let client = match change.certificate.as_str() {
+        "" => authorship(&change.author),
+        name => text!(" (certificate {:name})", name),
+    };
+    match change.command.as_str() {
+        "" => client,
+        command => text!("{}: {:code}", client, command),
     }
 }

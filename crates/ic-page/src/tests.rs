@@ -271,6 +271,7 @@ fn named(name: &str) -> View {
         time: 0,
         subject: owned.clone(),
         what: text!("{}{:name}", name, name),
+        author: Default::default(),
     });
     let mut finding = view.findings[0].clone();
     finding.key = format!("gone-{name}");

@@ -72,6 +72,14 @@ impl Stream {
         matches!(self, Stream::Unix(_))
     }
 
+    /// Returns the user ID of the peer's process, or `None` if this is not a Unix socket.
+    pub fn peer_uid(&self) -> Option<u32> {
+        match self {
+            Stream::Unix(stream) => stream.peer_cred().ok().map(|it| it.uid()),
+            _ => None,
+        }
+    }
+
     /// Returns the common name of the peer's certificate, or `None` without TLS.
     pub fn peer_name(&self) -> Option<String> {
         self.peer_certificate()?.common_name

@@ -30,6 +30,10 @@ pub struct MethodCall {
     pub params: String,
     /// The client's host, see [`client_host`](ovsdb_net::peer::client_host).
     pub host: String,
+    /// Host of the follower that handed the session over, or `None` if the client connected directly.
+    pub via: Option<String>,
+    /// The user ID of a client on a Unix socket. `None` for other clients, and if it is unknown.
+    pub uid: Option<u32>,
     /// Whether the client may write everything.
     pub may_write: bool,
     /// Whether the client's port is paused, so that the answer must reveal nothing of the rows.
@@ -164,6 +168,8 @@ mod tests {
                 method: "m".to_owned(),
                 params,
                 host: "10.0.0.1".to_owned(),
+                via: None,
+                uid: None,
                 may_write: true,
                 is_paused: false,
                 peer: None,

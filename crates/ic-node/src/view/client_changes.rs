@@ -5,8 +5,9 @@
 
 use ic_observer::reports::clients::ClientChange;
 use ic_view::format::counted;
-use ic_view::view::Timestamp;
+use ic_view::view::{LocalAuthor, Timestamp};
 use ovsdb_engine::{PastCommit, RowChange};
+use ovsdb_net::peer::LOCAL_SOCKET;
 use ovsdb_server::service::ClientSession;
 use ovsdb_util::text::line;
 
@@ -62,11 +63,22 @@ pub fn describe(now: Timestamp, session: &ClientSession, commit: &PastCommit) ->
         number: 0,
         time: now,
         host: session.host.clone(),
+        author: local_author(
+            &session.host,
+            session.behavior.via.as_deref(),
+            session.behavior.uid,
+        ),
         certificate: shortened(&line(certificate), MAX_NAME),
         rows: shortened(&parts.join(", "), MAX_TEXT),
         command: command_line(session.behavior.comment_of(commit.sequence)),
         deleted_switches,
     }
+}
+
+/// Returns the author for a client at `host`. It has no node yet unless the follower `via` has handed it over.
+pub fn local_author(host: &str, via: Option<&str>, uid: Option<u32>) -> LocalAuthor {
+    let node = via.filter(|_| host == LOCAL_SOCKET).map(str::to_owned);
+    LocalAuthor { node, uid }
 }
 
 fn verb_of(change: &RowChange) -> &'static str {

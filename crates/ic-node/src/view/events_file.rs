@@ -172,6 +172,7 @@ mod tests {
             time: number,
             subject: "az\n1".to_owned(),
             what: "x".repeat(200).as_str().into(),
+            author: Default::default(),
         };
         HistoryChange {
             events: vec![event],

@@ -8,7 +8,7 @@ use ic_observer::observer::Observer;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::STOPPED;
 use ic_view::text::Text;
-use ic_view::view::{Event, Trace, View, is_starting};
+use ic_view::view::{Event, LocalAuthor, Trace, View, is_starting};
 use ovsdb_util::{blocking, panics};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
@@ -97,8 +97,8 @@ impl InterconnectionHandle {
     }
 
     /// Adds an event, which is also logged.
-    pub fn record(&self, subject: &str, what: Text) {
-        self.observer().record(timestamp(), subject, what);
+    pub fn record(&self, subject: &str, what: Text, author: LocalAuthor) {
+        self.observer().record(timestamp(), subject, what, author);
         self.0.wake.notify_one();
     }
 
@@ -206,6 +206,8 @@ mod tests {
                 method: method.to_owned(),
                 params: "[]".to_owned(),
                 host: "10.0.0.9".to_owned(),
+                via: None,
+                uid: None,
                 may_write: false,
                 is_paused: false,
                 peer: None,

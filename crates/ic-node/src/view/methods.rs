@@ -17,6 +17,7 @@ use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
 use ovsdb_util::LogRateLimiter;
 use serde::{Deserialize, Serialize};
 
+use super::client_changes::local_author;
 use super::handle::InterconnectionHandle;
 
 /// All methods.
@@ -113,7 +114,8 @@ fn answer(
             if records.allow().is_none() {
                 return Err("too many recorded texts, try again later".to_owned());
             }
-            interconnection.record(&call.host, Text::from(text));
+            let author = local_author(&call.host, call.via.as_deref(), call.uid);
+            interconnection.record(&call.host, Text::from(text), author);
             Ok(Bytes::from_static(b"{}"))
         }
         other => Err(format!("unknown method {other}")),
@@ -197,6 +199,8 @@ mod tests {
                 method: method.to_owned(),
                 params: params.to_owned(),
                 host: "10.0.0.9".to_owned(),
+                via: None,
+                uid: None,
                 may_write,
                 is_paused: false,
                 peer: None,

@@ -407,12 +407,15 @@ impl Driver {
     fn log(&self, events: &[Event]) {
         let db = IcDatabase::Southbound.short();
         for event in events {
+            let (node, uid) = (event.author.node.as_deref(), event.author.uid);
             match self.event_log_limit.allow() {
-                Some(0) => tracing::info!(db, "{}: {}", event.subject, event.what),
+                Some(0) => tracing::info!(db, node, uid, "{}: {}", event.subject, event.what),
                 Some(missing) => {
                     let (subject, what) = (&event.subject, &event.what);
                     tracing::info!(
                         db,
+                        node,
+                        uid,
                         "{subject}: {what} ({missing} events before it not logged)"
                     );
                 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use ic_view::text::{Span, Text};
-use ic_view::view::Event;
+use ic_view::view::{Event, LocalAuthor};
 use serde::{Deserialize, Serialize};
 
 use crate::wording;
@@ -57,6 +57,7 @@ impl History {
             let last = self.events.back().map_or(0, |last| last.number);
             if event.number > last && event.number <= MAX_NUMBER {
                 shorten_event(&mut event.subject, &mut event.what);
+                shorten_author(&mut event.author);
                 self.events.push_back(event);
             }
             if self.events.len() > MAX_EVENTS {
@@ -97,6 +98,13 @@ const MAX_TEXT: usize = 300;
 
 /// Maximum length of a whole text, in characters. The parts beyond it are left out.
 pub const MAX_WHOLE_TEXT: usize = 600;
+
+/// Truncates the name of an author's node, which may come from another member or from a file.
+pub fn shorten_author(author: &mut LocalAuthor) {
+    if let Some(node) = &mut author.node {
+        wording::shorten(node, MAX_TEXT);
+    }
+}
 
 /// Truncates an event's texts, which contain user-chosen names.
 pub fn shorten_event(subject: &mut String, what: &mut Text) {

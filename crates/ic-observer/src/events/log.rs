@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use ic_view::format;
 use ic_view::text::Text;
-use ic_view::view::{Event, Timestamp};
+use ic_view::view::{Event, LocalAuthor, Timestamp};
 
-use super::history::{History, MAX_EVENTS, shorten_event};
+use super::history::{History, MAX_EVENTS, shorten_author, shorten_event};
 use crate::clock_step::ClockStep;
 use crate::time::Time;
 
@@ -157,9 +157,18 @@ impl EventLog {
             time: self.step.apply(time),
             subject,
             what,
+            author: LocalAuthor::default(),
         });
         if self.events.len() > MAX_EVENTS {
             self.events.pop_front();
+        }
+    }
+
+    /// Sets the author of the event that has just been added.
+    pub fn attribute_last(&mut self, mut author: LocalAuthor) {
+        shorten_author(&mut author);
+        if let Some(event) = self.events.back_mut() {
+            event.author = author;
         }
     }
 

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use ic_view::text::text;
-use ic_view::view::Timestamp;
+use ic_view::text::{Text, text};
+use ic_view::view::{LocalAuthor, Timestamp};
 
 use super::Observer;
 use crate::peers::MAX_CHANGES;
 use crate::reports::clients::ClientChange;
 use crate::time::Time;
-use crate::wording::means;
+use crate::wording::{authorship, means};
 
 /// How long a change stays in the report. A member that does not poll within this time misses its event.
 const REPORT_TIME: Duration = Duration::from_secs(60);
@@ -19,6 +19,7 @@ impl Observer {
     /// Records the changes by this server's clients since the last call.
     pub fn client_changes(&mut self, now: Timestamp, changes: Vec<ClientChange>) {
         for mut change in changes {
+            self.complete_author(&mut change.author);
             // Skip rate-limited changes, so that a client that writes constantly does not displace the changes of
             // others.
             if self.add_change_event(now, &change) || !change.deleted_switches.is_empty() {
@@ -36,7 +37,27 @@ impl Observer {
     /// Adds the event for a change. Returns false if its host has reached the rate limit.
     pub(super) fn add_change_event(&mut self, now: Timestamp, change: &ClientChange) -> bool {
         let what = text!("{}{}", change.rows, means(change));
+        let is_added = self
+            .events
+            .add_limited(now, change.time, &change.host, what);
+        if is_added {
+            self.events.attribute_last(change.author.clone());
+        }
+        is_added
+    }
+
+    /// Records an event from outside, such as a command of an operator.
+    pub fn record(&mut self, now: Timestamp, subject: &str, what: Text, mut author: LocalAuthor) {
+        self.complete_author(&mut author);
         self.events
-            .add_limited(now, change.time, &change.host, what)
+            .add(now, now, subject, text!("{}{}", what, authorship(&author)));
+        self.events.attribute_last(author);
+    }
+
+    /// Names this server as the node of a local client that no follower has handed over.
+    fn complete_author(&self, author: &mut LocalAuthor) {
+        if author.uid.is_some() {
+            author.node.get_or_insert_with(|| self.host.clone());
+        }
     }
 }

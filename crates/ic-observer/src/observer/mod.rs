@@ -21,7 +21,6 @@ use std::time::Duration;
 use ic_paths::analysis::Analysis;
 use ic_rows::row::{Row, RowChange, RowId};
 use ic_view::finding::Issue;
-use ic_view::text::Text;
 use ic_view::view::{Connection, Event, Role, Timestamp, Verdict, View};
 
 use crate::clock_step::ClockStep;
@@ -356,11 +355,6 @@ impl Observer {
             issue.grace = issue.grace.saturating_add(delay);
         }
         issues
-    }
-
-    /// Records an event from outside, such as a command of an operator.
-    pub fn record(&mut self, now: Timestamp, subject: &str, what: Text) {
-        self.events.add(now, now, subject, what);
     }
 
     /// Returns the events after `number`, in order.

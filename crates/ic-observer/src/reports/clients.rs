@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ic_view::view::Timestamp;
+use ic_view::view::{LocalAuthor, Timestamp};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +92,8 @@ pub struct ClientChange {
     pub number: u64,
     pub time: Timestamp,
     pub host: String,
+    #[serde(flatten)]
+    pub author: LocalAuthor,
     /// The common name of the client's certificate. Empty if it has none.
     pub certificate: String,
     /// What it has done, such as `deleted Transit_Switch ts`.

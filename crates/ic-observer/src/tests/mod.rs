@@ -135,7 +135,12 @@ fn reports_with_extreme_times_are_harmless() {
 fn commands_of_operators_are_never_left_out() {
     let mut observer = Observer::new("a".to_owned());
     for time in 1..=100 {
-        observer.record(time, "local socket", Text::from("removed a zone"));
+        observer.record(
+            time,
+            "local socket",
+            Text::from("removed a zone"),
+            Default::default(),
+        );
     }
     assert_eq!(observer.tick(100).len(), 100);
 }
@@ -192,7 +197,12 @@ fn damaged_and_removing_members_do_not_count_for_a_quorum() {
 #[test]
 fn step_of_the_clock_moves_the_stored_times_of_this_run_only() {
     let mut former = Observer::new("s".to_owned());
-    former.record(1_000, "s", Text::from("before the restart"));
+    former.record(
+        1_000,
+        "s",
+        Text::from("before the restart"),
+        Default::default(),
+    );
     let mut history = History::default();
     history.apply(former.take_history_change());
     let mut observer = Observer::new("s".to_owned());
@@ -202,11 +212,16 @@ fn step_of_the_clock_moves_the_stored_times_of_this_run_only() {
         2_000,
         serde_json::from_str(json).expect("what was remembered"),
     );
-    observer.record(2_000, "s", Text::from("before the step"));
+    observer.record(
+        2_000,
+        "s",
+        Text::from("before the step"),
+        Default::default(),
+    );
     history.apply(observer.take_history_change());
 
     observer.set_clock_step(ClockStep(50_000));
-    observer.record(3_000, "s", Text::from("after the step"));
+    observer.record(3_000, "s", Text::from("after the step"), Default::default());
     history.apply(observer.take_history_change());
     let times: Vec<_> = history.events.iter().map(|event| event.time).collect();
     assert_eq!(times, [1_000, 52_000, 53_000]);

@@ -125,7 +125,9 @@ fn finding_begins_once_and_ends_once_over_restarts() {
 fn observer_that_starts_again_keeps_the_events() {
     let mut scene = with_finding();
     let server = &mut scene.servers[0];
-    server.observer.record(scene.now, "x", "not logged".into());
+    server
+        .observer
+        .record(scene.now, "x", "not logged".into(), Default::default());
     let mut observer = Observer::new("a".to_owned());
     observer.take_history_of(&mut server.observer);
     server.observer = observer;

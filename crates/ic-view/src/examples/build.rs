@@ -212,6 +212,7 @@ pub fn events(events: &[(&str, &str, &str)]) -> Vec<Event> {
             time: at(time),
             subject: (*subject).to_owned(),
             what: text(what),
+            author: Default::default(),
         })
         .collect()
 }

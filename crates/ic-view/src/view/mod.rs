@@ -410,6 +410,20 @@ pub struct Event {
     pub subject: String,
     /// What, in lower case and without a full stop: `connected from 192.168.74.10`.
     pub what: Text,
+    #[serde(flatten)]
+    pub author: LocalAuthor,
+}
+
+/// The client on a Unix socket that has made a change. Empty for other clients, which have an address.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LocalAuthor {
+    /// The node that has the socket. `None` if a version before 0.8.0 has served the client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The user ID that the socket reports. Also `None` if such a version has handed the client over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uid: Option<u32>,
 }
 
 /// The course of a quantity in the last hour.

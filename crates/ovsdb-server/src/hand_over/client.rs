@@ -19,6 +19,9 @@ pub struct VouchedClient {
     /// not be read as `None`.
     #[serde(deserialize_with = "required")]
     pub(crate) address: Option<SocketAddr>,
+    /// The user ID of a client on a Unix socket. `None` for other clients, and from versions before 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) uid: Option<u32>,
     tls: bool,
     /// The common name of its certificate.
     pub(crate) certificate: Option<String>,
@@ -49,6 +52,7 @@ impl VouchedClient {
         let milliseconds = |it: Duration| u32::try_from(it.as_millis()).unwrap_or(u32::MAX);
         Some(VouchedClient {
             address,
+            uid: stream.peer_uid(),
             tls: matches!(stream, Stream::Tls(_)),
             certificate: stream.peer_name(),
             certificate_report: CertificateReport::of(stream),

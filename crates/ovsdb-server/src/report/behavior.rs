@@ -18,6 +18,8 @@ const MAX_COMMENT_BYTES: usize = 2 * MAX_TEXT;
 pub struct Behavior {
     /// Host of the follower that handed the session over, or `None` if the client connected directly.
     pub via: Option<String>,
+    /// The user ID of a client on a Unix socket. `None` for other clients, and if it is unknown.
+    pub uid: Option<u32>,
     /// When the leader told the client to try its next address, if it has.
     pub moved_at: Option<Instant>,
     /// The common name of its certificate. `None` if it has shown none.

@@ -86,6 +86,8 @@ struct Request<'a> {
 pub(crate) struct ClientIdentity {
     /// `None` for a local client.
     pub(crate) peer: Option<Peer>,
+    /// The user ID of a client on a Unix socket. `None` for other clients, and if it is unknown.
+    pub(crate) uid: Option<u32>,
     /// The common name of its certificate.
     pub(crate) certificate: Option<String>,
     pub(crate) certificate_report: Option<CertificateReport>,
@@ -99,6 +101,7 @@ impl ClientIdentity {
     pub(crate) fn of(connection: &Connection) -> ClientIdentity {
         ClientIdentity {
             peer: Peer::of(connection),
+            uid: connection.stream.peer_uid(),
             certificate: connection.stream.peer_name(),
             certificate_report: CertificateReport::of(&connection.stream),
             via: None,
@@ -259,6 +262,7 @@ pub(crate) async fn run(
         service: service.clone(),
     };
     session.registration.record(|it| {
+        it.uid = identity.uid;
         (it.via, it.certificate) = (identity.via, identity.certificate);
         it.certificate_report = identity.certificate_report;
     });

@@ -29,6 +29,8 @@ impl Session {
             method: request.method.to_owned(),
             params: String::from_utf8_lossy(request.params.source()).into_owned(),
             host: client_host(&self.peer),
+            via: self.registration.via(),
+            uid: self.registration.behavior().uid,
             may_write: !self.is_read_only() && self.role.is_none(),
             is_paused,
             peer: self.supervised.as_ref().map(|client| client.peer.clone()),

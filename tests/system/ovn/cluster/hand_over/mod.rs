@@ -1,5 +1,6 @@
 //! Followers hand the sessions of OVSDB's client libraries over to the leader.
 
+mod authors;
 pub mod endings;
 mod identity;
 mod libraries;
