@@ -40,7 +40,8 @@ pub(super) fn closing_hint<'a>(servers: impl IntoIterator<Item = &'a Address>) -
         LOCKED_OUT.to_owned()
     } else {
         format!(
-            "If the server requires TLS, pass -p, -c and -C, with --host or ssl: addresses. {LOCKED_OUT}"
+            "If the server requires TLS, or its guard a certificate, pass -p, -c and -C, with --host or ssl: \
+             addresses. {LOCKED_OUT}"
         )
     }
 }

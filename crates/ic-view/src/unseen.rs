@@ -1,13 +1,41 @@
 //! Suggests checks for problems that the rows cannot show: `ping`, and commands that read the zones' own databases.
 
+use std::sync::Arc;
+
 use ovsdb_util::text::shell_word;
 
 use crate::finding::shell_argument;
 use crate::kube_ovn;
-use crate::view::{Check, Platform, View};
+use crate::view::{Check, GuardView, Platform, View, Zone};
 
 /// Maximum number of gateways on which `ping` is suggested. The last suggestion says that there are more.
 const MAX_PINGS: usize = 8;
+
+/// The flags that stand for the TLS files of a zone's `ovn-ic`.
+const KEY_FLAGS: &str = "-p ZONE_KEY -c ZONE_CERT -C CA_CERT";
+
+/// Adds the TLS flags to the checks that run in a zone whose rule has a certificate. Other zones may have no keys.
+pub fn add_key_flags(checks: &mut [Check], guard: Option<&GuardView>, zones: &[Arc<Zone>]) {
+    let has_certificate = |zone: &Arc<Zone>| {
+        guard.iter().flat_map(|it| &it.zones).any(|guarded| {
+            guarded.rule.as_ref().is_some_and(|rule| {
+                (guarded.name == zone.name || rule.former_names.contains(&zone.name))
+                    && !rule.hosts.certificates.is_empty()
+            })
+        })
+    };
+    let server = format!("--host {}", Check::SERVER);
+    for check in checks.iter_mut().filter(|it| !it.line.contains(KEY_FLAGS)) {
+        let is_there = |zone: &&Arc<Zone>| {
+            zone.name == check.at || zone.gateways.iter().any(|it| it.host == check.at)
+        };
+        if zones.iter().filter(is_there).any(has_certificate) {
+            check.line = check
+                .line
+                .replacen(&server, &format!("{server} {KEY_FLAGS}"), 1);
+        }
+    }
+}
 
 /// Returns the check of the tunnels from a gateway to one zone, or to all. A gateway is rarely a node, so the command
 /// needs the address of a server, which the rows lack.

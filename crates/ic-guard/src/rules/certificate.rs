@@ -9,3 +9,8 @@ pub fn renewable_name(common_name: &str) -> Option<String> {
     let is_id = !id.is_empty() && id.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
     is_id.then(|| format!("{name}{ANY_ID}"))
 }
+
+/// Returns whether a name that a rule lists admits the certificate with this common name.
+pub fn matches_certificate(listed: &str, common_name: &str) -> bool {
+    listed == common_name || renewable_name(common_name).is_some_and(|it| it == listed)
+}

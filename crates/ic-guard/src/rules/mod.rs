@@ -17,7 +17,7 @@ use std::net::IpAddr;
 use ic_addresses::unquoted;
 use ipnet::IpNet;
 
-pub use certificate::renewable_name;
+pub use certificate::{matches_certificate, renewable_name};
 pub use file::{export, import};
 use network::NetworkMap;
 pub use pattern::matches_pattern;
@@ -71,6 +71,11 @@ impl Hosts {
     /// Returns whether no client matches.
     pub fn is_empty(&self) -> bool {
         self.from.is_empty() && self.certificates.is_empty()
+    }
+
+    /// Returns whether clients match only with a certificate.
+    pub fn has_only_certificates(&self) -> bool {
+        self.from.is_empty() && !self.certificates.is_empty()
     }
 }
 

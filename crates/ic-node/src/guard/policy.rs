@@ -61,7 +61,8 @@ impl Guard {
                 "guard: host {host} may not connect to the Raft port; if it is to join, run `ovn-ic-db cluster add {host}`"
             ),
             (None, _) => format!(
-                "guard: host {host} (in no rule) may not connect; add it with `ovn-ic-db guard zone` or `ovn-ic-db guard operator`"
+                "guard: host {host} (in no rule) may not connect; only if it should have access, add it with \
+                 `ovn-ic-db guard zone` or `ovn-ic-db guard operator`"
             ),
         };
         let (what, table, owner) = violation

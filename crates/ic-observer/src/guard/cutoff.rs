@@ -9,13 +9,32 @@ use ic_view::view::{Connection, View, Zone};
 use super::privileged_hosts::role_of;
 use crate::reports::guard::{GuardClient, known_writers};
 
-/// The effect of enforcing the rules on the current clients. Each entry is a sentence without a full stop.
+/// A client or a zone that loses its rights.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Lockout {
+    /// The zone. `None` for other clients.
+    pub zone: Option<String>,
+    pub text: String,
+}
+
+impl Lockout {
+    fn of_zone(zone: &str, text: String) -> Lockout {
+        let zone = Some(zone.to_owned());
+        Lockout { zone, text }
+    }
+
+    fn of_client(text: String) -> Lockout {
+        Lockout { zone: None, text }
+    }
+}
+
+/// The effect of enforcing the rules on the current clients. Each text is a sentence without a full stop.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cutoff {
     /// Problems that would cut off the caller, or a zone that is or may be connected.
-    pub obstacles: Vec<String>,
+    pub obstacles: Vec<Lockout>,
     /// Problems that would cut off other clients, or disconnected zones.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Lockout>,
     /// The zones that the guard does not confine, as they are connected from an operator's host.
     pub unconfined: Vec<String>,
 }
@@ -31,10 +50,10 @@ pub fn cutoff(
 ) -> Cutoff {
     let mut cutoff = Cutoff::default();
     if !caller.is_operator(rules) {
-        cutoff.obstacles.push(format!(
+        cutoff.obstacles.push(Lockout::of_client(format!(
             "this command comes from {}, which no operator rule covers",
             describe(caller)
-        ));
+        )));
     }
     let mut clients: HashMap<&str, Vec<&GuardClient>> = HashMap::new();
     for client in connected {
@@ -66,11 +85,16 @@ pub fn cutoff(
         }
         if rules.rule_of(name).is_none() {
             if is_gone {
-                cutoff.warnings.push(format!(
-                    "zone {shown}, which is not connected, has no rule: its routes are withheld"
+                cutoff.warnings.push(Lockout::of_zone(
+                    name,
+                    format!(
+                        "zone {shown}, which is not connected, has no rule: its routes are withheld"
+                    ),
                 ))
             } else {
-                cutoff.obstacles.push(format!("zone {shown} has no rule"))
+                cutoff
+                    .obstacles
+                    .push(Lockout::of_zone(name, format!("zone {shown} has no rule")))
             }
             continue;
         }
@@ -89,7 +113,10 @@ pub fn cutoff(
             &mut cutoff.warnings
         };
         list.extend(refused.iter().map(|host| {
-            format!("zone {shown} is connected from {host}, which its rule does not allow")
+            Lockout::of_zone(
+                name,
+                format!("zone {shown} is connected from {host}, which its rule does not allow"),
+            )
         }));
     }
     let others = connected.iter();
@@ -111,14 +138,18 @@ pub fn cutoff(
     let at_risk = unlocated.into_iter().find(|zone| !granted.contains(zone));
     for client in others.into_iter().filter(|it| !it.is_operator(rules)) {
         let who = describe(client);
-        match at_risk.map(|zone| short_name(zone)) {
-            Some(zone) => cutoff.obstacles.push(format!(
-                "zone {zone} may be connected from {who}, which its rule does not allow"
+        match at_risk {
+            Some(zone) => cutoff.obstacles.push(Lockout::of_zone(
+                zone,
+                format!(
+                    "zone {} may be connected from {who}, which its rule does not allow",
+                    short_name(zone)
+                ),
             )),
             None if client.grant(rules).is_some() => {}
-            None => cutoff
-                .warnings
-                .push(format!("{who} is connected, but matches no rule")),
+            None => cutoff.warnings.push(Lockout::of_client(format!(
+                "{who} is connected, but matches no rule"
+            ))),
         }
     }
     cutoff

@@ -12,6 +12,7 @@ use ic_view::view::{
 };
 use ic_view::{guard_wording, ovn_bugs};
 
+use super::advice::{Advice, Adviser};
 use super::refusals::REFUSAL_TIME;
 use super::remedies::{self, command};
 use super::rule_changes::rule_changes;
@@ -42,8 +43,9 @@ pub fn withheld(
     let routes = counted(zone.withheld_count, "route");
     let what = text!("The guard {} {} of ", verb, routes);
     let remedy = if zone.rule.is_none() {
-        Text::from(
-            "Create a guard rule for the zone, or remove the zone if it does not belong here.",
+        text!(
+            "Verify that the zone belongs here, and then create its rule with `ovn-ic-db guard zone`. If it was shut \
+             out on purpose, delete its rows with `ovn-ic-db zone remove`."
         )
     } else if zone.above_limit < zone.withheld_count {
         text!(
@@ -106,7 +108,7 @@ pub fn withheld(
 }
 
 /// Returns the finding that a client is refused.
-pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
+pub fn refused(refusal: &Refusal, adviser: &Adviser) -> Issue {
     let verb = if refusal.enforced {
         "refuses"
     } else {
@@ -122,27 +124,12 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     if let Some(owner) = &refusal.owner {
         what = text!("{} to rows of {:name}", what, owner);
     }
-    let remedy = match (refusal.kind, &refusal.owner) {
-        (RefusalKind::Raft, _) => text!(
-            "If this node should join the cluster, run {:code} on a member. If it is a zone or a \
-             tool, point it at the client ports (by default 6645 and 6646).",
-            format!("ovn-ic-db cluster add {}", refusal.host)
-        ),
-        (RefusalKind::Connection, _) => Text::from(
-            "If the host belongs to a zone or an operator, add it to the corresponding rule.",
-        ),
-        (RefusalKind::Write, Some(owner)) => text!(
-            "If the host belongs to {:name}, add it to that zone's rule. Otherwise correct the \
-             zone name that the host uses.",
-            owner
-        ),
-        (RefusalKind::Write, None) => Text::from(
-            "Make such changes on a member or from an operator's host, or extend the host's rule.",
-        ),
-    };
-    let remedy = match refusal.what.as_str() {
-        "" => remedy,
-        tried => text!("It tried to {}. {}", tried, remedy),
+    let Advice { remedy, commands } = adviser.advise(refusal);
+    let renaming = adviser.renaming(refusal);
+    let remedy = if refusal.what.is_empty() || renaming.is_some() {
+        remedy
+    } else {
+        text!("It tried to {}. {}", refusal.what, remedy)
     };
     let key = key_of(about, &refusal.host.replace(':', "."));
     let mut issue = Issue::warning(kind, key, what, remedy);
@@ -165,20 +152,13 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     if let [zone] = &refusal.zones[..] {
         issue.subjects = vec![Subject::Zone(zone.clone())];
     }
-    issue.commands = remedies::for_refusal(refusal, rules, zones);
-    if let Some((old, new)) = remedies::renaming(refusal, rules, zones) {
-        issue.remedy = text!(
-            "If {:name} was renamed to {:name}, rename its rule. Otherwise correct the zone name that the host uses.",
-            old,
-            new
-        );
-        if refusal.enforced {
-            issue.severity = Severity::Critical;
-            // Kube-OVN recreates the zone's ports, possibly with different tunnel keys.
-            issue.remedy = text!("{} {}", issue.remedy, ovn_bugs::stale_flows());
-            let recompute = "ovn-appctl -t ovn-controller inc-engine/recompute  # on its gateways, if traffic does not return";
-            issue.commands.push(Command::new(new, recompute));
-        }
+    issue.commands = commands;
+    if let Some((_, new)) = renaming.filter(|_| refusal.enforced) {
+        issue.severity = Severity::Critical;
+        // Kube-OVN recreates the zone's ports, possibly with different tunnel keys.
+        issue.remedy = text!("{} {}", issue.remedy, ovn_bugs::stale_flows());
+        let recompute = "ovn-appctl -t ovn-controller inc-engine/recompute  # on its gateways, if traffic does not return";
+        issue.commands.push(Command::new(new, recompute));
     }
     issue.commands.push(command("guard"));
     issue.since = Some(refusal.first);
@@ -225,6 +205,9 @@ fn broken(rule: &BrokenRule, database: &str) -> Issue {
     issue.evidence = text!("The {} database has {:code}.", database, rule.value);
     issue.effect = Text::from("The rule grants nothing while the guard is enforcing.");
     issue.commands = vec![match rule.zone() {
+        Some(zone) if rule.value.to_lowercase().contains("cert") => {
+            remedies::zone_command(zone, "--certificate COMMON-NAME --prefixes NETWORKS")
+        }
         Some(zone) => remedies::zone_command(zone, "--from NETWORKS --prefixes NETWORKS"),
         None if rule.key == MODE_KEY => command("guard enforce"),
         None => command(format!("guard remove {}", shell_argument(&rule.key))),

@@ -1,11 +1,15 @@
 //! The guard as an operator sees it: what it withholds and refuses, and what a change of its rules would do.
 
+mod advice;
 mod cutoff;
 mod effects;
+mod fall_through;
 mod issues;
 mod privileged_hosts;
 mod refusals;
 mod remedies;
+#[cfg(test)]
+mod restriction_tests;
 mod routes;
 mod rule_changes;
 mod suggest;
@@ -27,13 +31,15 @@ use ic_view::view::{GuardView, RuleHosts, Timestamp, Zone};
 
 use crate::reports::guard::GuardClient;
 use crate::reports::member::{MemberReport, Sighting};
+use advice::Adviser;
 use privileged_hosts::PrivilegedHosts;
 use refusals::GuardReports;
 use routes::GuardedRoutes;
 use unconfined::Unconfined;
 
-pub use cutoff::{Cutoff, cutoff};
+pub use cutoff::{Cutoff, Lockout, cutoff};
 pub use effects::{Effects, Rows, effects, published_from_backup};
+pub use fall_through::{FallThrough, bypassed_certificate, ineffective_removals};
 pub use rule_changes::{RuleChange, rule_changes};
 pub use suggest::{Advertised, Suggestion, suggest};
 pub use unconfined::shared_hosts;
@@ -129,7 +135,7 @@ impl GuardObserver {
     }
 
     /// Returns the guard's issues.
-    pub fn issues(&self, now: Timestamp) -> Vec<Issue> {
+    pub fn issues(&self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let mut all = Vec::new();
         let (Some([_, rules]), Some(view)) = (&self.rules, &self.view) else {
             return all;
@@ -143,11 +149,15 @@ impl GuardObserver {
         all.extend(holding.filter_map(|zone| unconfined::overlap(zone)));
         all.extend(self.unconfined.issues(rules));
         all.extend(self.privileged.issues(rules));
-        all.extend(
-            view.refusals
-                .iter()
-                .map(|it| issues::refused(it, rules, &self.zones)),
-        );
+        if !view.refusals.is_empty() {
+            let adviser = Adviser {
+                rules,
+                zones: &self.zones,
+                clients: &self.reports.clients(now, ""),
+                sightings,
+            };
+            all.extend(view.refusals.iter().map(|it| issues::refused(it, &adviser)));
+        }
         all.extend(self.rule_issues.iter().cloned());
         if rules.mode() == Mode::Enforce {
             let members = self.reports.unguarded_members(now).into_iter();

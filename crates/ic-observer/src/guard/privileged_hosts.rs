@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ic_addresses::network_text;
-use ic_guard::rules::{Role, Rules, renewable_name, typed};
+use ic_guard::rules::{Role, Rules, matches_certificate, typed};
 use ic_view::finding::{Issue, key_of};
 use ic_view::text::{Text, text};
 use ic_view::view::{FindingKind, Severity};
@@ -114,7 +114,7 @@ pub fn removal(rules: &Rules, role: Role, client: &GuardClient) -> String {
     let holders = || rules.holders(role).values();
     let by_certificate = client.certificate.as_ref().and_then(|own| {
         let mut names = holders().flat_map(|it| &it.certificates);
-        let name = names.find(|it| *it == own || renewable_name(own).as_ref() == Some(*it))?;
+        let name = names.find(|it| matches_certificate(it, own))?;
         typed::is_common_name(name).then(|| format!("--certificate={}", shell_word(name)))
     });
     let by_address = client.address().and_then(|own| {

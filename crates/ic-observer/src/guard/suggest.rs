@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
-use ic_guard::rules::{Hosts, Rules, ZoneRule, renewable_name, zone_key};
+use ic_guard::rules::{Hosts, Mode, Rules, ZoneRule, renewable_name, zone_key};
 use ic_view::format::sentence_list;
 use ic_view::view::{View, Zone};
 use ipnet::IpNet;
@@ -33,7 +33,8 @@ pub struct Suggestion {
     pub notes: Vec<String>,
 }
 
-/// Returns a rule for each zone, and one for a caller that is not an operator yet. A rule that exists is only extended.
+/// Returns a rule for each zone, and one for a caller that is not an operator or a reader yet. A rule that exists
+/// is only extended.
 pub fn suggest(
     rules: &Rules,
     advertised: &Advertised,
@@ -172,6 +173,11 @@ impl<'a> ZoneHosts<'a> {
 
     fn add_to(&self, suggestion: &mut Suggestion, zone: &Zone, rules: &Rules) {
         let (hosts, notes) = (&mut suggestion.rule.hosts, &mut suggestion.notes);
+        let is_enforced = rules.mode() == Mode::Enforce;
+        if is_enforced && hosts.is_empty() {
+            let note = "it has no rule although the guard is enforcing: verify that it was not shut out on purpose";
+            return notes.push(note.to_owned());
+        }
         let writers: BTreeSet<&str> = known_writers(zone)
             .iter()
             .map(|it| it.host.as_str())
@@ -209,6 +215,13 @@ impl<'a> ZoneHosts<'a> {
         // The host of a disconnected zone may have a certificate that its rule names.
         if clients.is_empty() && !hosts.certificates.is_empty() {
             return;
+        }
+        // A script that is piped into a shell must not bring back an address or a key that was taken out of a rule.
+        let is_shut_out = is_enforced && !clients.iter().any(|it| it.is_operator(rules));
+        if is_shut_out || !hosts.certificates.is_empty() {
+            return notes.push(format!(
+                "its rule does not admit the client at {host}: verify whose it is before you extend the rule"
+            ));
         }
         if let Some(name) = self.own_certificate(&zone.name, host, clients) {
             return hosts.certificates.push(self.lasting_name(name));
@@ -270,7 +283,8 @@ impl<'a> ZoneHosts<'a> {
     /// Returns the rule that keeps the caller an operator.
     fn operator(&self, rules: &Rules) -> Option<Suggestion> {
         let address = self.caller.address()?;
-        if self.caller.is_operator(rules) {
+        // A reader has been given fewer rights on purpose.
+        if self.caller.grant(rules).is_some_and(|it| it.sees_all()) {
             return None;
         }
         let (mut hosts, mut notes) = (Hosts::default(), Vec::new());

@@ -14,7 +14,7 @@ const AZ1: (&str, &str) = (
 );
 const AZ2: (&str, &str) = ("guard.zone.az2", "certificate=az2 prefixes=10.17.0.0/16");
 
-fn rules(mode: &str, pairs: &[(&str, &str)]) -> Arc<Rules> {
+pub(super) fn rules(mode: &str, pairs: &[(&str, &str)]) -> Arc<Rules> {
     Arc::new(Rules::parse(
         pairs.iter().copied().chain([("guard.mode", mode)]),
     ))
@@ -253,7 +253,7 @@ fn wrong_rules_and_members_are_findings() {
 }
 
 /// Parses `HOST` or `HOST/CERTIFICATE`.
-fn client(text: &str) -> GuardClient {
+pub(super) fn client(text: &str) -> GuardClient {
     let mut parts = text.split('/').map(str::to_owned);
     GuardClient {
         host: parts.next().unwrap(),
@@ -263,7 +263,7 @@ fn client(text: &str) -> GuardClient {
 
 /// Builds the view and the clients from lines of the form `ZONE CLIENT...`. The zone `-` stands for clients without a
 /// known zone.
-fn connected(lines: &[&str]) -> (View, Vec<GuardClient>) {
+pub(super) fn connected(lines: &[&str]) -> (View, Vec<GuardClient>) {
     let (mut view, mut clients) = (View::default(), Vec::new());
     for line in lines {
         let mut words = line.split(' ');
@@ -317,7 +317,12 @@ fn only_the_caller_and_zones_stand_in_the_way_of_enforcing() {
 }
 
 /// Returns the suggested rules in their stored form, with `!` if they need force.
-fn suggested(present: &Rules, caller: &str, lines: &[&str], routes: &[&str]) -> Vec<String> {
+pub(super) fn suggested(
+    present: &Rules,
+    caller: &str,
+    lines: &[&str],
+    routes: &[&str],
+) -> Vec<String> {
     let (view, clients) = connected(lines);
     let prefixes = routes
         .iter()

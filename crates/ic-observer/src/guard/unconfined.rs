@@ -89,7 +89,7 @@ impl Unconfined {
                         client.host,
                         guard_wording::names(&others)
                     ),
-                    "Give each zone its own address or certificate.",
+                    "Give each zone its own address or certificate, and take the shared one out of the rules.",
                     "guard suggest".to_owned(),
                 ),
                 (true, Some(_)) => (

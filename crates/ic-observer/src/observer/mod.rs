@@ -344,7 +344,7 @@ impl Observer {
         self.former_subnets.fill_in(&self.contents, &mut issues);
         self.contents.forget_deleted_routes();
         issues.extend(self.client_issues(now, sightings));
-        issues.extend(self.guard.issues(now));
+        issues.extend(self.guard.issues(now, sightings));
         let failures: failures::Failures = self.all_failures(now);
         issues.extend(failures.issues(now, &self.zones, &self.members.members(now), sightings));
         let mut issues = causes::without_symptoms(issues);

@@ -2,6 +2,7 @@
 //! gone.
 
 use ic_view::text::{Text, text};
+use ic_view::unseen::add_key_flags;
 use ic_view::view::{Connection, Finding, FindingKind, Timestamp, Trace};
 
 use super::Observer;
@@ -34,6 +35,11 @@ impl Observer {
         }
         self.guard.explain_trace(&self.contents, &mut trace);
         trace.check_against(self.tracker.findings());
+        add_key_flags(
+            &mut trace.checks,
+            self.guard.view().as_ref(),
+            &self.zones.to_vec(),
+        );
         let legs = trace.ways.iter_mut().flat_map(|way| &mut way.legs);
         if let Some(link) = legs.flat_map(|leg| &mut leg.links).find(|it| it.is_missing) {
             link.since = finding.map(|finding| finding.since);

@@ -315,6 +315,9 @@ pub struct Sighting {
     /// See [`super::clients::Session::knows_roll_call`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub knows_roll_call: bool,
+    /// Whether the guard has refused the last transaction of its open session. Never set by versions before 0.8.0.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_refused: bool,
     /// When its last session at this server ended, as far as known.
     pub disconnected: Option<Timestamp>,
     /// Since when the zone has been connected, without regard to short interruptions. `None` if it is not connected.

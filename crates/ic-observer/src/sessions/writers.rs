@@ -127,6 +127,7 @@ impl Writers {
                     sighting.connected_since = Some(session.since);
                     sighting.via.clone_from(&session.via);
                     sighting.knows_roll_call = session.knows_roll_call;
+                    sighting.is_refused = is_refused(session);
                     let claim = claims.get(&record.session);
                     return claim.is_none_or(|(claimed, _)| claimed == zone);
                 }
@@ -184,6 +185,7 @@ impl Writers {
             },
             connected_since: Some(session.since),
             knows_roll_call: session.knows_roll_call,
+            is_refused: is_refused(session),
             ..Sighting::default()
         });
         let written = self.listed().map(|record| record.sighting.clone());
@@ -209,7 +211,7 @@ impl Writers {
         let sessions = self.sessions.values().chain(&self.lock_owner);
         let rejected = sessions.filter_map(|session| {
             let rejection = session.rejection.clone()?;
-            if rejection.error == "permission error" && !session.zones.is_empty() {
+            if is_refused(session) {
                 return None;
             }
             let zone = session.claimed_zone.as_ref();
@@ -224,4 +226,10 @@ impl Writers {
         });
         rejected.collect()
     }
+}
+
+/// Returns whether the guard has refused a session's last transaction.
+fn is_refused(session: &Session) -> bool {
+    let rejection = session.rejection.as_ref();
+    rejection.is_some_and(|it| it.error == "permission error") && !session.zones.is_empty()
 }

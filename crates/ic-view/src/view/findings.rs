@@ -294,15 +294,15 @@ finding_kinds! {
     PortWithheld,
     /// Guard: A zone matches a rule other than its own, or has full access through the Unix socket.
     ///
-    /// Fix: Give the zone its own address or certificate, and connect it to the TCP ports.
+    /// Fix: Give the zone its own address or certificate instead of a shared one, and connect it to the TCP ports.
     ZoneUnconfined,
     /// Guard: The guard rejects a host's writes.
     ///
-    /// Fix: If the host should have access, add it to a rule. If you renamed its zone, run `guard rename`.
+    /// Fix: Verify whose client it is before you add it to a rule. If you renamed its zone, run `guard rename`.
     WriteRefused,
     /// Guard: The guard rejects a host's connections.
     ///
-    /// Fix: If the host should have access, add it to a rule.
+    /// Fix: Verify whose client it is before you add it to a rule.
     HostRefused,
     /// Guard: A rule cannot be parsed, so it grants no access.
     ///

@@ -1,7 +1,7 @@
 //! Previews a change and asks for confirmation. Used by all commands that change the guard's rules or replace zones'
 //! rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -11,7 +11,8 @@ use ic_client::{ServerConnection, fetch};
 use ic_guard::judge::{RulesCache, all_marks, has_never_had_rules, registered_zones};
 use ic_guard::rules::{Mode, Rules};
 use ic_observer::guard::{
-    Cutoff, Effects, Rows, cutoff, effects, published_from_backup, revision, shared_hosts,
+    Cutoff, Effects, FallThrough, Rows, bypassed_certificate, cutoff, effects,
+    ineffective_removals, published_from_backup, revision, shared_hosts,
 };
 use ic_observer::reports::guard::GuardClient;
 use ic_protocol::methods::AccessReport;
@@ -95,6 +96,12 @@ impl Preview {
         let (shared, now) = (shared_hosts(old), shared_hosts(new));
         let begins = old.mode() != Mode::Enforce && new.mode() == Mode::Enforce;
         harms.extend(now.into_iter().filter(|it| begins || !shared.contains(it)));
+        let notes = &mut preview.effects.notes;
+        notes.extend(new.zones().keys().filter_map(|zone| {
+            let note = bypassed_certificate(new, zone)?;
+            (begins || bypassed_certificate(old, zone).as_ref() != Some(&note)).then_some(note)
+        }));
+        notes.extend(ineffective_removals(old, new));
         preview
     }
 
@@ -140,7 +147,13 @@ impl Preview {
             } else {
                 Cutoff::default()
             };
-            preview.add_cutoff(&known, under(new));
+            let change = FallThrough {
+                old: &old,
+                new,
+                view: &view,
+                clients: &clients,
+            };
+            preview.add_cutoff(&known, under(new), change.warnings());
         }
         let found = effects(
             &rows(before, &Amendments::new()),
@@ -178,7 +191,13 @@ impl Preview {
         }
     }
 
-    fn add_cutoff(&mut self, known: &Cutoff, mut found: Cutoff) {
+    /// Adds the clients that newly lose their rights. The zones in `admitted` keep their connections nevertheless.
+    fn add_cutoff(
+        &mut self,
+        known: &Cutoff,
+        mut found: Cutoff,
+        admitted: BTreeMap<String, Vec<String>>,
+    ) {
         found.obstacles.retain(|it| !known.obstacles.contains(it));
         found.warnings.retain(|it| !known.warnings.contains(it));
         found.unconfined.retain(|it| !known.unconfined.contains(it));
@@ -186,9 +205,11 @@ impl Preview {
             .obstacles
             .iter()
             .chain(&found.warnings)
-            .map(|it| format!("cut off: {it}"));
+            .filter(|it| !it.zone.iter().any(|zone| admitted.contains_key(zone)))
+            .map(|it| format!("cut off: {}", it.text));
         self.effects.harms.extend(cut_off.chain(found.unconfined));
-        self.obstacles = found.obstacles;
+        self.effects.harms.extend(admitted.into_values().flatten());
+        self.obstacles = found.obstacles.into_iter().map(|it| it.text).collect();
     }
 
     /// Returns the preview of a change whose effects could not be found out. It must stay possible, as it may be the repair.

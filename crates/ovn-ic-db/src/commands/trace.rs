@@ -7,6 +7,7 @@ use ic_client::flags::OutputFormat;
 use ic_client::view_query::ViewQuery;
 use ic_client::zones::ZoneQuery;
 use ic_protocol::methods::TraceReply;
+use ic_view::unseen::add_key_flags;
 use ic_view::view::Answer;
 use ovsdb_daemon::program;
 
@@ -36,6 +37,14 @@ pub fn main(flags: &TraceFlags) -> Result<ExitCode, ExitCode> {
         ic_zones::refine_trace(&mut trace, &reading.evidence, &mut |zone, packet| {
             reading.tracer.trace(zone, packet)
         });
+        // These checks replace those of the server, which had the flags.
+        if let Ok(Ok(reply)) = program::block_on(query.view(None)) {
+            add_key_flags(
+                &mut trace.checks,
+                reply.view.guard.as_ref(),
+                &reply.view.zones,
+            );
+        }
     }
     flags.query.servers.fill_in(&mut trace.checks, &[]);
     let printed = match flags.query.format {

@@ -42,6 +42,7 @@ fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> Result<ExitCode, E
             further.extend(ic_view::unseen::checks(&view));
             let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
             further.retain(|it| !(has_zones && it.is_about_zones()));
+            ic_view::unseen::add_key_flags(&mut further, view.guard.as_ref(), &view.zones);
             flags.query.servers.fill_in(&mut further, &view.members);
             print_screen(&(preface + &answers + &ic_terminal::doctor(&view, &further, is_complete)))
         }

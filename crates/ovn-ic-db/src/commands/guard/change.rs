@@ -7,7 +7,7 @@ use anyhow::{bail, ensure};
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_guard::rules::{MODE_KEY, Mode, Rules};
-use ic_observer::guard::{RuleChange, revision, rule_changes};
+use ic_observer::guard::{RuleChange, bypassed_certificate, revision, rule_changes};
 use ic_schemas::IcDatabase;
 use ic_view::format::{sentence_list, short_name};
 use ic_view::view::GuardMode;
@@ -61,6 +61,10 @@ impl<'a> Change<'a> {
         if !zones.iter().any(|zone| rules.present_name(zone) == name) {
             self.notes
                 .push(format!("no zone {} is registered yet", short_name(&name)));
+        }
+        if let Ok(stored) = edit::set_zone(rules, &name, flags) {
+            self.notes
+                .extend(bypassed_certificate(&Rules::parse(stored), &name));
         }
         self.apply_to_copies(copies, |copy| edit::set_zone(&copy.rules, &name, flags))
             .await
@@ -191,6 +195,7 @@ impl<'a> Change<'a> {
                 listed(&preview.obstacles).join("\n  ")
             );
         }
+        preview.effects.notes.retain(|it| !self.notes.contains(it));
         preview.effects.notes.extend(self.notes.iter().cloned());
         Ok(preview)
     }
