@@ -4,6 +4,8 @@ use anyhow::Result;
 use test_harness::manual::{Step, example, steps};
 use test_harness::packets::{Options, World, in_parallel};
 
+use super::shut_out;
+
 /// Gives a zone the policies with which Kube-OVN sends all that leaves a subnet to a node.
 const ADD_POLICIES: &str = r#"net=10.$((15 + NUMBER)).0
     ovn-nbctl lsp-add "net-pod$NUMBER" node -- lsp-set-addresses node "$(mac node) $net.254" \
@@ -124,6 +126,8 @@ fn plain_zones_are_connected_guarded_renamed_and_removed() -> Result<()> {
         world.run("az3", "stop ovn-ic")?;
 
         world.follow("zones.md#remove-a-zone")?;
-        pings.check_none_lost()
+        shut_out::replace_address_and_key(world)?;
+        pings.check_none_lost()?;
+        shut_out::remove_running_zone(world)
     })
 }

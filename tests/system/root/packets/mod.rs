@@ -12,5 +12,6 @@ mod manual;
 mod production;
 mod scenarios;
 mod sessions;
+mod shut_out;
 pub mod traffic;
 pub mod zones;

@@ -22,6 +22,7 @@ const COMMAND_TIMEOUT: &str = "180";
 const SETUP: &str = "
 mount -t proc proc /proc
 mount -t tmpfs -o mode=755 world /run
+mount -t tmpfs backups /var/backups
 mount -t tmpfs logs /var/log
 ln -s /proc/self/cwd /var/log/ovn
 mkdir -p /run/world/bin /run/hosts/internet /run/netns
