@@ -98,7 +98,7 @@ SOAK_SEED ?= $(TARGET)/soak-seed
 # Runs all of tests/soak and an hour of steady load, and then rounds with new seeds.
 soak: kubernetes-test upgrade-test package-test migration-test arm64-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
 	$(SETUP)/install-packages.sh docker-registry
-	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|rollback|node_script|catalogue|chaos)::/))
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|rollback|node_script|takeover|catalogue|chaos)::/))
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) chaos
@@ -206,7 +206,7 @@ package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) 
 		EARLIER_PACKAGE="$$package" EARLIER_ARCHIVE="$$archive" $(call system_tests,soak::(package|archive)::)
 
 migration-test: packages test-runner build ## the ways back to ovsdb-server under real zones, and interruptions of ovn-ic-db-node
-	$(call system_tests,soak::(rollback|node_script)::)
+	$(call system_tests,soak::(rollback|node_script|takeover)::)
 
 # A part of the names of the scenarios to run.
 SCENARIOS ?=

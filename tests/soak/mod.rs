@@ -12,4 +12,5 @@ mod node_script;
 mod package;
 mod packets;
 mod rollback;
+mod takeover;
 mod upgrade;

@@ -69,3 +69,30 @@ fn rollback_warns_only_if_zones_depend_on_the_hold() -> Result<()> {
     ensure!(warns(&node, "lacks the transit switch blue")?);
     Ok(())
 }
+
+#[test]
+fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
+    let node = Node::new()?;
+    std::fs::write(node.path("file"), "OVN_DBDIR=.\n")?;
+    let expect = |script: &str, words: &str, status, part: &str| {
+        let container = json!({"Id": "1", "Path": "sh", "Args": ["-c", script], "HostConfig": {"NetworkMode": "host"}});
+        std::fs::write(node.path("container"), container.to_string())?;
+        node.cli()
+            .expect(
+                &format!("node-helper file {words} <container"),
+                status,
+                part,
+            )
+            .map(drop)
+    };
+    let with_keys = "ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb; sleep infinity";
+    expect("bash start-ic-db.sh", "options local", 0, "--network")?;
+    expect("./mine", "options local", 1, "set OVN_IC_DB_LISTEN=::")?;
+    std::fs::write(node.path("ovn_ic_zones.json"), "")?;
+    expect("./mine", "options local", 0, "--network")?;
+    for decision in ["OVN_IC_DB_LISTEN=127.0.0.1", "OVN_IC_DB_PLAINTEXT=allow"] {
+        expect(with_keys, "options local", 1, decision)?;
+        expect(with_keys, &format!("set {decision}"), 0, "")?;
+    }
+    expect(with_keys, "options local", 0, "--network")
+}

@@ -15,7 +15,11 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     ensure!(output.contains("copied to /etc/ovn"), "{output}");
     // The old servers had only Unix sockets.
     ensure!(output.contains("had no TCP port"), "{output}");
-    host.run("! systemctl is-active ovn-ic-db && systemctl enable --now ovn-ic-db")?;
+    ensure!(!output.contains("enable --now"), "{output}");
+    host.run("! systemctl is-active ovn-ic-db && ! systemctl is-enabled ovn-ic-db && ! ovn-ic-db-node start")?;
+    let decision = "ovn-ic-db-node set OVN_IC_DB_LISTEN=::";
+    ensure!(output.contains(decision), "{output}");
+    host.run(&format!("{decision} && ovn-ic-db-node start"))?;
     host.run("! ovn-ic-nbctl ts-list | grep -F '(ts)'")?;
     check_served(host)?;
     ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);

@@ -2,6 +2,7 @@
 
 mod monitored;
 pub mod ovn_ctl;
+pub mod takeover;
 
 use std::fs;
 use std::path::{Path, PathBuf};

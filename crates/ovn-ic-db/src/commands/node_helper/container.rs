@@ -51,6 +51,11 @@ impl Container {
         self.text("/Config/Labels/org.opencontainers.image.title") == "ovn-ic-db"
     }
 
+    /// Returns whether `ovn-ic-db-node` has created it, so that its settings are in the file.
+    pub fn is_managed(&self) -> bool {
+        self.get("/Config/Labels/ovn-ic-db.image").is_string()
+    }
+
     /// Returns whether Podman has described it. Docker's description lacks this member.
     pub fn is_podman(&self) -> bool {
         self.get("/OCIRuntime").is_string()
@@ -88,11 +93,21 @@ impl Container {
                 .any(|it| it.ends_with(":/var/run/tls:ro"))
     }
 
+    /// Returns the program and its arguments.
+    pub fn command(&self) -> Vec<&str> {
+        let (program, mut arguments) = (self.text("/Path"), self.texts("/Args").peekable());
+        // Podman repeats a program without arguments as its argument.
+        arguments.next_if_eq(&program);
+        [program].into_iter().chain(arguments).collect()
+    }
+
+    /// Returns whether its command has settings that only the operator can take over.
+    pub fn has_unread_settings(&self) -> bool {
+        self.flags().is_err()
+    }
+
     fn flags(&self) -> Result<RunFlags> {
-        let words: Vec<_> = [self.text("/Path")]
-            .into_iter()
-            .chain(self.texts("/Args"))
-            .collect();
+        let words = self.command();
         let is_named = |word: &str, name: &str| word.rsplit('/').next() == Some(name);
         match words[..] {
             _ if !self.is_own() && !words.iter().any(|it| contains_setting(it)) => {
@@ -118,7 +133,11 @@ impl Container {
 
     /// Returns its flags and variables as variables.
     fn settings(&self) -> Result<Values> {
-        let flags = self.flags()?;
+        let flags = match self.flags() {
+            // The migration names another program's command, and its advice needs `set` to work beside that container.
+            Err(_) if !self.is_own() => RunFlags::default(),
+            flags => flags?,
+        };
         let mut values = self.variables();
         let empty = Values::new();
         values.extend(with_values(&empty, |it| {
@@ -149,7 +168,7 @@ impl Container {
         file: &mut SettingsFile,
         decided: &[&str],
     ) -> Result<()> {
-        if self.get("/Config/Labels/ovn-ic-db.image").is_string() {
+        if self.is_managed() {
             ensure!(
                 path.exists(),
                 "{} is missing, and the container ovn-ic-db had its settings there: restore the file, or run copy-to on \
@@ -302,13 +321,14 @@ mod tests {
             );
         }
         assert!(added(&container("bash start-ic-db.sh", &[]), "", &[]).is_ok());
-        for (script, is_refused) in [
+        for (script, is_unread) in [
             ("cd /kube-ovn;ENABLE_SSL=true bash start-ic-db.sh", true),
             ("ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb", true),
             ("LANG=C bash start-ic-db.sh", false),
         ] {
             let other = Container(json!({"Id": "1", "Path": "sh", "Args": ["-c", script]}));
-            assert_eq!(added(&other, "", &[]).is_err(), is_refused, "{script}");
+            assert_eq!(other.has_unread_settings(), is_unread, "{script}");
+            assert!(added(&other, "", &[]).is_ok(), "{script}");
         }
     }
 }

@@ -58,7 +58,8 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
             return start::check(path, *state == "running", variables);
         }
         ["wait", flags @ ..] => return start::wait(&read(path)?, flags),
-        ["migrate"] => return migration::migrate(path, &directory(path)?, &input()?),
+        ["old-settings"] => reply(&[migration::OLD_SETTINGS_SCRIPT.to_owned()]),
+        ["migrate"] => migration::from_service(path, &input()?),
         ["installed", package, unpacked] => {
             let is_installed = service::package::is_installed(package, Path::new(unpacked));
             return Ok(ExitCode::from(u8::from(!is_installed)));
@@ -91,7 +92,17 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["unset", names @ ..] => edit::unset(path, container()?.as_ref(), names),
         ["adopt"] => edit::adopt(path, container()?.as_ref()),
         ["simplify"] => edit::simplify(path),
-        ["options", log_driver] => reply(&options::of(container()?.as_ref(), log_driver)?),
+        ["options", log_driver] => {
+            let container = container()?;
+            // The scripts of all versions call this verb before they replace a container, so none skips the check.
+            if let Some(old) = container
+                .as_ref()
+                .filter(|it| !it.is_own() && !it.is_managed())
+            {
+                migration::from_container(path, old)?;
+            }
+            reply(&options::of(container.as_ref(), log_driver)?)
+        }
         ["image"] => reply(&start::recorded_image(&read(path)?.file)),
         ["image", name, id] => start::record_image(path, name, id),
         ["remember", copy] => start::remember(&read(path)?, Path::new(copy)),

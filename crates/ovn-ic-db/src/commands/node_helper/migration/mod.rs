@@ -1,97 +1,211 @@
 //! `migrate`: configures a node to serve the files of `ovn-ctl` in the same way as `ovsdb-server` did.
+//!
+//! A first start on another server's files goes ahead only if everything that decided who could connect is reproduced
+//! for each database, or is known to be harmless. Otherwise the operator must decide.
 
+mod access;
+mod command;
 pub mod options;
+mod refusal;
+mod service;
 mod settings;
+mod sources;
+#[cfg(test)]
+mod tests;
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::net::IpAddr;
 use std::path::Path;
-use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use ic_files::backup::copied;
-use ic_settings::file::{assignment, store};
+use ic_schemas::IcDatabase;
+use ic_settings::config::{database_directory, with_values};
+use ic_settings::directories::host_data::HostFiles;
+use ic_settings::file::{Values, assignment, store};
 use ic_settings::tls_rows::TlsConfig;
+use ic_settings::{tls_enabled, variables};
 use ovsdb_daemon::program;
+use ovsdb_daemon::settings::own_address;
 use ovsdb_engine::Version;
 use ovsdb_file::Disk;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_raft::file::{LogStart, Replayed};
+use ovsdb_util::text;
 
+use self::access::{Machine, OldServer};
 use self::options::Options;
-use self::settings::{Migration, OldServer};
+use self::settings::Migration;
+pub use self::sources::SCRIPT as OLD_SETTINGS_SCRIPT;
+use super::container::Container;
+use super::{read, start, warn};
 use crate::commands::restore::rows;
 use crate::preflight::files::ExistingFile;
 
-/// The exit status if the new server would accept clients that the old ones did not.
-const MORE_OPEN: u8 = 10;
-const LISTEN: &str = "OVN_IC_DB_LISTEN";
+/// Time after which a host name counts as one that does not resolve.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Adds the settings to the file at `path`, except for those that it has. `options` has the variables of the old unit.
-pub fn migrate(path: &Path, directory: &Path, options: &[u8]) -> Result<ExitCode> {
+/// Takes over from a service. `input` has the variables of our unit, and then the output of [`OLD_SETTINGS_SCRIPT`].
+pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
+    let input = String::from_utf8_lossy(input);
+    let own = input
+        .lines()
+        .take_while(|it| sources::header(it).is_none() && !it.starts_with('['));
+    let present = present_values(path, &Vec::from_iter(own))?;
+    let files = old_files(&database_directory(&present)?);
+    if files.is_empty() {
+        return Ok(());
+    }
+    migrate(
+        path,
+        &present,
+        &files,
+        &Options::parse(&input),
+        &mut std::io::stdout(),
+    )
+}
+
+/// Takes over from a container that runs another program. Prints nothing to the standard output.
+pub fn from_container(path: &Path, container: &Container) -> Result<()> {
+    let present = present_values(path, &[])?;
+    let directory = database_directory(&present)?;
+    // A rollback leaves our traces and settings. But no earlier version has taken over the settings in a command.
+    let has_served = HostFiles::read(&directory).traces().next().is_some();
+    if has_served && !container.has_unread_settings() {
+        return Ok(());
+    }
+    let mut options = command::options(&Vec::from_iter(
+        container.command().into_iter().map(str::to_owned),
+    ));
+    options.may_hide_tls |=
+        options.is_guess && with_values(&container.variables(), tls_enabled) == Ok(true);
+    migrate(
+        path,
+        &present,
+        &old_files(&directory),
+        &options,
+        &mut std::io::stderr(),
+    )
+}
+
+/// Adds the settings to the file at `path`, and lists them in `output`. A refusal has status 1, because the scripts of
+/// earlier versions continue after status 10.
+fn migrate(
+    path: &Path,
+    present: &Values,
+    files: &[ExistingFile],
+    options: &Options,
+    output: &mut dyn Write,
+) -> Result<()> {
+    let servers = IcDatabase::BOTH
+        .map(|database| old_server(database, files.iter().find(|it| it.database == database)));
+    let machine = ThisMachine::default();
+    let migration = Migration::of(&servers, options, present, &machine);
+    if !migration.values.is_empty() {
+        store::edit(path, |file| {
+            migration
+                .values
+                .iter()
+                .for_each(|(name, value)| file.set(name, value));
+            Ok(())
+        })?;
+        let lines = migration
+            .values
+            .iter()
+            .map(|(name, value)| assignment(name, &text::value(value)));
+        let lines = Vec::from_iter(lines).join("\n  ");
+        // A closed terminal must not stop the start.
+        let _ = writeln!(
+            output,
+            "{} now has these settings of the old servers:\n  {lines}",
+            path.display()
+        );
+    }
+    ensure!(!migration.is_refused(), refusal::text(&migration));
+    migration
+        .causes
+        .iter()
+        .chain(&migration.warnings)
+        .for_each(|it| warn(it));
+    Ok(())
+}
+
+/// Returns the operator's settings. An empty value decides nothing.
+fn present_values(path: &Path, unit_variables: &[&str]) -> Result<Values> {
+    let config = read(path)?;
+    config.check_syntax()?;
+    let mut values = start::server_values(&config, unit_variables)?;
+    values.retain(|name, value| !value.trim().is_empty() || variables::may_be_empty(name));
+    Ok(values)
+}
+
+fn old_files(directory: &Path) -> Vec<ExistingFile> {
     let mut files: Vec<ExistingFile> = ExistingFile::all(directory);
     // The rows of a backup describe another host.
     files.retain(|file| !copied::is_unserved(&Disk, &file.path).unwrap_or(false));
-    let servers: Vec<OldServer> = files.iter().filter_map(old_server).collect();
-    let options: Options = Options::parse(&String::from_utf8_lossy(options));
-    let Migration {
-        mut values,
-        gaps,
-        drops_tls,
-    } = Migration::of(&servers, &options);
-    // Debian's package asks for a decision when it is installed, but on other hosts this is the only chance. The setting
-    // stays unset, so that repeating the command does not count as a decision.
-    let needs_decision = options.is_rpm_host
-        && !gaps.is_empty()
-        && super::read(path)?.file.line_of(LISTEN).is_none();
-    let proposal = needs_decision.then(|| values.remove(LISTEN).unwrap_or("127.0.0.1".to_owned()));
-    let is_tls_decided = store::edit(path, |file| {
-        settings::remove_already_set(&mut values, &file.values());
-        values
-            .iter()
-            .for_each(|(name, value)| file.set(name, value));
-        Ok(file.line_of("OVN_IC_DB_PLAINTEXT").is_some())
-    })?;
-    if !values.is_empty() {
-        let lines = values.iter().map(|(name, value)| assignment(name, value));
-        let lines: String = lines.map(|line| format!("  {line}\n")).collect();
-        let path = path.display();
-        program::print(&format!(
-            "{path} now has these settings of the old servers:\n{lines}"
-        ));
-    }
-    gaps.iter().for_each(|gap| super::warn(gap));
-    ensure!(
-        is_tls_decided || !drops_tls,
-        "the server would accept clients without TLS, so it was not started"
-    );
-    if let Some(addresses) = proposal {
-        bail!(
-            "the server could accept clients that the old ones did not, so it was not started. Check the warnings, \
-             and choose its addresses, for example with `ovn-ic-db-node set {LISTEN}={addresses}`"
-        );
-    }
-    Ok(ExitCode::from(if gaps.is_empty() { 0 } else { MORE_OPEN }))
+    files
 }
 
-/// Returns what a file shows of its server, or `None` if it is damaged.
-fn old_server(file: &ExistingFile) -> Option<OldServer> {
-    let contents = file.contents.as_ref().ok()?;
-    let version: Option<&Version> = contents.version.as_ref();
-    let tls: Option<TlsConfig> = version.map(|it| TlsConfig::read(file.database, it.clone()));
-    let mut switches = version
-        .into_iter()
-        .flat_map(|it| rows(it, "Transit_Switch"));
-    Some(OldServer {
-        database: file.database,
+fn old_server(database: IcDatabase, file: Option<&ExistingFile>) -> OldServer {
+    let version: Option<&Version> = file.and_then(|it| it.contents.as_ref().ok()?.version.as_ref());
+    let tls: Option<TlsConfig> = version.map(|it| TlsConfig::read(database, it.clone()));
+    let table = |name: &'static str| version.into_iter().flat_map(move |it| rows(it, name));
+    OldServer {
+        database,
+        has_rows: version.is_some(),
         targets: tls
             .iter()
             .flat_map(TlsConfig::targets)
             .map(str::to_owned)
             .collect(),
-        has_ssl_row: tls.is_some_and(|it| it.has_ssl_row),
+        ssl_row: table("SSL")
+            .next()
+            .map(|row| ["private_key", "certificate", "ca_cert"].map(|it| row.text(it))),
         // Kube-OVN gives each of its switches a subnet. A server that has yet to join may get such switches.
         is_plain_ovn: version.is_some()
-            && !switches.any(|it| it.pairs("external_ids").contains_key("subnet")),
-        members: file.member().map(addresses).unwrap_or_default(),
-    })
+            && !table("Transit_Switch").any(|it| it.pairs("external_ids").contains_key("subnet")),
+        members: file
+            .and_then(ExistingFile::member)
+            .map(addresses)
+            .unwrap_or_default(),
+    }
+}
+
+#[derive(Default)]
+struct ThisMachine {
+    /// The names that have been waited for, so that a silent name server delays each only once.
+    looked_up: RefCell<BTreeSet<Host>>,
+}
+
+impl Machine for ThisMachine {
+    fn resolve(&self, host: &Host) -> Option<IpAddr> {
+        host.ip().or_else(|| {
+            if self.looked_up.borrow_mut().insert(host.clone()) {
+                // A failure leaves the name unresolved.
+                let _ = program::block_on(names::resolve_all(vec![host], LOOKUP_TIMEOUT));
+            }
+            names::listen_address(host)
+                .ok()
+                .or(names::addresses(host).into_iter().min())
+        })
+    }
+
+    fn has_address(&self, address: IpAddr) -> bool {
+        own_address(settings::LISTEN, address).is_ok()
+    }
+
+    fn is_same_file(&self, a: &str, b: &str) -> bool {
+        let read = |path: &str| {
+            Some(Path::new(path))
+                .filter(|it| it.is_file())
+                .and_then(|it| store::read_bytes(it).ok()?)
+        };
+        a == b || read(a).is_some_and(|bytes| read(b) == Some(bytes))
+    }
 }
 
 /// Returns the Raft addresses in a member's file, its own first.

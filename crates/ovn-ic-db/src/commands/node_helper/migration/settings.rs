@@ -1,123 +1,167 @@
-//! Derives a node's settings from the options and files of `ovn-ctl`. Where the two old servers differ, the stricter one
-//! counts, and the difference is reported.
+//! Looks for settings with which each database admits the same clients as its old server.
+//!
+//! Both databases share one list of addresses, one policy for plaintext and, unless the rows name them, one set of keys.
+//! What these cannot express is a *cause*, which stops the start until the operator has made the deciding settings.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use ic_schemas::IcDatabase;
+use ic_settings::config::with_values;
 use ic_settings::file::Values;
+use ic_settings::tls_rows::demand::{self, PlainClients};
+use ic_settings::{KeyFlags, key_files, list_items, tls_enabled};
 use ovsdb_net::address::{Address, Host};
-use ovsdb_server::remote::Remote;
+use ovsdb_util::text;
 
+use super::access::{
+    Access, Keys, ListenAddress, Listener, Machine, OldServer, listen_value, widest,
+};
 use super::options::Options;
 
-/// The options with TLS files, and the settings that replace them.
-const KEYS: [(&str, &str); 3] = [
-    ("ovn-ic-DB-db-ssl-key", "OVN_IC_DB_PRIVATE_KEY"),
-    ("ovn-ic-DB-db-ssl-cert", "OVN_IC_DB_CERTIFICATE"),
-    ("ovn-ic-DB-db-ssl-ca-cert", "OVN_IC_DB_CA_CERT"),
-];
-/// Options that restrict clients or select other data, and that no setting replaces.
-const WITHOUT_SETTING: [&str; 5] = [
-    "ovn-ic-DB-db-ssl-protocols",
-    "ovn-ic-DB-db-ssl-ciphers",
-    "ovn-ic-DB-db-ssl-ciphersuites",
-    "db-ic-DB-sync-from-addr",
-    "db-ic-DB-file",
-];
-/// The option whose file names the listeners, in place of other options and the rows.
-const CONFIG_FILE: &str = "db-ic-DB-config-file";
+pub const LISTEN: &str = "OVN_IC_DB_LISTEN";
+pub const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
+pub const ENABLE_SSL: &str = "ENABLE_SSL";
+pub const CA_CERT: &str = "OVN_IC_DB_CA_CERT";
+pub const KEYS: [&str; 3] = ["OVN_IC_DB_PRIVATE_KEY", "OVN_IC_DB_CERTIFICATE", CA_CERT];
 /// Settings that belong together. If the operator has set one of a group, the others are left alone too.
-const GROUPS: [&[&str]; 3] = [
-    &["NODE_IPS", "LOCAL_IP", "POD_IP"],
-    &["TS_NAME", "TS_NUM", "TS_CIDR"],
-    &[KEYS[0].1, KEYS[1].1, KEYS[2].1, "ENABLE_SSL"],
+const GROUPS: [[&str; 3]; 2] = [
+    ["NODE_IPS", "LOCAL_IP", "POD_IP"],
+    ["TS_NAME", "TS_NUM", "TS_CIDR"],
 ];
 
-/// What the file of one database shows of its `ovsdb-server`.
-#[derive(Debug)]
-pub struct OldServer {
-    pub database: IcDatabase,
-    /// The targets of the rows `Connection`.
-    pub targets: Vec<String>,
-    pub has_ssl_row: bool,
-    /// Whether the database is known to have no transit switch of Kube-OVN.
-    pub is_plain_ovn: bool,
-    /// The Raft addresses of the members, its own first. Empty if it is standalone.
-    pub members: Vec<String>,
-}
-
-/// The port at which an old server has accepted clients.
-struct ClientPort {
-    number: u16,
-    addresses: BTreeSet<IpAddr>,
-    is_tls_only: bool,
-}
-
-#[derive(Debug, Default)]
-pub struct Migration {
+pub struct Migration<'a> {
+    pub old: Vec<Access<'a>>,
+    pub options: &'a Options,
+    /// The operator's settings, which always stay.
+    pub present: &'a Values,
+    pub machine: &'a dyn Machine,
+    /// The settings to add. After a refusal, none of them concerns clients.
     pub values: Values,
-    /// How the new server would be more open than the old ones, each with what to set.
-    pub gaps: Vec<String>,
-    /// Whether a database that may have accepted only TLS would accept clients without it.
-    pub drops_tls: bool,
+    /// The ways in which the new server could be more open than the old ones.
+    pub causes: Vec<String>,
+    /// Differences that admit no further client, or that the operator has chosen.
+    pub warnings: Vec<String>,
 }
 
-impl Migration {
-    pub fn of(servers: &[OldServer], options: &Options) -> Migration {
-        let mut migration: Migration = Migration::default();
-        if options.has_expansions {
-            migration.add_gap(
-                "the options of ovn-ctl use variables, so check these settings against them",
-            );
+impl<'a> Migration<'a> {
+    pub fn of(
+        servers: &'a [OldServer],
+        options: &'a Options,
+        present: &'a Values,
+        machine: &'a dyn Machine,
+    ) -> Migration<'a> {
+        let old: Vec<Access> = servers
+            .iter()
+            .map(|it| Access::of(it, options, machine))
+            .collect();
+        let causes = options
+            .unknown
+            .iter()
+            .chain(old.iter().flat_map(|it| &it.causes))
+            .cloned()
+            .collect();
+        let mut migration = Migration {
+            old,
+            options,
+            present,
+            machine,
+            values: Values::new(),
+            causes,
+            warnings: Vec::new(),
+        };
+        // That script always accepts plaintext, at the addresses that the container's variables select here too.
+        if options.is_kube_ovn {
+            return migration;
         }
-        for database in IcDatabase::BOTH {
-            if options.get(database, CONFIG_FILE).is_some() {
-                let name = CONFIG_FILE.replace("DB", database.short());
-                migration.add_tls_gap(&format!(
-                    "the listeners in the file of --{name} may have accepted only TLS"
-                ));
-            }
+        migration.add_ports();
+        migration.add_keys();
+        migration.add_addresses();
+        if migration.is_refused() {
+            // Repeating the command must not count as a decision, and `ENABLE_SSL` alone would admit plaintext.
+            migration.values.clear();
+        } else {
+            migration.warn_of_changed_listeners();
         }
         for server in servers {
             if server.database == IcDatabase::Northbound && server.is_plain_ovn {
                 migration.set("TS_NAME", "");
             }
             migration.add_cluster(server);
-            migration.add_clients(server, options);
-            for name in WITHOUT_SETTING {
-                if options.get(server.database, name).is_some() {
-                    let name = name.replace("DB", server.database.short());
-                    migration.add_gap(&format!("no setting replaces the option --{name}"));
-                }
-            }
-        }
-        let tls_only = servers.iter().filter_map(|it| client_port(it, options));
-        if tls_only
-            .map(|it| it.is_tls_only)
-            .collect::<BTreeSet<_>>()
-            .len()
-            > 1
-        {
-            migration.add_gap("only one old server required TLS: choose ENABLE_SSL and OVN_IC_DB_PLAINTEXT for both databases");
         }
         migration
     }
 
-    /// Sets a value. If the other database needs another one, the first stays.
+    pub fn is_refused(&self) -> bool {
+        let lacks = |name: &str| !self.present.contains_key(name);
+        !self.causes.is_empty() && (lacks(LISTEN) || self.has_tls_sign() && lacks(PLAINTEXT))
+    }
+
+    pub fn has_tls_sign(&self) -> bool {
+        self.old.iter().any(|it| it.has_tls_sign)
+    }
+
+    /// Returns whether the operator has set `ENABLE_SSL=true`.
+    pub fn is_tls_enabled(&self) -> bool {
+        with_values(self.present, tls_enabled) == Ok(true)
+    }
+
+    /// Returns the keys that stand for both old servers, or `None` if none are known.
+    pub fn keys(&self) -> Option<&Keys> {
+        let known = self.old.iter().filter(|it| it.keys.is_some());
+        known.min_by_key(|it| !it.uses_tls)?.keys.as_ref()
+    }
+
+    /// Returns the databases that trusted another CA than this one, each with the path of its own.
+    pub fn with_other_ca(&self, ca: &str) -> Vec<(&'static str, String)> {
+        let all = self.old.iter().filter(|it| it.uses_tls);
+        let all = all.filter_map(|it| Some((it.name(), &it.keys.as_ref()?[2])));
+        let others = all.filter(|(_, own)| !self.machine.is_same_file(own, ca));
+        others.map(|(name, own)| (name, text::value(own))).collect()
+    }
+
+    /// Returns the addresses in the operator's `OVN_IC_DB_LISTEN`, or `None` if it is unset.
+    pub fn chosen_addresses(&self) -> Option<Vec<ListenAddress>> {
+        let hosts = list_items(self.present.get(LISTEN)?).filter_map(Host::parse);
+        Some(
+            hosts
+                .map(|it| ListenAddress::new(it, self.machine))
+                .collect(),
+        )
+    }
+
+    /// Returns the old addresses of the two ports that the new server takes over.
+    pub fn old_addresses(&self) -> impl Iterator<Item = &ListenAddress> {
+        self.old
+            .iter()
+            .flat_map(|it| it.at_port())
+            .map(|it| &it.address)
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.present
+            .get(name)
+            .or(self.values.get(name))
+            .map(String::as_str)
+    }
+
+    /// Adds a setting unless the operator has made it. If the other database needs another value, the first stays.
     fn set(&mut self, name: &str, value: &str) {
+        let group = GROUPS.iter().filter(|it| it.contains(&name)).flatten();
+        if group
+            .chain([&name])
+            .any(|it| self.present.contains_key(*it))
+        {
+            return;
+        }
         let first = self
             .values
             .entry(name.to_owned())
             .or_insert(value.to_owned());
         if first != value {
-            let gap = format!("the old servers differ: set {name} to {first} or to {value}");
-            self.gaps.push(gap);
+            self.warnings.push(format!(
+                "the old servers differ: {name} is {first}, but the southbound one had {value}"
+            ));
         }
-    }
-
-    fn add_gap(&mut self, gap: &str) {
-        self.gaps.push(gap.to_owned());
     }
 
     fn add_cluster(&mut self, server: &OldServer) {
@@ -139,238 +183,203 @@ impl Migration {
         }
     }
 
-    fn add_clients(&mut self, server: &OldServer, options: &Options) {
-        let (database, name) = (server.database, server.database.database());
-        if options.get(database, "db-ic-DB-use-remote-in-db") == Some("no")
-            && !server.targets.is_empty()
+    fn add_ports(&mut self) {
+        let ports = Vec::from_iter(self.old.iter().map(|it| (it.server.database, it.port)));
+        if let [(_, port), (_, other)] = ports[..]
+            && port == other
         {
-            self.add_gap(&format!("the new server also follows the rows Connection of {name}, which the old one ignored"));
-        }
-        let keys: [Option<&str>; 3] = KEYS.map(|(option, _)| options.get(database, option));
-        let has_keys = keys.iter().all(Option::is_some);
-        let mut remotes = server.targets.iter().chain(&server.members);
-        if has_keys && remotes.any(|it| it.starts_with("pssl:") || it.starts_with("ssl:")) {
-            self.set("ENABLE_SSL", "true");
-            for ((_, variable), path) in KEYS.iter().zip(keys) {
-                self.set(variable, path.unwrap_or_default());
-            }
-        }
-        let Some(port) = client_port(server, options) else {
-            if options.get(database, CONFIG_FILE).is_some() {
-                return;
-            }
-            return self.add_gap(&format!(
-                "by its options and rows, {name} had no TCP port. The new server opens port {} for it; OVN_IC_DB_LISTEN restricts the addresses, for example to 127.0.0.1",
-                database.default_port()
+            return self.causes.push(format!(
+                "the databases cannot share port {port}, so the new server opens the usual ports"
             ));
+        }
+        for (database, port) in ports {
+            if port != database.default_port() {
+                self.set(&variable(database, "PORT"), &port.to_string());
+            }
+        }
+    }
+
+    /// Returns whether the new server takes its keys from the settings instead of the rows.
+    fn has_own_keys(&self) -> bool {
+        self.is_tls_enabled() || self.values.contains_key(ENABLE_SSL)
+    }
+
+    fn refuses_plaintext(&self) -> bool {
+        self.get(PLAINTEXT)
+            .is_some_and(|it| it.eq_ignore_ascii_case("refuse"))
+    }
+
+    fn add_keys(&mut self) {
+        // An unknown part of the command may have had a listener for the keys.
+        let may_use_tls =
+            |it: &Access| it.uses_tls || !it.are_addresses_known || self.options.may_hide_tls;
+        let needs_own = self.refuses_plaintext()
+            || self
+                .old
+                .iter()
+                .any(|it| it.has_key_options && may_use_tls(it));
+        if needs_own
+            && self.get(ENABLE_SSL).is_none()
+            && let Some(keys) = self.keys().cloned()
+        {
+            self.set(ENABLE_SSL, "true");
+            KEYS.iter()
+                .zip(&keys)
+                .for_each(|(name, path)| self.set(name, path));
+        }
+        let has_own_keys = self.has_own_keys();
+        for old in self.old.iter().filter(|it| it.uses_tls) {
+            let name = old.name();
+            match (&old.keys, self.values.get(KEYS[1])) {
+                _ if self.present.contains_key(ENABLE_SSL) && !has_own_keys => self
+                    .causes
+                    .push(format!("{name} used TLS, but {ENABLE_SSL} turns it off")),
+                (None, _) if !self.is_tls_enabled() => self
+                    .causes
+                    .push(format!("{name} used TLS, but its keys are unknown")),
+                (Some([_, own, _]), Some(shared)) if !self.machine.is_same_file(own, shared) => {
+                    self.warnings.push(format!(
+                        "{name} gets the certificate {} in place of {}",
+                        text::value(shared),
+                        text::value(own)
+                    ))
+                }
+                _ => {}
+            }
+        }
+        if has_own_keys && !self.present.contains_key(CA_CERT) {
+            let files = with_values(&self.values, |it| key_files(&KeyFlags::default(), it));
+            let ca = files
+                .map(|it| text::path(&it.authorities))
+                .unwrap_or_default();
+            for (name, own) in self.with_other_ca(&ca) {
+                self.causes.push(format!(
+                    "{name} trusted the CA in {own}, but would trust that in {ca}"
+                ));
+            }
+        }
+    }
+
+    /// Tries each policy for plaintext, and keeps the first with which some addresses reproduce both servers.
+    fn add_addresses(&mut self) {
+        // Each of these has its own cause already.
+        let lacks_keys = |it: &Access| it.uses_tls && it.keys.is_none() && !self.has_own_keys();
+        if self
+            .old
+            .iter()
+            .any(|it| it.listeners.is_empty() || lacks_keys(it))
+        {
+            return;
+        }
+        let other_policy = if self.has_own_keys() {
+            "refuse"
+        } else {
+            "allow"
         };
-        if port.number != database.default_port() {
-            self.set(&variable(database, "PORT"), &port.number.to_string());
+        let chosen = self.chosen_addresses();
+        for policy in [None, Some(other_policy)] {
+            let addresses = match &chosen {
+                Some(chosen) => self.keeps_protocols(chosen, policy).then(|| chosen.clone()),
+                None => self.reproducing_addresses(policy),
+            };
+            let Some(addresses) = addresses else { continue };
+            let value = listen_value(&addresses);
+            if value != "::" {
+                self.set(LISTEN, &value);
+            }
+            return policy.into_iter().for_each(|it| self.set(PLAINTEXT, it));
         }
-        if !port.addresses.contains(&Ipv6Addr::UNSPECIFIED.into()) {
-            let addresses: Vec<String> = port.addresses.iter().map(IpAddr::to_string).collect();
-            self.set("OVN_IC_DB_LISTEN", &addresses.join(","));
+        let describe = |old: &Access| {
+            let listeners = Vec::from_iter(old.at_port().map(Listener::to_string));
+            format!("{} accepted {}", old.name(), listeners.join(" and "))
+        };
+        let both = Vec::from_iter(self.old.iter().map(describe)).join(", and ");
+        self.causes
+            .push(format!("{both}, but the settings would differ from that"));
+    }
+
+    /// Returns whether the new port of a database accepts plaintext at an address, if `policy` is `OVN_IC_DB_PLAINTEXT`.
+    fn accepts_plaintext(
+        &self,
+        old: &Access,
+        address: &ListenAddress,
+        policy: Option<&str>,
+    ) -> bool {
+        if policy.is_some() || self.get(ENABLE_SSL).is_some() || old.server.ssl_row.is_none() {
+            return policy != Some("refuse");
         }
-        // The server itself follows the keys of a row `SSL`.
-        if port.is_tls_only && has_keys {
-            self.set("OVN_IC_DB_PLAINTEXT", "refuse");
-        } else if port.is_tls_only && !server.has_ssl_row {
-            self.add_tls_gap(&format!(
-                "{name} accepted only TLS, but its keys are unknown"
-            ));
+        let port = self.get(&variable(old.server.database, "PORT"));
+        let port = port.and_then(|it| it.parse().ok()).unwrap_or(old.port);
+        match demand::of(old.server.targets.iter().map(String::as_str), port) {
+            None | Some(PlainClients::Everywhere) => true,
+            Some(PlainClients::Nowhere) => false,
+            Some(PlainClients::AtSomeAddresses) => old
+                .at_port()
+                .any(|it| it.is_row && !it.is_tls && it.address.covers(address)),
         }
     }
 
-    fn add_tls_gap(&mut self, cause: &str) {
-        self.drops_tls = true;
-        self.add_gap(&format!(
-            "{cause}: set ENABLE_SSL=true, the three key files, and OVN_IC_DB_PLAINTEXT=refuse, or else OVN_IC_DB_PLAINTEXT=allow"
-        ));
+    /// Returns whether both databases require TLS at these addresses exactly where they did, or the operator has decided.
+    /// At a new address, a database that had any TLS listener must require it.
+    fn keeps_protocols(&self, addresses: &[ListenAddress], policy: Option<&str>) -> bool {
+        let is_kept = |old: &Access, address| {
+            let had_tls = old
+                .listener_at(address)
+                .map_or(old.listeners.iter().any(|it| it.is_tls), |it| it.is_tls);
+            had_tls != self.accepts_plaintext(old, address, policy)
+        };
+        self.present.contains_key(PLAINTEXT)
+            || self
+                .old
+                .iter()
+                .all(|old| addresses.iter().all(|it| is_kept(old, it)))
     }
-}
 
-/// Returns the port that the new server takes over: the usual one if the old server has used it. The rows `Connection`
-/// keep opening any others. Returns `None` if there was none.
-fn client_port(server: &OldServer, options: &Options) -> Option<ClientPort> {
-    let option = |name: &str| options.get(server.database, name);
-    let usual = server.database.default_port();
-    let mut targets: Vec<String> = Vec::new();
-    if option("db-ic-DB-create-insecure-remote") == Some("yes") {
-        let port = option("db-ic-DB-port").map_or(usual.to_string(), str::to_owned);
-        let address = option("db-ic-DB-addr").unwrap_or("0.0.0.0");
-        targets.push(format!("ptcp:{port}:{address}"));
+    /// Returns addresses with which no listener is added or lost, or `None` if there are none.
+    fn reproducing_addresses(&self, policy: Option<&str>) -> Option<Vec<ListenAddress>> {
+        let addresses = widest(self.old_addresses().filter(|address| {
+            self.old.iter().all(|it| it.listener_at(address).is_some())
+                && self.keeps_protocols(std::slice::from_ref(*address), policy)
+        }));
+        // A row with a single address that the port lacks gets its own socket.
+        let is_kept = |listener: &Listener| {
+            addresses.iter().any(|it| it.covers(&listener.address))
+                || listener.is_row
+                    && !listener.address.is_wildcard()
+                    && (listener.is_tls || policy != Some("refuse"))
+        };
+        let is_complete = self.old.iter().flat_map(|it| it.at_port()).all(is_kept);
+        (is_complete && !addresses.is_empty()).then_some(addresses)
     }
-    let own_count = targets.len();
-    if option("db-ic-DB-use-remote-in-db") != Some("no") {
-        targets.extend(server.targets.iter().cloned());
+
+    fn warn_of_changed_listeners(&mut self) {
+        let refuses_plaintext = self.refuses_plaintext();
+        let chosen = self.chosen_addresses().unwrap_or_default();
+        for old in &self.old {
+            for address in chosen
+                .iter()
+                .filter(|it| old.are_addresses_known && old.listener_at(it).is_none())
+            {
+                self.warnings.push(format!(
+                    "{} did not listen at {}, which {LISTEN} lists",
+                    old.name(),
+                    address.host
+                ));
+            }
+            for listener in old
+                .listeners
+                .iter()
+                .filter(|it| refuses_plaintext && !it.is_tls)
+            {
+                self.warnings.push(format!(
+                    "{} no longer accepts {listener}, because {PLAINTEXT} is refuse",
+                    old.name()
+                ));
+            }
+        }
     }
-    let sockets = targets
-        .iter()
-        .filter_map(|target| match target.parse().ok()? {
-            Remote::Tcp(address) => Some((address, false)),
-            Remote::Tls(address) => Some((address, true)),
-            Remote::Unix(_) => None,
-        });
-    let mut sockets: Vec<(SocketAddr, bool)> = sockets.collect();
-    // No row would open the port of the option.
-    let is_usual = own_count == 0 && sockets.iter().any(|it| it.0.port() == usual);
-    let number = if is_usual {
-        usual
-    } else {
-        sockets.first()?.0.port()
-    };
-    sockets.retain(|(address, _)| address.port() == number);
-    let is_tls_only = sockets.iter().all(|(_, is_tls)| *is_tls);
-    // Where some addresses had TLS and others did not, plain clients must not get the former.
-    sockets.retain(|(_, is_tls)| *is_tls == is_tls_only);
-    Some(ClientPort {
-        number,
-        addresses: sockets.iter().map(|(address, _)| address.ip()).collect(),
-        is_tls_only,
-    })
 }
 
 fn variable(database: IcDatabase, suffix: &str) -> String {
     format!("OVN_IC_DB_{}_{suffix}", database.short().to_uppercase())
-}
-
-/// Removes the values about which the operator has decided in `present`.
-pub fn remove_already_set(values: &mut Values, present: &Values) {
-    values.retain(|name, _| {
-        let group = GROUPS.iter().find(|group| group.contains(&name.as_str()));
-        !present.contains_key(name)
-            && !group.is_some_and(|group| group.iter().any(|it| present.contains_key(*it)))
-    });
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NB_KEYS: &str =
-        "--ovn-ic-nb-db-ssl-key=k --ovn-ic-nb-db-ssl-cert=c --ovn-ic-nb-db-ssl-ca-cert=a";
-    const TLS: &str = "ENABLE_SSL=true OVN_IC_DB_CA_CERT=a OVN_IC_DB_CERTIFICATE=c OVN_IC_DB_LISTEN=10.0.0.1 \
-        OVN_IC_DB_PLAINTEXT=refuse OVN_IC_DB_PRIVATE_KEY=k";
-
-    fn servers(targets: [&str; 2]) -> Vec<OldServer> {
-        let server = |(database, targets): (IcDatabase, &str)| OldServer {
-            database,
-            targets: targets.split_whitespace().map(str::to_owned).collect(),
-            has_ssl_row: false,
-            is_plain_ovn: false,
-            members: Vec::new(),
-        };
-        IcDatabase::BOTH
-            .into_iter()
-            .zip(targets)
-            .map(server)
-            .collect()
-    }
-
-    fn text(values: &Values) -> String {
-        values
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect::<Vec<_>>()
-            .join(" ")
-    }
-
-    #[test]
-    fn new_server_is_as_closed_as_the_old_ones_or_says_why_not() {
-        let both = |options: &str| format!("{options} {}", options.replace("-nb-", "-sb-"));
-        let insecure = both("--db-ic-nb-create-insecure-remote=yes");
-        let tls = ["pssl:6645:10.0.0.1", "pssl:6646:10.0.0.1"];
-        for (targets, options, values, gap) in [
-            (["", ""], String::new(), "", "had no TCP port"),
-            (["", ""], insecure.clone(), "OVN_IC_DB_LISTEN=0.0.0.0", ""),
-            (
-                ["ptcp:6645:[::]", "ptcp:7:[::]"],
-                String::new(),
-                "OVN_IC_DB_SB_PORT=7",
-                "",
-            ),
-            (tls, both(NB_KEYS), TLS, ""),
-            (
-                [tls[0], ""],
-                NB_KEYS.to_owned(),
-                TLS,
-                "Southbound had no TCP port",
-            ),
-            (
-                [tls[0], "ptcp:6646:10.0.0.1"],
-                NB_KEYS.to_owned(),
-                TLS,
-                "only one old server",
-            ),
-            (
-                tls,
-                String::new(),
-                "OVN_IC_DB_LISTEN=10.0.0.1",
-                "keys are unknown",
-            ),
-            (
-                tls,
-                both(NB_KEYS) + " --ovn-ic-sb-db-ssl-ciphers=x",
-                TLS,
-                "ssl-ciphers",
-            ),
-            (
-                ["ptcp:6645:10.0.0.1", "ptcp:6646:10.0.0.2"],
-                String::new(),
-                "OVN_IC_DB_LISTEN=10.0.0.1",
-                "differ",
-            ),
-        ] {
-            let parsed = Options::parse(&format!("OVN_CTL_OPTS=\"{options}\""));
-            let migration = Migration::of(&servers(targets), &parsed);
-            let gaps = migration.gaps.join("; ");
-            assert_eq!(migration.drops_tls, gap == "keys are unknown");
-            assert_eq!(text(&migration.values), values, "{targets:?} {options}");
-            assert!(
-                gaps.contains(gap) && gaps.is_empty() == gap.is_empty(),
-                "{gaps}"
-            );
-        }
-    }
-
-    #[test]
-    fn listeners_in_a_config_file_need_a_decision_about_tls() {
-        for (option, targets, expected) in [
-            ("--db-ic-nb-config-file=/a", ["", "ptcp:6646"], true),
-            (
-                "--db-ic-sb-config-file=/a",
-                ["ptcp:6645", "ptcp:6646"],
-                true,
-            ),
-            (
-                "--db-ic-sb-config-file= --db-nb-config-file=/a",
-                ["ptcp:6645", "ptcp:6646"],
-                false,
-            ),
-        ] {
-            let options = Options::parse(&format!("OVN_CTL_OPTS='{option}'"));
-            let migration = Migration::of(&servers(targets), &options);
-            let found = (migration.drops_tls, migration.gaps.len());
-            assert_eq!(found, (expected, usize::from(expected)), "{migration:?}");
-        }
-    }
-
-    #[test]
-    fn plain_cluster_gets_its_nodes_and_no_switch() {
-        let mut servers = servers(["ptcp:6645:[::]", "ptcp:6646:[::]"]);
-        for (server, port) in servers.iter_mut().zip([6647, 7]) {
-            server.is_plain_ovn = true;
-            server.members = [2, 1, 2, 3]
-                .map(|it| format!("tcp:10.0.0.{it}:{port}"))
-                .to_vec();
-        }
-        let Migration {
-            mut values, gaps, ..
-        } = Migration::of(&servers, &Options::default());
-        let expected = "LOCAL_IP=10.0.0.2 NODE_IPS=10.0.0.1,10.0.0.2,10.0.0.3 OVN_IC_DB_SB_RAFT_PORT=7 TS_NAME=";
-        assert_eq!((&*text(&values), gaps.len()), (expected, 0));
-        let present = ["TS_NUM", "NODE_IPS"].map(|it| (it.to_owned(), String::new()));
-        remove_already_set(&mut values, &present.into());
-        assert_eq!(text(&values), "OVN_IC_DB_SB_RAFT_PORT=7");
-    }
 }

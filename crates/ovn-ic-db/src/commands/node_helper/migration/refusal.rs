@@ -1,0 +1,180 @@
+//! The text of a refused first start: its causes, and the commands that decide.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use ovsdb_net::address::Host;
+use ovsdb_util::text::{self, shell_word};
+
+use super::access::{Access, ListenAddress, listen_value, widest};
+use super::settings::{CA_CERT, ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT};
+
+/// Where the manual keeps the keys.
+const USUAL_KEYS: [&str; 3] = [
+    "/etc/ovn/tls/key",
+    "/etc/ovn/tls/cert",
+    "/etc/ovn/tls/cacert",
+];
+
+pub fn text(migration: &Migration) -> String {
+    let mut lines = vec![
+        "the new server could accept clients that the old ones did not, so it was not started:"
+            .to_owned(),
+    ];
+    // Only commands appear between backticks.
+    lines.extend(
+        migration
+            .causes
+            .iter()
+            .map(|it| format!("  - {}", it.replace('`', "'"))),
+    );
+    lines.push(
+        "Check that, and decide who may connect. Then run \"ovn-ic-db-node start\".".to_owned(),
+    );
+    for addresses in choices(migration) {
+        let mut choice = Choice {
+            effect: describe(&addresses),
+            settings: vec![(LISTEN, listen_value(&addresses))],
+        };
+        choice.add_tls(migration, &addresses);
+        let words = choice
+            .settings
+            .iter()
+            .map(|(name, value)| shell_word(format!("{name}={}", text::value(value))));
+        lines.push(format!(
+            "  {}:\n    `ovn-ic-db-node set {}`",
+            choice.effect,
+            Vec::from_iter(words).join(" ")
+        ));
+    }
+    if migration.has_tls_sign() {
+        lines.push(format!(
+            "The old servers show signs of TLS, so the decision includes {PLAINTEXT}: allow admits clients without a \
+             certificate, and refuse shuts them out."
+        ));
+    }
+    if migration.old.iter().any(|it| !it.server.targets.is_empty()) {
+        lines.push("A row Connection with another port or a specific address still opens its own listener.".to_owned());
+    }
+    lines.join("\n")
+}
+
+/// Returns the lists of addresses to offer. The first admits no other host that is known to have been shut out.
+fn choices(migration: &Migration) -> Vec<Vec<ListenAddress>> {
+    if let Some(chosen) = migration.chosen_addresses().filter(|it| !it.is_empty()) {
+        return vec![chosen];
+    }
+    let only = |host: Host| vec![ListenAddress::new(host, migration.machine)];
+    let has_wildcard = |all: &[ListenAddress]| all.iter().any(ListenAddress::is_wildcard);
+    let old: &[Access] = &migration.old;
+    let of_either = widest(migration.old_addresses());
+    let of_both = widest(
+        migration
+            .old_addresses()
+            .filter(|address| old.iter().all(|it| it.listener_at(address).is_some())),
+    );
+    // An unknown word can have narrowed a wildcard, but is no reason to offer more than a specific address.
+    let are_known = old
+        .iter()
+        .all(|it| it.are_addresses_known && !it.listeners.is_empty())
+        && (migration.options.unknown.is_empty() || !has_wildcard(&of_either));
+    let is_ca_known = !migration.options.may_hide_tls
+        && old.iter().all(|it| !it.uses_tls || it.keys.is_some())
+        && migration
+            .keys()
+            .is_none_or(|[_, _, ca]| migration.with_other_ca(ca).is_empty());
+    let is_safe = !of_both.is_empty() && is_ca_known && (are_known || !has_wildcard(&of_both));
+
+    let mut choices = Vec::new();
+    for (is_offered, addresses) in [
+        (is_safe, of_both),
+        (!is_safe || !are_known, only(Host::V4(Ipv4Addr::LOCALHOST))),
+        (are_known || !has_wildcard(&of_either), of_either),
+        (!are_known, only(Host::V6(Ipv6Addr::UNSPECIFIED, None))),
+    ] {
+        if is_offered && !addresses.is_empty() && !choices.contains(&addresses) {
+            choices.push(addresses);
+        }
+    }
+    choices
+}
+
+fn is_loopback(addresses: &[ListenAddress]) -> bool {
+    addresses
+        .iter()
+        .all(|it| it.ip.is_some_and(|ip| ip.is_loopback()))
+}
+
+fn describe(addresses: &[ListenAddress]) -> String {
+    match listen_value(addresses).as_str() {
+        "::" => "Serve both databases at all addresses, which shuts out no host".to_owned(),
+        "0.0.0.0" => {
+            "Serve both databases at all IPv4 addresses, which shuts out only IPv6".to_owned()
+        }
+        _ if is_loopback(addresses) => {
+            "Serve only loopback, which shuts out the zones and other clients on all other hosts"
+                .to_owned()
+        }
+        list => format!(
+            "Serve both databases at {list}, which shuts out the clients of other addresses"
+        ),
+    }
+}
+
+/// A command that decides.
+struct Choice {
+    /// Whom it admits and shuts out.
+    effect: String,
+    settings: Vec<(&'static str, String)>,
+}
+
+impl Choice {
+    fn add_tls(&mut self, migration: &Migration, addresses: &[ListenAddress]) {
+        if !migration.has_tls_sign() {
+            return;
+        }
+        if let Some(chosen) = migration.present.get(PLAINTEXT) {
+            return self.settings.push((PLAINTEXT, chosen.clone()));
+        }
+        let was_plain = |old: &Access| {
+            let is_plain_at = |address| old.listener_at(address).is_some_and(|it| !it.is_tls);
+            old.are_addresses_known && addresses.iter().all(is_plain_at)
+        };
+        let has_keys = migration.keys().is_some() || migration.is_tls_enabled();
+        if migration.old.iter().all(was_plain) || !has_keys && is_loopback(addresses) {
+            self.effect += ". Clients need no certificate";
+            return self.settings.push((PLAINTEXT, "allow".to_owned()));
+        }
+        self.settings.extend([
+            (PLAINTEXT, "refuse".to_owned()),
+            (ENABLE_SSL, "true".to_owned()),
+        ]);
+        self.effect += ". Clients need a certificate";
+        if migration.is_tls_enabled() && migration.keys().is_none() {
+            return;
+        }
+        let keys = migration
+            .keys()
+            .cloned()
+            .unwrap_or(USUAL_KEYS.map(str::to_owned));
+        let ca: &str = migration.present.get(CA_CERT).unwrap_or(&keys[2]);
+        for (name, own) in migration.with_other_ca(ca) {
+            self.effect += &format!(
+                ". {name} then trusts the CA in {} instead of that in {own}",
+                text::value(ca)
+            );
+        }
+        if !has_keys {
+            self.effect += ". First copy the old servers' keys to these paths";
+        } else if !migration.options.unknown.is_empty() {
+            self.effect += &format!(
+                ". First verify that the old servers trusted the CA in {}",
+                text::value(ca)
+            );
+        }
+        let missing = KEYS
+            .into_iter()
+            .zip(keys)
+            .filter(|(name, _)| !migration.present.contains_key(*name));
+        self.settings.extend(missing);
+    }
+}

@@ -1,0 +1,39 @@
+//! The less common set-ups of `ovn-ctl`, and who can write before and after the migration.
+
+use anyhow::Result;
+
+use crate::namespaces::daemons::takeover::check_table;
+
+#[test]
+#[ignore = "too slow for make test: make migration-test"]
+fn known_set_ups_keep_their_clients() -> Result<()> {
+    check_table(
+        "INSECURE --no-monitor -- -vraft      |                                            |           | 6 |
+        INSECURE --db-ic-DB-addr=localhost    |                                            |           | 2 |
+        INSECURE --db-ic-DB-addr=127.0.0.1    | pssl:PORT:192.0.2.1                        | a         | 4 |
+        INSECURE                              | pssl:1PORT                                 | a         | 6 |
+        --ovn-ic-DB-db-ssl-ca-cert=@b/cacert  | pssl:PORT                                  | a         | 6 |
+        KEYS                                  | pssl:PORT:192.0.2.1 ptcp:PORT:127.0.0.1    |           | 4 |
+                                              | pssl:PORT:192.0.2.1 ptcp:PORT:127.0.0.1    | a         | 4 |
+                                              | pssl:PORT                                  | nb/a sb/b | 6 |
+                                              | pssl:PORT:localhost                        | a         | 2 |
+                                              | nb/pssl:6645 sb/ptcp:6646                  | a         | 6 |
+                                              | ptcp:PORT:192.0.2.1 nb/ptcp:6645:192.0.2.2 |           | 3 |",
+    )
+}
+
+#[test]
+#[ignore = "too slow for make test: make migration-test"]
+fn other_set_ups_start_after_the_printed_command() -> Result<()> {
+    check_table(
+        "--no-monitor                             |                                         |   | 0 | no TCP port
+        INSECURE -- --sync-from=unix:none         |                                         |   | 0 | --sync-from
+        -- --ca-cert=@b/cacert                    | pssl:PORT                               | a | 6 | --ca-cert
+        KEYS --ovn-ic-sb-db-ssl-ca-cert=@b/cacert | pssl:PORT                               |   | 6 | trusted the CA
+        KEYS                                      | nb/pssl:6645 sb/ptcp:6646               |   | 6 | differ
+        --db-ic-DB-use-remote-in-db=no            | ptcp:PORT                               |   | 0 | ignored its row
+                                                  | nb/pssl:6645                            | a | 3 | no TCP port
+                                                  | pssl:PORT                               |   | 0 | keys are unknown
+                                                  | ptcp:PORT:192.0.2.1 ptcp:PORT:192.0.2.9 |   | 2 | host lacks",
+    )
+}

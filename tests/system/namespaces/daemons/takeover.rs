@@ -1,0 +1,93 @@
+//! Compares who can write to the servers of the real `ovn-ctl`, and to the server that takes over from them.
+
+use anyhow::{Context, Result, ensure};
+use test_harness::namespace::{Isolation, Namespace};
+use test_harness::process::output_of;
+use test_harness::programs::{Program, executable, require};
+use test_harness::wait::eventually;
+
+const FUNCTIONS: &str = include_str!("takeover.sh");
+const INSECURE: &str = "--db-ic-DB-create-insecure-remote=yes";
+const KEYS: &str = "--ovn-ic-DB-db-ssl-key=@a/key --ovn-ic-DB-db-ssl-cert=@a/cert --ovn-ic-DB-db-ssl-ca-cert=@a/cacert";
+
+/// Checks each line of a table. Its columns are the options of `ovn-ctl`, the targets, the CA of the row `SSL`, the
+/// number of clients that could write, and a part of the refusal, which is empty if none is expected.
+pub fn check_table(table: &str) -> Result<()> {
+    require("ovn-ic-nbctl", "ovn-common")?;
+    table
+        .lines()
+        .try_for_each(|line| check(line).context(line.to_owned()))
+}
+
+fn check(line: &str) -> Result<()> {
+    let line = line.replace("INSECURE", INSECURE).replace("KEYS", KEYS);
+    let [options, targets, ca, count, cause] = Vec::from_iter(line.split('|').map(str::trim))[..]
+    else {
+        anyhow::bail!("a line needs five columns");
+    };
+    let (directory, program) = (
+        tempfile::tempdir()?,
+        executable(Program::OvnIcDb)?.canonicalize()?,
+    );
+    let kinds = [Isolation::Network, Isolation::Processes, Isolation::Mounts];
+    let host = Namespace::create(&kinds, "mount -t proc proc /proc")?;
+    host.ip("link set lo up\naddress add 192.0.2.1/32 dev lo\naddress add 192.0.2.2/32 dev lo\n")?;
+    let run = |script: &str| {
+        let mut command = host.command("bash");
+        command.args(["-ec", &format!("cd \"$0\"\n{FUNCTIONS}\n{script}")]);
+        output_of(command.arg(directory.path()).env("PROGRAM", &program))
+    };
+
+    run(&format!("start_old '{options}' '{targets}' '{ca}'"))?;
+    let before = eventually(|| {
+        let writers = run("print_writers")?;
+        ensure!(writers.lines().count().to_string() == count, "{writers}");
+        Ok(writers)
+    })?;
+    run("stop_old")?;
+
+    let migrate = "ovn-ic-db-node migrate <options 2>&1";
+    if !cause.is_empty() {
+        // Repeating the command is no decision.
+        let said = run(&format!(
+            "for _ in 1 2; do {migrate} && exit 1; [ $? = 1 ]; done"
+        ))?;
+        ensure!(said.contains(cause), "{said}");
+        run(&format!(
+            "{} </dev/null",
+            said.split('`').nth(1).context("no command")?
+        ))?;
+    }
+    run(&format!(
+        "{migrate}; \"$PROGRAM\" run --config settings &>new.log &"
+    ))?;
+    eventually(|| run("\"$PROGRAM\" health --run-dir . || ! cat new.log"))?;
+    eventually(|| {
+        let after = run("print_writers")?;
+        // A certificate gains nothing where plaintext was accepted.
+        let could_write = |client: &str| {
+            let place = client.rsplit_once(' ').unwrap_or_default().0;
+            before.contains(client) || before.contains(&format!("{place} plaintext"))
+        };
+        let is_right = match cause {
+            "" => after.lines().all(could_write) && before.lines().all(|it| after.contains(it)),
+            _ => {
+                !after.is_empty()
+                    && after
+                        .lines()
+                        .all(|it| could_write(it) || it.contains("127.0.0.1"))
+            }
+        };
+        ensure!(is_right, "before:\n{before}after:\n{after}");
+        Ok(())
+    })
+}
+
+#[test]
+fn same_clients_can_write_or_the_start_is_refused() -> Result<()> {
+    check_table(
+        "INSECURE --db_ic_DB_addr=192.0.2.1 |                                     |   | 2 |
+        KEYS                                | pssl:PORT                           | b | 6 |
+                                            | nb/pssl:6645 sb/ptcp:6646:192.0.2.1 | a | 4 | differ",
+    )
+}
