@@ -13,10 +13,19 @@ enter() {
     guest "export DEBIAN_FRONTEND=noninteractive; $*" 2>&1 | tee "$WORK/output" | sed 's/^/           /'
 }
 
+# Inside another virtual machine, KVM may exist and yet fail to run a kernel. Without a disk, one that runs soon panics.
+can_use_kvm() {
+    [ -w /dev/kvm ] || return 1
+    [ -e "$WORK/kvm.log" ] || timeout --foreground 15 qemu-system-x86_64 -accel kvm -cpu host -m 256 -nodefaults \
+        -display none -no-reboot -serial stdio -kernel "$WORK/kernel" -append 'console=ttyS0 quiet panic=-1' \
+        >"$WORK/kvm.log" 2>&1
+    grep -q 'Unable to mount root' "$WORK/kvm.log"
+}
+
 power_on() {
     # An emulated guest's clock counts its instructions, so that its time limits do not depend on this machine's speed.
     local cpu=(-accel tcg -cpu 'Nehalem,+rdrand' -icount shift=0)
-    [ ! -w /dev/kvm ] || cpu=(-accel kvm -cpu host)
+    ! can_use_kvm || cpu=(-accel kvm -cpu host)
     # Without random addresses, QEMU can reuse its translation of a program.
     local faster='quiet mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests nowatchdog no_timer_check'
     # The kernel has NVMe built in. This machine's cache outlives a power cut of the guest, so it needs no flushing.
