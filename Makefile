@@ -220,8 +220,9 @@ kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_D
 MACHINE_PROGRAM ?=
 MACHINE_SOURCE ?= .
 
-machine-test: $(if $(MACHINE_PROGRAM),,build) ## the node tool in a virtual machine, with reboots; as root (SCENARIOS: podman, docker, package)
-	$(SETUP)/install-packages.sh dpkg-dev e2fsprogs openssh-client qemu-system-x86
+machine-test: $(if $(MACHINE_PROGRAM),,build) ## the node tool in a virtual machine, with reboots; as root (SCENARIOS: podman, docker, package, units)
+	$(SETUP)/install-packages.sh dpkg-dev e2fsprogs openssh-client
+	$(SETUP)/install-qemu.sh
 	tests/machine/run.sh $(or $(MACHINE_PROGRAM),$(TARGET)/debug/ovn-ic-db) $(MACHINE_SOURCE) $(TARGET)/machine $(SCENARIOS)
 
 # Further flags of the cross build.

@@ -3,6 +3,11 @@
 
 : "${WORK:?start scenarios with make machine-test}"
 GUEST=192.0.2.1
+MOUNTS='-v /etc/ovn:/etc/ovn -v /var/run/ovn:/var/run/ovn -v /var/log/ovn:/var/log/ovn'
+# The arguments that create a stand-in for Kube-OVN's container.
+# shellcheck disable=SC2034 # The scenarios use it.
+OLD_CONTAINER="--name=ovn-ic-db --network=host --privileged $MOUNTS -v /root/old.sh:/start-ic-db.sh:ro \
+-e OVN_DBDIR=/etc/ovn old:latest bash start-ic-db.sh"
 # Only a hung test reaches this limit.
 HANG_SECONDS=1200
 # A path below WORK may be too long for a socket.
@@ -45,6 +50,33 @@ expect_output() {
     [ "$output" = "$1" ] || fail "${*:2} has printed \"$output\" instead of \"$1\""
 }
 
+# Checks the state of a unit: STATE UNIT
+expect_state() {
+    expect_output "$1" systemctl show --property=ActiveState --value "$2"
+}
+
+expect_said() {
+    grep -qF -- "$1" "$WORK/output" || fail "the last command has not said \"$1\""
+}
+
+# Checks that an operator's command fails, and what it says: TEXT COMMAND...
+expect_refusal() {
+    ! enter "${@:2}" || fail "${*:2} has not refused"
+    expect_said "$1"
+}
+
+# Runs the commands that the last one has printed.
+follow_advice() {
+    local command commands
+    commands=$(sed -n 's/^  //p' "$WORK/output" | grep .) || fail "no commands were printed"
+    while read -r command; do enter "$command"; done <<<"$commands"
+}
+
+# Prints when the container has last started. The argument is the engine.
+started_at() {
+    guest "$1 container inspect --format '{{.State.StartedAt}}' ovn-ic-db"
+}
+
 expect_no_server() {
     expect_output '' ss -Hltnp sport = 6645 or sport = 6646
 }
@@ -61,6 +93,7 @@ install_tools() {
 # Boots a host with Docker and Debian's service, and moves from that to our container.
 move_from_service_to_container() {
     open_disk
+    # shellcheck disable=SC2119 # This host needs no further image.
     use_docker
     close_disk
     power_on

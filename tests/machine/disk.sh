@@ -11,7 +11,7 @@ open_disk() {
     for directory in /dev /proc /sys; do mount --rbind $directory "$root$directory"; done
     mount -t tmpfs run "$root/run"
     cp "$root"/boot/vmlinuz-* "$WORK/kernel"
-    cp "$PACKAGE" "$root/root/"
+    cp "$PACKAGE" tests/kit/harness/src/container/old.sh "$root/root/"
     echo 'OVN_CTL_OPTS="--db-ic-nb-create-insecure-remote=yes --db-ic-sb-create-insecure-remote=yes"' \
         >"$root/etc/default/ovn-ic"
     echo 'Dpkg::Use-Pty false;' >"$root/etc/apt/apt.conf.d/no-progress"
@@ -78,11 +78,13 @@ use_podman() {
     load_image podman "$IMAGE" ovn-ic-db:latest
 }
 
+# Any arguments are a further image, and its name in the guest.
 use_docker() {
     remove_packages podman
     on_disk dockerd --iptables=false --bridge=none >"$WORK/dockerd.log" 2>&1 &
     eventually on_disk docker version
     load_image docker "$IMAGE" ovn-ic-db:latest
+    [ $# = 0 ] || load_image docker "$@"
     kill "$(cat "$root/run/docker.pid")"
     wait $!
 }

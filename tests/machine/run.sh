@@ -14,10 +14,10 @@ source=$(realpath -e "$2")
 directory=$(realpath -m "$3")
 shift 3
 cd "$(dirname "$0")/../.."
-[ $# != 0 ] || set -- podman docker package
+[ $# != 0 ] || set -- podman docker package units
 for scenario; do
     if [ ! -e "tests/machine/scenarios/$scenario.sh" ]; then
-        echo "unknown scenario $scenario: must be podman, docker or package" >&2
+        echo "unknown scenario $scenario: must be podman, docker, package or units" >&2
         exit 2
     fi
 done

@@ -8,7 +8,7 @@ expect_old_units_to_refuse() {
     local unit
     for unit in "${old_units[@]}"; do
         ! enter systemctl restart "$unit" || fail "$unit has started, although its databases are outdated"
-        expect_output inactive systemctl show --property=ActiveState --value "$unit"
+        expect_state inactive "$unit"
     done
 }
 

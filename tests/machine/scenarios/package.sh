@@ -45,8 +45,7 @@ expect_server ovn-ic-db
 for side in nb sb; do expect_keys $side; done
 
 enter ovn-ic-db-node roll-back
-commands=$(sed -n 's/^  //p' "$WORK/output" | grep .) || fail "roll-back has printed no commands"
-while read -r command; do enter "$command"; done <<<"$commands"
+follow_advice
 expect_no_drop_ins
 expect_server ovsdb-server
 

@@ -120,7 +120,9 @@ fn installation_is_undone_and_leaves_packages_alone() -> Result<()> {
         check_files_are_written(host)?;
         host.run("ovn-ic-db-node start /mnt/0.0.1.deb 2>&1 | grep 'not an archive'")?;
         host.run(&format!("{UNINSTALL} && ! pidof ovn-ic-db"))?;
-        let after = host.run(LIST_FILES)?;
+        // The drop-ins of Debian's units stay as long as the databases do.
+        host.run("ls /etc/systemd/system/ovn-ovsdb-server-ic-nb.service.d/zz-ovn-ic-db.conf")?;
+        let after = host.run(&format!("{LIST_FILES} ! -name zz-ovn-ic-db.conf"))?;
         ensure!(before == after, "{before}\nbecame\n{after}");
 
         // This stands in for the logrotate of RHEL 9, which lacks a directive of our rules.

@@ -9,6 +9,7 @@ mod container;
 mod databases;
 mod edit;
 mod host_data;
+mod kept_policy;
 mod keys;
 mod localize;
 mod migration;
@@ -80,8 +81,15 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
                 .restart_policy();
             store::write(Path::new(record), policy.as_bytes(), None)
         }
-        ["old-units", "block", installed, variables @ ..] => {
-            reply(&[old_units::block(path, *installed == "package", variables)?])
+        ["kept-policy", policy, error] => {
+            kept_policy::warning(policy, error).inspect(|it| warn(it));
+            Ok(())
+        }
+        // Only the helper of version 0.7.0 needs to know how the program is installed.
+        ["old-units", "block", _, variables @ ..] => reply(&[old_units::block(path, variables)?]),
+        ["old-units", "survey", question] => reply(&[old_units::survey::script(question)?]),
+        ["old-units", "judge", question] => {
+            reply(&[old_units::survey::judge(question, &input()?)?])
         }
         ["old-units", "unblock"] => reply(&[old_units::unblock()]),
         ["unit"] => service::unit::check_not_hidden(),

@@ -37,15 +37,20 @@ runs_this_server() {
     grep -v ^ExecCondition= | grep -qE '^\s*Exec.*(docker|podman|[/=]ovn-ic-db(-node)?(\s|$))'
 }
 
+has_dpkg() {
+    command -v dpkg >/dev/null
+}
+
 unblock() {
     drop_in=$(drop_in_of "$1")
     [ -e "$drop_in" ] || return 0
     must_reload=yes
     rm -f "$drop_in" || warn "$drop_in cannot be removed"
     rmdir "${drop_in%/*}" 2>/dev/null
+    [ ! -e "$drop_in" ]
 }
 
-# Takes a unit, the text of its drop-in, and `true` if it gets one even while it is not installed.
+# Takes a unit, the text of its drop-in, and a command that succeeds if it gets one even while it is not installed.
 block() {
     drop_in=$(drop_in_of "$1")
     if ! unit=$(print_unit "$1"); then
@@ -53,7 +58,8 @@ block() {
     elif ! printf '%s\n' "$unit" | runs_this_server; then
         # Its commands use the control sockets and pid files of our server.
         ! systemctl --quiet is-active "$1.service" 2>/dev/null ||
-            warn "the old unit $1 is active: run \"systemctl stop $1\", but only while ovn-ic-db is stopped"
+            warn "the old unit $1 is active, and stopping it can end ovn-ic-db too: run \"systemctl stop $1\" only if" \
+                "ovn-ic-db is stopped already"
     elif [ "$1" = ovn-ic-db ] && printf '%s\n' "$unit" | grep -q '^ExecStart=/usr/bin/ovn-ic-db\b'; then
         # The drop-in lets our own unit start. It is for the unit that has this name once ours is uninstalled.
         $3 || [ -e "$drop_in" ] || print_unit_file "$1" /usr/lib >/dev/null || return 0

@@ -4,6 +4,10 @@
 //! that ends by itself when any rollback moves our files. The helper may run in a container, so it prints a shell script
 //! that the caller runs on the host.
 
+mod active;
+mod operators;
+mod starters;
+pub mod survey;
 #[cfg(test)]
 mod tests;
 
@@ -13,9 +17,11 @@ use anyhow::{Context, Result};
 use ic_settings::config::database_directory;
 use ic_settings::directories::host_data::TRACE_PATTERNS;
 
+use super::service::unit;
 use super::{read, start};
 
 const FUNCTIONS: &str = include_str!("install.sh");
+const SERVICE: &str = "ovn-ic-db";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UnitKind {
@@ -28,7 +34,7 @@ enum UnitKind {
 }
 
 const UNITS: [(&str, UnitKind); 6] = [
-    ("ovn-ic-db", UnitKind::Service),
+    (SERVICE, UnitKind::Service),
     ("ovn-ovsdb-server-ic-nb", UnitKind::DebianServer),
     ("ovn-ovsdb-server-ic-sb", UnitKind::DebianServer),
     ("ovn-db@ic", UnitKind::Instance),
@@ -36,9 +42,9 @@ const UNITS: [(&str, UnitKind); 6] = [
     ("ovn-db@ic_sb", UnitKind::Instance),
 ];
 
-/// Returns the script that writes the drop-ins for a server with these settings. With `is_package`, Debian's units get
-/// them too, although our package has removed those: installing them again would start them at once.
-pub fn block(path: &Path, is_package: bool, variables: &[&str]) -> Result<String> {
+/// Returns the script that writes the drop-ins for a server with these settings. On a host with `dpkg`, Debian's units
+/// get them even while they are absent, as installing them starts them at once.
+pub fn block(path: &Path, variables: &[&str]) -> Result<String> {
     let values = start::server_values(&read(path)?, variables)?;
     let mut directory: PathBuf = Path::new("/").join(database_directory(&values)?);
     // systemd ignores an assertion whose path has `..`.
@@ -46,13 +52,17 @@ pub fn block(path: &Path, is_package: bool, variables: &[&str]) -> Result<String
         let resolved = directory.canonicalize();
         directory = resolved.with_context(|| directory.display().to_string())?;
     }
-    Ok(block_for(&directory, is_package))
+    Ok(block_for(&directory))
 }
 
-fn block_for(directory: &Path, is_package: bool) -> String {
+fn block_for(directory: &Path) -> String {
     script(UNITS.map(|(unit, kind)| {
         let text = drop_in(kind, directory).replace('\'', r"'\''");
-        let even_if_absent = is_package && kind != UnitKind::Instance;
+        let even_if_absent = if kind == UnitKind::Instance {
+            "false"
+        } else {
+            "has_dpkg"
+        };
         format!("block {unit} '{text}' {even_if_absent}")
     }))
 }
@@ -62,8 +72,15 @@ pub fn unblock() -> String {
     script(UNITS.map(|(unit, _)| format!("unblock {unit}")))
 }
 
-fn script(calls: [String; UNITS.len()]) -> String {
-    format!("{FUNCTIONS}\n{}\nfinish", calls.join("\n"))
+fn script(calls: impl IntoIterator<Item = String>) -> String {
+    format!("{FUNCTIONS}\n{}\nfinish", Vec::from_iter(calls).join("\n"))
+}
+
+/// Returns whether this is the text of Debian's service, which only starts the units of the two servers.
+fn wants_debians_servers(text: &str) -> bool {
+    unit::values(text, "Wants=")
+        .concat()
+        .contains("ovn-ovsdb-server-ic-")
 }
 
 /// Returns a pattern for a directory. systemd and the shell quote in different ways, so `?` stands for each character

@@ -54,6 +54,8 @@ pub struct Services {
     pub instances: Vec<String>,
     /// Whether the script can remove the drop-ins of the old units. That of version 0.6.0 cannot.
     pub can_unblock: bool,
+    /// Whether it can also remove only those of the operator's units. That of version 0.7.0 cannot.
+    pub can_unblock_operators: bool,
 }
 
 /// What is known about a northbound database that has the hold's key.
@@ -117,7 +119,10 @@ impl Services {
                 ("engine", engine) => found.is_podman = engine == "podman",
                 ("debian", _) => found.is_debian = true,
                 ("instance", unit) => found.instances.push(unit.to_owned()),
-                ("can-unblock", _) => found.can_unblock = true,
+                ("can-unblock", units) => {
+                    found.can_unblock = true;
+                    found.can_unblock_operators = units == "operators";
+                }
                 ("service", state) => found.old_service = Some(state == "enabled"),
                 ("locked", _) => found.is_locked = true,
                 _ => bail!("unknown fact about the node: {fact}"),

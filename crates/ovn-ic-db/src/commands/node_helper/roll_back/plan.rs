@@ -47,6 +47,8 @@ pub enum Step {
     Move(PathBuf),
     /// Removes the drop-ins of the old units.
     UnblockUnits,
+    /// Removes those of the units that are not the distribution's.
+    UnblockOperatorsUnits,
     EnableService,
     StartService,
     /// Waits for the answer of the old container or service.
@@ -72,6 +74,7 @@ impl fmt::Display for Step {
             Step::Copy(path) => write!(out, "copy {}", path.display()),
             Step::Move(pattern) => write!(out, "move {}", pattern.display()),
             Step::UnblockUnits => out.write_str("unblock-units"),
+            Step::UnblockOperatorsUnits => out.write_str("unblock-operators-units"),
             Step::EnableService => out.write_str("enable-service"),
             Step::StartService => out.write_str("start-service"),
             Step::Wait => out.write_str("wait"),
@@ -135,6 +138,16 @@ impl Node {
         steps.extend(old.is_renamed.then_some(Step::RenameContainer));
         steps.extend((services.is_podman && has_policy).then_some(Step::StartAtBoot));
         steps.extend((!old.is_running).then_some(Step::StartContainer));
+        steps.extend(
+            services
+                .can_unblock_operators
+                .then_some(Step::UnblockOperatorsUnits),
+        );
+        if !has_policy {
+            let text = "The container's restart policy is \"no\", so nothing starts it at boot until its unit is \
+                        enabled. If the migration has disabled that unit, enable it again.";
+            steps.push(Step::Say(text.to_owned()));
+        }
         steps.push(Step::Wait);
         Ok(steps)
     }

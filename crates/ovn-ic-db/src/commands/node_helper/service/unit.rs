@@ -42,7 +42,7 @@ pub fn check_not_hidden() -> Result<()> {
 }
 
 /// Returns the values of the settings whose names start with `prefix`.
-fn values(text: &str, prefix: &str) -> Vec<String> {
+pub fn values(text: &str, prefix: &str) -> Vec<String> {
     let lines = text.lines().map(str::trim);
     let lines: Vec<&str> = lines.filter(|it| !it.starts_with(['#', ';'])).collect();
     let text = lines.join("\n").replace("\\\n", " ");
@@ -51,7 +51,7 @@ fn values(text: &str, prefix: &str) -> Vec<String> {
     named.map(|(_, value)| value.trim().to_owned()).collect()
 }
 
-fn runs_old_servers(text: &str) -> bool {
+pub fn runs_old_servers(text: &str) -> bool {
     let is_old = |word: &str| {
         ["ovn-ctl", "ovsdb-server"]
             .iter()
@@ -62,7 +62,7 @@ fn runs_old_servers(text: &str) -> bool {
 }
 
 /// Returns whether a unit is an edited copy of the installed one. It may start the program through a wrapper.
-fn runs_this_program(text: &str) -> bool {
+pub fn runs_this_program(text: &str) -> bool {
     let is_own = |command: &String| {
         let mut words = command.split_whitespace();
         command.starts_with("ovn-ic-db ") || words.any(|it| it.ends_with("bin/ovn-ic-db"))

@@ -1,3 +1,6 @@
+mod questions;
+mod script;
+
 use std::fs;
 use std::process::Command;
 
@@ -6,7 +9,8 @@ use tempfile::TempDir;
 use super::*;
 
 const OLD: &str = "ExecStart=/usr/share/ovn/scripts/ovn-ctl start_ic_ovsdb";
-const OWN: &str = include_str!("../../../../../../packaging/ovn-ic-db.service");
+const OWN: &str = include_str!("../../../../../../../packaging/ovn-ic-db.service");
+const NODE_SCRIPT: &str = include_str!("../../../../../../../packaging/ovn-ic-db-node");
 /// Knows only whether a unit is active, so the script reads the units' files.
 const SYSTEMCTL: &str = r#"systemctl() { echo "$*" >>calls; [ -e "active-${3-}" ]; }"#;
 
@@ -41,8 +45,9 @@ impl Host {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    fn block(&self, is_package: bool) -> Result<String> {
-        self.run(&block_for(Path::new("/etc/ovn"), is_package))
+    fn block(&self, has_dpkg: bool) -> Result<String> {
+        let script = block_for(Path::new("/etc/ovn"));
+        self.run(&format!("command() {{ {has_dpkg}; }}\n{script}"))
     }
 
     fn blocked(&self) -> String {
@@ -60,8 +65,10 @@ fn only_units_of_old_servers_get_a_drop_in() -> Result<()> {
     );
     let by_hand = |text| ("etc", "ovn-ic-db", text);
     let debians = "ovn-ic-db ovn-ovsdb-server-ic-nb ovn-ovsdb-server-ic-sb";
-    for (units, is_package, expected) in [
+    for (units, has_dpkg, expected) in [
         (vec![], false, ""),
+        (vec![], true, debians),
+        (vec![archive], true, debians),
         (vec![old], false, "ovn-ic-db"),
         (
             vec![("lib", "ovn-db@", OLD)],
@@ -96,7 +103,7 @@ fn only_units_of_old_servers_get_a_drop_in() -> Result<()> {
         ),
     ] {
         let host = Host::with(&units)?;
-        let said = host.block(is_package)?;
+        let said = host.block(has_dpkg)?;
         assert_eq!(host.blocked(), expected, "{units:?}");
         assert_eq!(
             said.lines().count(),
@@ -107,7 +114,7 @@ fn only_units_of_old_servers_get_a_drop_in() -> Result<()> {
             host.run("cat calls")?.contains("daemon-reload"),
             !expected.is_empty()
         );
-        assert_eq!(host.block(is_package)?, "");
+        assert_eq!(host.block(has_dpkg)?, "");
         assert_eq!(host.run(&unblock())? + &host.blocked(), "");
     }
     Ok(())
@@ -121,7 +128,7 @@ fn drop_ins_follow_the_directory_and_the_unit() -> Result<()> {
         "etc/systemd/system/ovn-ic-db.service",
         "ExecStart=docker start -a ic",
     )?;
-    host.run(&block_for(Path::new("/srv/ic/"), false))?;
+    host.run(&block_for(Path::new("/srv/ic/")))?;
     assert_eq!(
         host.blocked(),
         "ovn-ovsdb-server-ic-nb ovn-ovsdb-server-ic-sb"
@@ -171,6 +178,5 @@ fn condition_fails_with_each_trace_in_any_directory() -> Result<()> {
 #[test]
 fn node_script_spares_the_same_units() {
     let rule = FUNCTIONS.lines().find_map(|it| it.split_once("grep -qE "));
-    let script = include_str!("../../../../../../packaging/ovn-ic-db-node");
-    assert!(script.contains(rule.expect("a pattern").1));
+    assert!(NODE_SCRIPT.contains(rule.expect("a pattern").1));
 }

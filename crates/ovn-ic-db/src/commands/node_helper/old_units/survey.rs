@@ -1,0 +1,57 @@
+//! `old-units survey` and `old-units judge`: the questions of the node script about the host's units.
+//!
+//! The first verb prints a script for the host, and the second reads that script's output.
+
+use anyhow::{Result, bail};
+
+use super::{FUNCTIONS, UNITS, active, operators, starters};
+
+/// A unit or a container, as `survey.sh` describes it.
+pub struct Record<'a> {
+    pub name: &'a str,
+    facts: &'a str,
+    /// The files of a unit, or the JSON of a container. It is empty for a unit that is not installed.
+    pub text: &'a str,
+}
+
+impl<'a> Record<'a> {
+    fn parse(record: &'a str) -> Option<Self> {
+        let (heading, text) = record.split_once('\n')?;
+        let (name, facts) = heading.split_once(' ')?;
+        Some(Record { name, facts, text })
+    }
+
+    pub fn has(&self, fact: &str) -> bool {
+        self.facts.split(' ').any(|it| it == fact)
+    }
+
+    /// Returns whether the unit runs, or is between two automatic restarts.
+    pub fn is_active(&self) -> bool {
+        self.has("active") || self.has("activating")
+    }
+}
+
+/// Returns the script that collects the facts for a question.
+pub fn script(question: &str) -> Result<String> {
+    let units = UNITS.map(|it| it.0).join(" ");
+    let call = match question {
+        "active" => format!("describe_old_units {units}"),
+        "operators" => format!("describe_blocked_units {units}"),
+        "starters" => "describe_units_with_ids".to_owned(),
+        _ => bail!("unknown question about the units: {question}"),
+    };
+    let functions = include_str!("survey.sh");
+    Ok(format!("{FUNCTIONS}\n{functions}\n{call} 2>/dev/null"))
+}
+
+/// Returns the answer to a question, which is empty if there is nothing to say or do.
+pub fn judge(question: &str, survey: &[u8]) -> Result<String> {
+    let survey = String::from_utf8_lossy(survey);
+    let records = Vec::from_iter(survey.split('\0').filter_map(Record::parse));
+    match question {
+        "active" => Ok(active::objection(&records).unwrap_or_default()),
+        "operators" => Ok(operators::unblock(&records)),
+        "starters" => starters::check(&records),
+        _ => bail!("unknown question about the units: {question}"),
+    }
+}

@@ -1,0 +1,47 @@
+# shellcheck shell=sh
+# Functions that describe the host's units to the helper, and change nothing. They follow those of install.sh. A record
+# has a line with a name and facts, then a text, and ends with a zero byte.
+
+# Takes a unit's name without its suffix, the text of its files, and any further facts.
+describe_unit() {
+    facts=
+    if [ -n "$2" ]; then
+        facts=$(systemctl is-active "$1.service") && facts=active
+        ! printf '%s\n' "$2" | runs_this_server || facts="$facts spared"
+    fi
+    printf '%s %s\n%s\0' "$1" "$facts ${3-}" "$2"
+}
+
+# A unit may start its servers through a script, or have lost its file, so the processes count too.
+describe_old_units() {
+    groups=$(printf '%s\n' "${root-}"/proc/[0-9]*/comm | xargs grep -lx ovsdb-server | sed 's/comm$/cgroup/' | xargs -r cat)
+    for name; do
+        describe_unit "$name" "$(systemctl cat "$name.service")" \
+            "$(printf '%s\n' "$groups" | grep -q "/$name\.service\$" && echo has-server)"
+    done
+}
+
+describe_blocked_units() {
+    for unit; do
+        [ ! -e "$(drop_in_of "$unit")" ] || describe_unit "$unit" "$(print_unit "$unit")"
+    done
+}
+
+# Describes the units that may have the ID of a container. Only if there are any are the engines asked, as that can
+# start Docker.
+describe_units_with_ids() {
+    names=$(for directory in /etc /run /usr/local/lib /usr/lib /lib; do
+        grep -RlE --devices=skip '[0-9a-f]{64}' "${root-}$directory/systemd/system"
+    done | sed -n 's,\.d/[^/]*\.conf$,,; s,.*/,,; s,\.service$,,p' | sort -u)
+    [ -n "$names" ] || return 0
+    printf '%s\n' "$names" | while read -r unit; do
+        describe_unit "$unit" "$(print_unit "$unit")" "$(systemctl is-enabled "$unit.service")"
+    done
+    for engine in podman docker; do
+        for name in ovn-ic-db ovn-ic-db-old; do
+            # Without other text in the format, Podman prints an array.
+            json=$($engine container inspect --format '|{{json .}}' $name) || continue
+            printf '%s container\n%s\0' $name "${json#*|}"
+        done
+    done
+}

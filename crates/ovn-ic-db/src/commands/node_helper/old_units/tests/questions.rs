@@ -1,0 +1,167 @@
+//! Each question's survey of a host, with its answer.
+
+use serde_json::json;
+
+use super::*;
+
+const DEBIAN: &str = "Wants=ovn-ovsdb-server-ic-nb.service\nExecStart=/bin/true";
+const WRAPPER: &str = "# Replaces ovn-ctl\r\nExecStart=/usr/local/bin/start-ic.sh\r\n";
+const NORTHBOUND: &str = "ovn-ovsdb-server-ic-nb";
+/// Files have the replies of systemd and Podman.
+const PROGRAMS: &str = r##"
+    systemctl() {
+        [ $1 = cat ] || { cat "$1" && grep -qxE 'active|enabled' "$1"; return; }
+        for it in etc usr/lib; do
+            [ ! -e "$it/systemd/system/$2" ] || { echo "# /$it/systemd/system/$2"; cat "$it/systemd/system/$2"; return; }
+        done
+    }
+    podman() { touch asked; printf "|"; cat "$5.json"; }
+    docker() { false; }"##;
+
+impl Host {
+    fn ask(&self, question: &str) -> Result<String> {
+        let output = self.run(&format!("{PROGRAMS}\n{}", survey::script(question)?))?;
+        Ok(
+            survey::judge(question, output.as_bytes())
+                .unwrap_or_else(|it| format!("refused: {it}")),
+        )
+    }
+}
+
+#[track_caller]
+fn assert_says(said: &str, expected: &str) {
+    assert!(
+        said.contains(expected) && said.is_empty() == expected.is_empty(),
+        "{said:?} instead of {expected:?}"
+    );
+}
+
+#[test]
+fn only_active_units_with_old_servers_are_an_objection() -> Result<()> {
+    let (service, server) = (("usr/lib", SERVICE, DEBIAN), ("usr/lib", NORTHBOUND, OLD));
+    let both = "\n  systemctl mask --runtime --now ovn-ic-db ovn-ovsdb-server-ic-nb\n";
+    for (units, state, expected) in [
+        (vec![service, server], "active", both),
+        (vec![service, server], "activating", both),
+        (vec![service, server], "failed", ""),
+        (vec![service, server], "inactive", ""),
+        (vec![service], "active", ""),
+        (
+            vec![("usr/lib", SERVICE, OLD)],
+            "active",
+            "--now ovn-ic-db\n",
+        ),
+        (
+            vec![("usr/lib", SERVICE, OWN), server],
+            "active",
+            "--now ovn-ovsdb-server-ic-nb\n",
+        ),
+        (
+            vec![("etc", "ovn-db@ic", OLD)],
+            "active",
+            "ovn-db@ic.service.d/zz-stop.conf",
+        ),
+        (vec![("etc", SERVICE, WRAPPER)], "active", ""),
+        (
+            vec![("etc", NORTHBOUND, "ExecStart=docker start ic")],
+            "active",
+            "",
+        ),
+    ] {
+        let host = Host::with(&units)?;
+        host.write("is-active", state)?;
+        assert_says(&host.ask("active")?, expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn server_behind_a_script_is_found_by_its_process() -> Result<()> {
+    let host = Host::with(&[("etc", SERVICE, WRAPPER)])?;
+    host.write("proc/7/comm", "ovsdb-server\n")?;
+    for (unit, expected) in [("ovsdb-server", ""), (SERVICE, "active: ovn-ic-db.")] {
+        host.write(
+            "proc/7/cgroup",
+            &format!("0::/system.slice/{unit}.service\n"),
+        )?;
+        assert_says(&host.ask("active")?, expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn rollback_to_the_container_keeps_only_the_distributions_units_blocked() -> Result<()> {
+    for (directory, text, stays) in [
+        ("etc", WRAPPER, false),
+        ("usr/lib", WRAPPER, false),
+        ("nowhere", "", false),
+        ("usr/lib", DEBIAN, true),
+        ("usr/lib", OLD, true),
+        ("usr/lib", OWN, true),
+        ("etc", OLD, true),
+        ("etc", "", true),
+    ] {
+        let host = Host::with(&[(directory, SERVICE, text)])?;
+        host.block(true)?;
+        let said = host.run(&host.ask("operators")?)?;
+        assert_eq!(
+            said.contains("systemctl enable ovn-ic-db"),
+            text == WRAPPER,
+            "{said}"
+        );
+        assert_eq!(
+            host.blocked().contains(SERVICE),
+            stays,
+            "{directory}: {text}"
+        );
+        assert!(host.blocked().contains(NORTHBOUND));
+    }
+    Ok(())
+}
+
+#[test]
+fn unit_with_the_id_of_the_old_container_is_refused() -> Result<()> {
+    let id = "1f".repeat(32);
+    let generated = format!("PIDFile=/run/containers/{id}/conmon.pid\r\n");
+    let (comment, unrelated) = (format!("#{generated}"), generated.replace("1f", "2e"));
+    let disable = "\n  systemctl disable --now 'my\\x2dic.service'\n";
+    for (text, state, name, title, expected) in [
+        (&generated, "enabled", SERVICE, "", "enable --now"),
+        (&generated, "enabled-runtime", SERVICE, "", disable),
+        (&generated, "active", SERVICE, "", "refused"),
+        (
+            &generated,
+            "enabled",
+            "ovn-ic-db-old",
+            "",
+            "can also stop this server",
+        ),
+        (&generated, "enabled", SERVICE, "ovn-ic-db", disable),
+        (&generated, "disabled", SERVICE, "", ""),
+        (&comment, "enabled", SERVICE, "", ""),
+        (&unrelated, "enabled", SERVICE, "", ""),
+    ] {
+        let host = Host::with(&[("etc", r"my\x2dic", text)])?;
+        host.write(
+            if state == "active" {
+                "is-active"
+            } else {
+                "is-enabled"
+            },
+            state,
+        )?;
+        let container =
+            json!({"Id": id, "Config": {"Labels": {"org.opencontainers.image.title": title}}});
+        host.write(&format!("{name}.json"), &container.to_string())?;
+        let said = host.ask("starters")?;
+        assert_says(&said, expected);
+        assert_eq!(
+            said.starts_with("refused"),
+            title.is_empty() && !expected.is_empty()
+        );
+    }
+    let host = Host::with(&[("etc", SERVICE, WRAPPER)])?;
+    assert_says(&host.ask("starters")?, "");
+    assert!(!host.0.path().join("asked").exists());
+    Ok(())
+}
