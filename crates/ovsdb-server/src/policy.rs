@@ -2,7 +2,7 @@
 //!
 //! A policy keeps its rules in the database, and each query names the version to evaluate. A client's rights are never
 //! cached, so they cannot be out of date: sessions and forwarded transactions carry only the client's [`Peer`]. Clients
-//! on Unix sockets have none, and may do everything.
+//! on Unix sockets have none, and are subject only to [`Policy::review`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

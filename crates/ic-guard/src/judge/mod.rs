@@ -10,6 +10,7 @@ mod ledger;
 mod marks;
 mod ownership;
 mod ports;
+pub mod protection;
 mod quota;
 mod stored_rules;
 mod violation;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation};
+use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation, protection};
 use ic_guard::rules::{Grant, Mode, Rules};
 use ic_protocol::methods::REPORT;
 use ovsdb::{Error, Schema, Tag};
@@ -226,7 +226,11 @@ impl Policy for Guard {
             }
             Verdict::Allowed { marks, reported } => {
                 reported.and_then(refuse);
-                Ok(marks)
+                // This comes last, so that a client that may not change switches is not told to lift the protection.
+                match protection::removed_by(proposed) {
+                    Some(row) => Err(Error::new(Tag::ConstraintViolation, row.to_string())),
+                    None => Ok(marks),
+                }
             }
         }
     }

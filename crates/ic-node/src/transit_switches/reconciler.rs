@@ -1,5 +1,6 @@
 //! Runs the transactions that create, change and delete transit switches to match the settings.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,8 +29,8 @@ pub struct SwitchReconciler {
     marked: bool,
     /// The number of switches that other members want to keep.
     kept: u32,
-    /// Whether the last plan kept switches beyond `TS_NUM`, which is logged only once.
-    keeps_extra: bool,
+    /// Why the last plan kept switches beyond `TS_NUM`. Each reason is logged only once.
+    reasons_to_keep: BTreeSet<String>,
     /// The error of the last round, which is logged only once, or `None` after a success.
     last_error: Option<String>,
 }
@@ -47,7 +48,7 @@ impl SwitchReconciler {
             interval,
             marked: false,
             kept: 0,
-            keeps_extra: false,
+            reasons_to_keep: BTreeSet::new(),
             last_error: None,
         }
     }
@@ -138,10 +139,8 @@ impl SwitchReconciler {
             .execute(|wanted, present| plan(wanted, present, kept))
             .await?;
         log_lines.extend(done.log_lines);
-        if done.keeps_extra && !self.keeps_extra {
-            log_lines.push("keeping transit switches beyond TS_NUM: another member has a higher TS_NUM, or announces none".to_owned());
-        }
-        self.keeps_extra = done.keeps_extra;
+        log_lines.extend(&done.reasons_to_keep - &self.reasons_to_keep);
+        self.reasons_to_keep = done.reasons_to_keep;
         Ok(log_lines)
     }
 

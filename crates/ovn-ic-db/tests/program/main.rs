@@ -29,6 +29,7 @@ mod no_room;
 mod node_helper;
 mod operator;
 mod pod_labels;
+mod protection;
 mod recovery;
 mod refusals;
 mod release_version;

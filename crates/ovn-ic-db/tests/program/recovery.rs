@@ -14,6 +14,7 @@ use test_harness::world::Side;
 
 use crate::cluster_add::start as start_guarded;
 use crate::cluster_commands::start_three;
+use crate::protection;
 
 const RECOVER: &str = "cluster recover --yes";
 const REPLACED: &str = "has replaced cluster";
@@ -282,6 +283,18 @@ fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
     let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
     force_recovery(&mut cluster)?;
     (0..2).try_for_each(|node| wait_for_issue(&cluster, node, REPLACED))?;
+    eventually(|| match cluster.node(2).switches()? {
+        names if names.contains("red") => Ok(()),
+        _ => cluster
+            .node(2)
+            .add_switch_with("red", &[(protection::KEY, "true")]),
+    })?;
+    let refusal = cluster.expect(0, "cluster keep-this", 1, "transit switch red is protected")?;
+    ensure!(!refusal.contains("the other cluster"), "{refusal}");
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    cluster
+        .node(2)
+        .transact("nb", &[protection::set("Transit_Switch", "red", None)])?;
     // These shells lack the variables of their nodes.
     cluster
         .node(0)

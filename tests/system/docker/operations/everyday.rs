@@ -48,6 +48,7 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
         .ctl("ovn-ic-nbctl", "--if-exists ts-del copied")?;
     add_switch(&site, 'B', "mistake")?;
     wait_for_switches(&["mistake", "ts"])?;
+    site.follow("backup.md#protect-a-transit-switch")?;
     site.follow("backup.md#restore")?;
     site.follow("backup.md#check")?;
     wait_for_switches(&["copied", "ts"])?;

@@ -123,6 +123,31 @@ fn deleted_switch(world: &World) -> Result<()> {
     routes_of_az1(world, 205).map(drop)
 }
 
+/// The guard lets an operator delete a switch, so only its protection saves the zones' ports.
+fn deleted_protected_switch(world: &World, nodes: u8) -> Result<()> {
+    const NBCTL: &str = "ovn-ic-nbctl --no-leader-only";
+    let refuse = |node: &str, name: &str| {
+        let line = format!(
+            "{NBCTL} --may-exist ts-add {name} -- set Transit_Switch {name} external_ids:ovn-ic-db-protected=true"
+        );
+        world.run_until_ok(node, &line)?;
+        eventually(|| {
+            let output = world.output(node, &format!("{NBCTL} ts-del {name}"))?;
+            ensure!(output.stderr.contains("is protected"), "{output}");
+            Ok(output.stderr)
+        })
+    };
+    for number in 1..=nodes {
+        refuse(&format!("db{number}"), "ts")?;
+    }
+    for name in ["spare", r#"'a "b" $c'"#] {
+        let refusal = refuse("db1", name)?;
+        world.run_until_ok("db1", refusal.split('`').nth(1).context("no command")?)?;
+        world.run_until_ok("db1", &format!("{NBCTL} --if-exists ts-del {name}"))?;
+    }
+    routes_of_az1(world, 208).map(drop)
+}
+
 fn kill_leader(world: &World) -> Result<()> {
     let leader = &world.leader()?;
     world.run(leader, "stop database KILL")?;
@@ -183,6 +208,9 @@ pub fn play(ovn: Ovn, nodes: u8, kills_leader: bool) -> Result<()> {
         }
         scenario("clean-up", &clean_up_of_another_zone)?;
         scenario("ts-del", &deleted_switch)?;
+        scenario("protection", &|world| {
+            deleted_protected_switch(world, nodes)
+        })?;
         for node in (1..=nodes).map(|number| format!("db{number}")) {
             scenario(&node, &|world| commands_work_on_member(world, &node))?;
         }

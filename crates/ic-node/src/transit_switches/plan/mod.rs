@@ -4,8 +4,9 @@
 //! Each plan contains `wait` operations (RFC 7047 5.2.6). If a client has changed one of the rows meanwhile, the
 //! transaction fails as a whole, and the caller makes a new plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use ic_guard::judge::protection;
 use ic_schemas::IcDatabase;
 use ic_settings::switches::{DesiredSwitches, Families, MAX_SWITCHES};
 use ovsdb_net::client::quoted;
@@ -18,6 +19,8 @@ const VENDOR: (&str, &str) = ("vendor", "kube-ovn");
 const SUBNET: &str = "subnet";
 /// Namespace of the UUIDs that are derived from the names of switches. It must never change.
 const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_6645_6646);
+const KEPT_FOR_OTHERS: &str =
+    "keeping transit switches beyond TS_NUM: another member has a higher TS_NUM, or announces none";
 
 /// The columns of a `Transit_Switch` row that a plan needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +34,11 @@ pub struct TransitSwitch {
 impl TransitSwitch {
     fn has_vendor_mark(&self) -> bool {
         self.external_ids.get(VENDOR.0).map(String::as_str) == Some(VENDOR.1)
+    }
+
+    fn is_protected(&self) -> bool {
+        let value = self.external_ids.get(protection::KEY);
+        value.is_some_and(|value| protection::is_protecting(value))
     }
 
     /// Returns the number of a generated switch, or `None` if its name and subnet do not match any number.
@@ -61,8 +69,8 @@ pub struct SwitchPlan {
     pub operations: Vec<String>,
     /// One line for the log per changed switch.
     pub log_lines: Vec<String>,
-    /// Whether switches beyond `TS_NUM` are kept for other members.
-    pub keeps_extra: bool,
+    /// The lines for the log that say why switches beyond `TS_NUM` are kept.
+    pub reasons_to_keep: BTreeSet<String>,
 }
 
 impl SwitchPlan {
@@ -169,7 +177,7 @@ pub fn plan_marks(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> Switch
 }
 
 /// Plans the changes from the existing switches `present` to the desired ones. The first `kept` numbered switches are
-/// not deleted.
+/// not deleted, nor are protected ones.
 pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch], kept: u32) -> SwitchPlan {
     let mut plan = SwitchPlan::default();
     let of_name = |name: &str| present.iter().find(|switch| switch.name == name);
@@ -210,8 +218,14 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch], kept: u32) -> S
                 .collect();
             extra.sort_by_key(|(number, _)| std::cmp::Reverse(*number));
             for (number, switch) in extra {
-                if number < kept {
-                    plan.keeps_extra = true
+                if switch.is_protected() {
+                    plan.reasons_to_keep.insert(format!(
+                        "keeping transit switch {} beyond TS_NUM: it is protected by external_ids:{}",
+                        quoted(&switch.name),
+                        protection::KEY
+                    ));
+                } else if number < kept {
+                    plan.reasons_to_keep.insert(KEPT_FOR_OTHERS.to_owned());
                 } else {
                     plan.delete(switch)
                 }

@@ -21,7 +21,7 @@ use super::live_rules::{self, RulesSource};
 use super::lost_switches::LostSwitches;
 use super::transaction::params;
 use super::tunnel_keys::{self, KeyChange};
-use super::{live_values, size};
+use super::{live_protection, live_values, size};
 use crate::commands::preview::{Preview, awaited_switches, check_known};
 use crate::progress::Progress;
 
@@ -58,8 +58,8 @@ impl RestoreTarget {
     /// Finds the leader, fetches its data, and prepares the transaction. Changes nothing.
     ///
     /// # Errors
-    /// If no leader replies, if the backup does not fit the server's schema, or if the transaction is too long for the
-    /// server.
+    /// If no leader replies, if the backup does not fit the server's schema or lacks a protected switch, or if the
+    /// transaction is too long for the server.
     pub async fn prepare(
         backup: BackupFile,
         rules: RulesSource,
@@ -104,10 +104,12 @@ impl RestoreTarget {
         let present = present.with_context(|| {
             format!("{}: no answer within {} s", leader.remote, limit.as_secs())
         })??;
+        let unchanged = || format!("{}: nothing was changed", backup.path.display());
         // The transaction fails if a live value changes meanwhile, and all of this is done again.
-        let (wanted, key_changes) =
-            live_values::keep(&present.version, &backup.version, counter)
-                .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
+        let (wanted, key_changes) = live_values::keep(&present.version, &backup.version, counter)
+            .with_context(unchanged)?;
+        let wanted = live_protection::keep(&present.version, wanted, &leader.remote)
+            .with_context(unchanged)?;
         let wanted = live_rules::keep(&present.version, wanted, rules)?;
         let mut wanted = empty_mark::removed_from(&wanted)?;
         let shown = match empty_mark::value(&present.version) {
@@ -128,7 +130,7 @@ impl RestoreTarget {
         let transaction = params(&present, &difference);
         if !difference.is_empty() {
             let fits = size::check(&mut leader, &transaction.0, limit).await;
-            fits.with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
+            fits.with_context(unchanged)?;
         }
         Ok(RestoreTarget {
             backup,

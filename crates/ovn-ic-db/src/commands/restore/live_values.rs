@@ -181,15 +181,15 @@ fn bindings(version: &Version, kind: Kind, table: &str) -> Vec<Binding> {
 
 /// A record that sets columns.
 #[derive(Default)]
-struct Edits(Map<String, Value>);
+pub(super) struct Edits(Map<String, Value>);
 
 impl Edits {
-    fn set(&mut self, table: &str, row: Uuid, column: &str, value: i64) {
+    pub(super) fn set(&mut self, table: &str, row: Uuid, column: &str, value: impl Into<Value>) {
         let rows = self.0.entry(table).or_insert_with(|| json!({}));
-        rows[row.to_string()][column] = json!(value);
+        rows[row.to_string()][column] = value.into();
     }
 
-    fn apply(self, version: Version) -> anyhow::Result<Version> {
+    pub(super) fn apply(self, version: Version) -> anyhow::Result<Version> {
         let record = Document::parse(Value::Object(self.0).to_string())?;
         Ok(record::replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
     }

@@ -4,6 +4,7 @@
 
 use std::collections::HashSet;
 
+use ic_guard::judge::protection;
 use ovsdb_engine::Version;
 
 use super::live_values::rows;
@@ -24,10 +25,7 @@ impl LostSwitches {
     /// Compares two northbound databases by names, as the zones do.
     pub fn between(present: &Version, backup: &Version) -> LostSwitches {
         let mut lost = Vec::new();
-        for (table, kind) in [
-            ("Transit_Switch", "transit switch"),
-            ("Transit_Router", "transit router"),
-        ] {
+        for (table, kind) in protection::TABLES {
             let kept: HashSet<String> = rows(backup, table).map(|it| it.text("name")).collect();
             for row in rows(present, table) {
                 let name = row.text("name");

@@ -5,6 +5,7 @@ mod convert;
 mod counters;
 mod difference;
 mod into_server;
+mod live_protection;
 mod live_rules;
 mod live_values;
 mod lost_switches;
