@@ -297,3 +297,30 @@ fn partial_backup_or_restore_is_reported() -> Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn restore_warns_of_each_zone_that_it_adds_or_removes() -> Result<()> {
+    const ZONES: &str = "Availability_Zone";
+    let node = Node::started()?;
+    let register = |names: [&str; 2]| {
+        node.transact(
+            "sb",
+            &[json!({"op": "delete", "table": ZONES, "where": []})],
+        )?;
+        names
+            .iter()
+            .try_for_each(|name| node.insert("sb", ZONES, &json!({"name": name})))
+    };
+    register(["left", "stays"])?;
+    node.cli().expect("backup copy", 0, "")?;
+    register(["new", "stays"])?;
+    for (flags, count) in [("--only nb", 0), ("--dry-run", 1), ("", 1), ("", 0)] {
+        let said = node.cli().expect(&format!("restore {flags} copy"), 0, "")?;
+        for change in ["adds zone left", "removes zone new"] {
+            let warning = format!("warning: the restore {change}");
+            assert_eq!(said.matches(&warning).count(), count, "{said}");
+        }
+        assert!(!said.contains("zone stays"), "{said}");
+    }
+    Ok(())
+}

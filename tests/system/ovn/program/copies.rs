@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use test_harness::cli::{fails, says};
+use test_harness::cli::{Cli, fails, says};
 use test_harness::client::Client;
 use test_harness::node::{Node, OLD_SCHEMAS};
 use test_harness::ports::free_port;
@@ -158,8 +158,12 @@ fn ovsdb_server_can_be_backed_up_and_restored() -> Result<()> {
             ensure!(shown.contains(line), "{line}: {shown}");
         }
         ensure!(rows(&mut client, "OVN_IC_Southbound", &SOUTH)? == changed);
-        let done = says(&["restore", "--nb", &nb, "--sb", &sb, directory])?;
-        ensure!(done == shown.replace("would be ", ""), "{done}");
+        let done = Cli::new().output("restore", &["--nb", &nb, "--sb", &sb, directory])?;
+        let said = done.stdout + &done.stderr.replace("ovn-ic-db: ", "");
+        ensure!(
+            done.status == 0 && said == shown.replace("would be ", ""),
+            "{said}"
+        );
         let after = rows(&mut client, "OVN_IC_Southbound", &SOUTH)?;
         ensure!(after == before, "{after}");
     }

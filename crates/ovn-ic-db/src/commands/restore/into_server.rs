@@ -21,7 +21,7 @@ use super::live_rules::{self, RulesSource};
 use super::lost_switches::LostSwitches;
 use super::transaction::params;
 use super::tunnel_keys::{self, KeyChange};
-use super::{live_protection, live_values, size};
+use super::{changed_zones, live_protection, live_values, size};
 use crate::commands::preview::{Preview, awaited_switches, check_known};
 use crate::progress::Progress;
 
@@ -196,6 +196,14 @@ impl RestoreTarget {
         let preview = Preview::of_rows(query, &mut self.leader, versions, None).await;
         let mut preview =
             preview.unwrap_or_else(|error| Preview::of_rules(&old, &new).or_unknown(&error));
+        // Only the first warnings are listed. The zones follow those about the rules, and precede the many lost routes.
+        let position = Preview::of_rules(&old, &new).effects.harms.len();
+        let harms = &mut preview.effects.harms;
+        let position = position.min(harms.len());
+        harms.splice(
+            position..position,
+            changed_zones::warnings(versions.0, versions.1),
+        );
         preview.add_backup(&self.backup.version, versions);
         Ok(Some(preview))
     }

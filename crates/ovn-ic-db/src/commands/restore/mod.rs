@@ -1,6 +1,7 @@
 //! `ovn-ic-db restore`: restores backups to running servers or to new files.
 
 mod backup_file;
+mod changed_zones;
 mod convert;
 mod counters;
 mod difference;
