@@ -51,7 +51,7 @@ fn is_pending(path: &Path) -> bool {
 /// Commits the mark once there is a quorum. Returns false if the member has reached one without a repair.
 async fn mark_if_pending(context: &ServerContext, path: &Path) -> bool {
     loop {
-        if wait_for_quorum(context).await {
+        if has_quorum(context) {
             if !is_pending(path) {
                 return false;
             }
@@ -77,13 +77,13 @@ fn remove_marker(path: &Path) {
     }
 }
 
-/// Waits until the member is connected to a quorum. Returns false if there is no member, or if it has stopped.
-async fn wait_for_quorum(context: &ServerContext) -> bool {
-    let mut leadership = match context.databases.get(NORTHBOUND.database()) {
-        Some(DatabaseHandle::Member(member)) => member.leadership(),
-        _ => return false,
-    };
-    leadership.wait_for(|it| it.connected).await.is_ok()
+/// Returns whether the current member is connected to a quorum. The caller polls, because another member takes its place
+/// if the node joins another cluster.
+fn has_quorum(context: &ServerContext) -> bool {
+    match context.databases.get(NORTHBOUND.database()) {
+        Some(DatabaseHandle::Member(member)) => member.leadership().borrow().connected,
+        _ => false,
+    }
 }
 
 /// Returns whether the mark was committed.

@@ -27,6 +27,7 @@ use ovsdb_engine::Version;
 use ovsdb_server::database::Database;
 use ovsdb_server::own_transaction;
 use ovsdb_server::resume_check::ResumeRequest;
+use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
 use serde_json::json;
 
@@ -69,6 +70,8 @@ pub(crate) struct Hold {
     is_ending: AtomicBool,
     /// Whether this member may have repaired its file, and has yet to commit a new mark. No zone may resume meanwhile.
     is_awaiting_mark: AtomicBool,
+    /// Limits the log lines about the sessions that are closed meanwhile.
+    log_limit: LogRateLimiter,
 }
 
 impl Hold {
@@ -84,6 +87,7 @@ impl Hold {
             state: Mutex::new(HoldState::new(known)),
             is_ending: AtomicBool::new(false),
             is_awaiting_mark: AtomicBool::new(false),
+            log_limit: LogRateLimiter::with(3, Duration::from_secs(60)),
         });
         if is_enabled {
             let hold = Arc::clone(&hold);
@@ -127,6 +131,14 @@ impl Hold {
             return true;
         }
         if self.is_awaiting_mark.load(Ordering::Acquire) {
+            if self.log_limit.allow().is_some() {
+                tracing::warn!(
+                    db = NORTHBOUND.short(),
+                    "{}: ovn-ic held back, and its session closed: this member's file was damaged or repaired, and it \
+                     needs a quorum to tell whether the zone has seen newer data",
+                    request.host
+                );
+            }
             return false;
         }
         // The guard hides no northbound rows, so clients see the database's real transaction IDs.

@@ -14,6 +14,7 @@ use test_harness::world::Side;
 
 use crate::cluster_add::start as start_guarded;
 use crate::cluster_commands::start_three;
+use crate::empty_server::{ZERO, resume};
 use crate::protection;
 
 const RECOVER: &str = "cluster recover --yes";
@@ -305,6 +306,28 @@ fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
         .cli()
         .expect("cluster join-other", 0, "joining the other cluster")?;
     wait_until_all_have_blue(&cluster)
+}
+
+#[test]
+fn repaired_member_that_is_replaced_before_a_quorum_serves_zones() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    cluster.node(0).add_switch("blue")?;
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    cluster.expect(2, RECOVER, 0, "")?;
+    fs::write(cluster.node(0).path("db/ovn_ic_nb_db.db.repaired"), "")?;
+    cluster.node_mut(2).launch()?;
+    cluster.node_mut(0).launch()?;
+    cluster.wait(
+        0,
+        "cluster join-other --only=nb",
+        0,
+        "joining the other cluster",
+    )?;
+    eventually(|| {
+        let own = resume(cluster.node(0), ZERO)?.context("a new zone is held")?;
+        resume(cluster.node(0), &own)?.context("a zone of this database is held")
+    })
+    .map(drop)
 }
 
 #[test]

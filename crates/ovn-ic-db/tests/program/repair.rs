@@ -288,6 +288,7 @@ fn repaired_member_lets_no_zone_resume_before_its_mark_is_committed() -> Result<
         let own = eventually(|| resume(node, ZERO)?.context("a new zone is held"))?;
         assert_eq!(resume(node, &own)?.is_none(), protects_zones);
     }
+    node.wait_for_output("needs a quorum to tell")?;
     cluster.node_mut(1).launch()?;
     let node = cluster.node_mut(0);
     node.wait_for_output("cannot remove the marker")?;
