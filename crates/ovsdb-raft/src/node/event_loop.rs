@@ -129,11 +129,14 @@ async fn run_instance(
     let Some(snapshot) = store.snapshot() else {
         return ExitReason::Failed("the file contains no snapshot".to_owned());
     };
+    let Some(replica) = member.replica.upgrade() else {
+        return ExitReason::Stopped;
+    };
     let started = RaftInstance::start(
         store.clone(),
         &snapshot,
         file_snapshot,
-        member.replica.clone(),
+        replica,
         member.wire.clone(),
     );
     let instance = match started.await {
@@ -447,7 +450,6 @@ impl RunningMember {
     /// Reports to the replica that this server is disconnected, so that its clients use other servers.
     fn report_disconnected(&self) {
         let mut core = self.core.lock();
-        self.replica
-            .leadership_changed(core.leadership.disconnect());
+        self.report_leadership(core.leadership.disconnect());
     }
 }

@@ -241,7 +241,8 @@ impl RunningMember {
             Err(_) => return Err(ExitReason::Failed("the log has stopped".to_owned())),
         }
         debug_assert_eq!(store.commit_index(), index);
-        run_blocking(|| self.replica.install(&snapshot));
+        let replica = self.replica.upgrade().ok_or(ExitReason::Stopped)?;
+        run_blocking(|| replica.install(&snapshot));
         let reply = Body::InstallSnapshotReply(InstallSnapshotReply {
             term,
             last_index: index,

@@ -71,9 +71,15 @@ impl RunningMember {
             self.wire.set_quorum_lost(update.is_isolated_leader);
             if let Some(previous) = update.previous {
                 self.log_leadership_change(&previous, core);
-                self.replica.leadership_changed(core.leadership.reported());
+                self.report_leadership(core.leadership.reported());
             }
         });
+    }
+
+    pub(super) fn report_leadership(&self, leadership: &Leadership) {
+        if let Some(replica) = self.replica.upgrade() {
+            replica.leadership_changed(leadership);
+        }
     }
 
     fn log_leadership_change(&self, previous: &Leadership, core: &MemberCore) {

@@ -178,7 +178,7 @@ impl Node {
             )),
             identity,
             inbox: ReplicaInbox::start(replica.clone(), stop.clone()),
-            replica,
+            replica: Arc::downgrade(&replica),
             instance: RwLock::default(),
             transferring: tokio::sync::Mutex::default(),
             additional_addresses: Mutex::default(),
@@ -205,6 +205,7 @@ impl Node {
         let event_loop = event_loop::run(member.clone(), opened, events);
         let stop = member.stop.clone();
         let task = async move {
+            let _replica = replica;
             event_loop.await;
             assert!(
                 stop.is_cancelled(),
@@ -222,7 +223,7 @@ impl Node {
 impl RunningMember {
     /// Opens the log of a file, and installs its snapshot in the replica.
     pub(super) async fn open(&self, file: ClusterFile) -> Result<OpenedStore, StartError> {
-        let (options, replica) = (self.config.log, self.replica.clone());
+        let (options, replica) = (self.config.log, self.replica.upgrade());
         let path = self.path.clone();
         let file = file.counted(self.counters.file.clone());
         let span = self.span();
@@ -230,7 +231,7 @@ impl RunningMember {
             let _span = span.entered();
             let (store, snapshot) = file.start(options)?;
             let mut file_snapshot = None;
-            if let Some(snapshot) = snapshot {
+            if let Some((snapshot, replica)) = snapshot.zip(replica) {
                 let index = snapshot.meta.index;
                 let snapshot = DatabaseSnapshot::read(snapshot.meta, snapshot.data)
                     .map_err(|error| StartError::Contents { file: path, error })?;

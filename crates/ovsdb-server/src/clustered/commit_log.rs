@@ -1,6 +1,6 @@
 //! The cluster as the database's [`CommitLog`]: each call becomes an event for the driver.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::Version;
@@ -14,7 +14,19 @@ use crate::abandonment::{AbandonmentCheck, SharedInterruptions};
 use crate::commit_log::{CommitCallback, CommitLog, Proposal};
 use crate::job::Job;
 
-impl CommitLog for Arc<ClusteredDatabase> {
+/// The database's reference to the member that owns it. It is weak, so that a member that was replaced is dropped with
+/// its data. A session can still have the database then, but that has stopped executing transactions.
+pub(super) struct ClusterLog(pub(super) Weak<ClusteredDatabase>);
+
+impl ClusterLog {
+    fn post(&self, event: Event) {
+        if let Some(clustered) = self.0.upgrade() {
+            clustered.post(event);
+        }
+    }
+}
+
+impl CommitLog for ClusterLog {
     fn propose(&self, proposal: Proposal) {
         let Proposal {
             term,
@@ -65,21 +77,28 @@ impl CommitLog for Arc<ClusteredDatabase> {
     }
 
     fn interruptions(&self) -> Option<SharedInterruptions> {
-        Some(self.interruptions.clone())
+        Some(self.0.upgrade()?.interruptions.clone())
     }
 
     fn refresh_index(&self) -> bool {
-        self.update_index();
+        if let Some(clustered) = self.0.upgrade() {
+            clustered.update_index();
+        }
         true
     }
 
     fn has_forwarded_before(&self, job: &Job) -> bool {
-        self.forwarded.has_before(job)
+        self.0
+            .upgrade()
+            .is_some_and(|it| it.forwarded.has_before(job))
     }
 
     fn forward(&self, job: Job) {
-        self.forwarded.add(&job);
-        self.post(Event::Forward(job));
+        let Some(clustered) = self.0.upgrade() else {
+            return job.answer.unknown();
+        };
+        clustered.forwarded.add(&job);
+        clustered.post(Event::Forward(job));
     }
 
     fn have_converted(
@@ -88,6 +107,9 @@ impl CommitLog for Arc<ClusteredDatabase> {
         abandonment: Option<AbandonmentCheck>,
         done: CommitCallback,
     ) {
-        self.begin_conversion(schema, abandonment, done);
+        match self.0.upgrade() {
+            Some(clustered) => clustered.begin_conversion(schema, abandonment, done),
+            None => done(Err(Error::new(Tag::IoError, "the server is stopping"))),
+        }
     }
 }

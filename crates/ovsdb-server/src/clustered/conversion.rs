@@ -79,7 +79,7 @@ impl ClusteredDatabase {
 
     /// Starts a conversion for a client. `done` is called when this server has the converted data, or with an error.
     pub(super) fn begin_conversion(
-        &self,
+        self: &Arc<Self>,
         schema: Arc<Schema>,
         abandonment: Option<AbandonmentCheck>,
         done: CommitCallback,
@@ -87,9 +87,7 @@ impl ClusteredDatabase {
         if let Some(details) = ephemeral_column_error(&schema) {
             return done(Err(Error::new(Tag::SyntaxError, details)));
         }
-        let Some(itself) = self.itself.upgrade() else {
-            return done(Err(Error::new(Tag::IoError, "the server is stopping")));
-        };
+        let itself = Arc::clone(self);
         let id = Uuid::new_v4();
         if *self.core().conversions.own.get_or_insert(id) != id {
             let why = "another conversion is in progress";

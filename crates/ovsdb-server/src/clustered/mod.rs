@@ -207,7 +207,8 @@ impl ClusteredDatabase {
         self.database.get()
     }
 
-    /// Returns a receiver that watches the member's leadership.
+    /// Returns a receiver that watches the member's leadership. It closes only when the member is dropped, which can be
+    /// long after it has stopped.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
     }

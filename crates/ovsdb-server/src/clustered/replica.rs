@@ -13,6 +13,7 @@ use ovsdb_raft::wire::transport::MessageMemory;
 use ovsdb_util::blocking::block_if_large;
 
 use super::ClusteredDatabase;
+use super::commit_log::ClusterLog;
 use super::conversion_protocol::{CONVERT, CONVERTED};
 use super::core::Core;
 use super::core::forwarding::ForwardResolution;
@@ -200,9 +201,7 @@ impl ClusteredDatabase {
 
     /// Starts serving the database, now that it has its first data.
     fn serve(&self, version: Version) {
-        let Some(itself) = self.itself.upgrade() else {
-            return;
-        };
+        let log = ClusterLog(self.itself.clone());
         let status = Status {
             model: Model::Clustered,
             connected: false,
@@ -212,7 +211,7 @@ impl ClusteredDatabase {
             server: Some(self.server),
             index: None,
         };
-        match self.service.add_with(version, Box::new(itself), &status) {
+        match self.service.add_with(version, Box::new(log), &status) {
             Some(database) => {
                 // This cannot fail: the database is set only here, and only once.
                 let _ = self.database.set(database);

@@ -3,6 +3,8 @@
 mod status;
 mod support;
 
+use std::sync::Arc;
+
 use ovsdb::Uuid;
 use ovsdb_engine::RbacRole;
 use ovsdb_testkit::wait::wait_until_async;
@@ -140,4 +142,23 @@ async fn leader_and_follower_enforce_client_permissions() {
     }
     assert!(cluster.member(leader).numbers().is_empty());
     cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_members_are_dropped_with_their_data() {
+    let cluster = LocalCluster::with_stable_leader().await;
+    let mut parts = Vec::new();
+    for member in cluster.members() {
+        member.insert(1).await;
+        let clustered = member.clustered();
+        let node = Arc::downgrade(clustered.node().expect("node"));
+        let database = Arc::downgrade(clustered.database().expect("data"));
+        parts.push((clustered.leadership(), node, database));
+    }
+    cluster.stop_all().await;
+    for (leadership, node, database) in parts {
+        wait_until_async("a closed channel", || leadership.has_changed().is_err()).await;
+        wait_until_async("a dropped node", || node.strong_count() == 0).await;
+        wait_until_async("dropped data", || database.strong_count() == 0).await;
+    }
 }
