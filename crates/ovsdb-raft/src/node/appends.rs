@@ -70,12 +70,34 @@ impl RunningMember {
         let _ = queue.try_send((message, memory));
     }
 
+    /// Rejects the requests of an earlier term. The replies have this member's term, which makes their sender step down,
+    /// so they wait until it is on disk.
+    async fn reject_outdated(&self, instance: &RaftInstance, run: AppendRun) {
+        let term = instance.store.term();
+        if !self.with_receipts(run.from, instance.synced()).await {
+            return;
+        }
+        for reply in run.replies {
+            let reply = AppendReply {
+                term,
+                log_end: instance.store.ends().1.index + 1,
+                result: AppendResult::Inconsistency,
+                ..reply
+            };
+            self.send_lossy(run.from, &Body::AppendReply(reply), None);
+        }
+    }
+
     /// Appends the entries of a run to the log, and replies to each of its requests after they are on disk.
     async fn append(&self, instance: &RaftInstance, run: AppendRun) {
         let (from, term) = (run.from, run.term);
         if !run.entries.is_empty() {
             let test = FailureTest::CrashAfterReceivingAppendRequestUpdate;
             self.wire.failing.crash_if(test);
+        }
+        // A deposed leader's entries may well differ from the committed ones, which is a fault only for a current one.
+        if term < instance.store.term() {
+            return self.reject_outdated(instance, run).await;
         }
         let Some(first) = run.replies.first() else {
             return;

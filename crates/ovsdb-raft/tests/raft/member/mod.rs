@@ -236,6 +236,22 @@ async fn append_reply_contains_the_end_of_the_synced_log() {
     assert_eq!(member.ic_db.reply(), appended(5, 7, 0, 10, "inconsistency"));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn deposed_leader_learns_the_term_although_its_entry_was_replaced() {
+    let mut member = Member::start().await;
+    let entry = |term: u64, commit: u64| {
+        let mut request = heartbeat(term);
+        request["log"] = json!([{"term": term}]);
+        request["leader_commit"] = commit.into();
+        request
+    };
+    member.legacy.send("append_request", entry(5, 8));
+    assert_eq!(member.legacy.reply(), appended(5, 7, 1, 9, "OK"));
+    wait_until("the commit", || member.node.applied() == 8);
+    member.ic_db.send("append_request", entry(4, 7));
+    assert_eq!(member.ic_db.reply(), appended(5, 7, 1, 9, "inconsistency"));
+}
+
 /// The reply has no term, so the entry at that index can be a different one, which a later leader appended.
 #[tokio::test(flavor = "multi_thread")]
 async fn execute_command_reply_commits_only_its_own_transaction() {
