@@ -105,10 +105,11 @@ fn keep_old_backup(directory: &Path, exports: &[DatabaseExport]) -> anyhow::Resu
     let Some(cause) = exports.iter().find(|it| would_be_lost(it)) else {
         return Ok(());
     };
-    // The mark of a backup lasts while a zone is absent, so the data may be complete.
+    // The mark of a backup lasts while a zone is absent, so the data may be complete. A power cut can leave the same
+    // mark, so the cause is unknown.
     let is_of_backup = empty_mark::is_of_backup(&cause.version);
     let reason = if is_of_backup {
-        "the server was restored, recovered or repaired, and lacks rows of the old backup"
+        "the server lacks rows of the old backup, and its hold has not ended"
     } else {
         "the server's data is empty or incomplete"
     };
