@@ -32,6 +32,22 @@ fn inject(cluster: &Cluster, node: usize, scenario: &str) -> Result<()> {
     Ok(())
 }
 
+/// Injects a leadership transfer, lets `trigger` set it off at the leader, and waits for a leader in a new term. That can
+/// be the same member, because a transfer gives up on a slow successor, and leaves the choice to an election.
+fn transfer(
+    cluster: &mut Cluster,
+    scenario: &str,
+    trigger: impl FnOnce(&mut Cluster, usize) -> Result<()>,
+) -> Result<()> {
+    let before = leader(cluster)?;
+    let term = cluster.status(before, SIDE)?.term;
+    inject(cluster, before, scenario)?;
+    trigger(cluster, before)?;
+    wait_for("a leader in a new term", || {
+        Ok((cluster.status(leader(cluster)?, SIDE)?.term > term).then_some(()))
+    })
+}
+
 fn wait_for_role(cluster: &Cluster, node: usize, role: &str) -> Result<()> {
     wait_for(role, || {
         let status = cluster.status(node, SIDE)?;
@@ -86,11 +102,11 @@ fn server_joins_despite_leadership_transfer() -> Result<()> {
         ..Options::steady()
     };
     under_workload(&options, &Plan::default(), |cluster, _| {
-        let before = leader(cluster)?;
-        inject(cluster, before, "transfer-leadership-after-starting-to-add")?;
-        let spare = cluster.add_node()?;
-        cluster.start_as(spare, Kind::OvnIcDb)?;
-        cluster.wait_for_leader(SIDE, |node| node != before)?;
+        let scenario = "transfer-leadership-after-starting-to-add";
+        transfer(cluster, scenario, |cluster, _| {
+            let spare = cluster.add_node()?;
+            cluster.start_as(spare, Kind::OvnIcDb)
+        })?;
         cluster.wait_for_servers(4)?;
         cluster.wait_until_whole()
     })
@@ -146,10 +162,9 @@ fn injected_silence_and_delays_affect_elections() -> Result<()> {
             "transfer-leadership-after-sending-append-request",
             "transfer-leadership",
         ] {
-            let before = leader(cluster)?;
-            inject(cluster, before, scenario)?;
-            insert(cluster, before, scenario)?;
-            cluster.wait_for_leader(SIDE, |node| node != before)?;
+            transfer(cluster, scenario, |cluster, leader| {
+                insert(cluster, leader, scenario)
+            })?;
             cluster.wait_until_whole()?;
         }
         let node = cluster.node(first);

@@ -39,7 +39,8 @@ pub fn make_leader(world: &World, node: u8) -> Result<()> {
         "ovn-ic-db cluster transfer-leader {}",
         host_address(100 + node)
     );
-    world.run(&format!("db{node}"), &line).map(drop)
+    // A transfer gives up on a slow successor, and any member can then win the election.
+    world.run_until_ok(&format!("db{node}"), &line).map(drop)
 }
 
 /// Running pings, and the subnets that were advertised so far.
