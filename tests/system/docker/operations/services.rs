@@ -34,7 +34,7 @@ fn no_move_serves_missing_or_outdated_data() -> Result<()> {
         "ovn-ic-nbctl ts-add first; before=$(state)
         exits 1 /var/lib/ovn/ovn_ic_nb_db.db ovn-ic-db-node start; [ \"$before\" = \"$(state)\" ]",
     )?;
-    // This `docker` leaves a trace in place of starting the server, so the first start is undone.
+    // This `docker` leaves an auxiliary file in place of starting the server, so the first start is undone.
     script(
         &site,
         r#"mkdir /var/backups/crash; cd /var/backups/crash

@@ -20,7 +20,7 @@ pub struct Conflict {
     pub(super) has_directory: bool,
     pub(super) is_cluster: bool,
     pub(super) contents: Contents,
-    /// The directory's databases, or else its traces.
+    /// The directory's databases, or else its auxiliary files.
     pub(super) own: Vec<HostFile>,
     pub(super) others: Vec<HostFile>,
 }
@@ -126,10 +126,10 @@ impl fmt::Display for Conflict {
                 out,
                 "{directory} has no databases under the server's names, but this host has:\n{others}"
             ),
-            Contents::Trace => writeln!(
+            Contents::OnlyAuxiliary => writeln!(
                 out,
-                "{directory} has no databases, but this host has some that changed after the server's last traces:\n\
-                 {others}\nThe traces are:\n{own}"
+                "{directory} has no databases, but this host has some that changed after this server last used it:\n\
+                 {others}\nThis server last wrote:\n{own}"
             ),
             Contents::NewDatabases | Contents::UsedDatabases => writeln!(
                 out,

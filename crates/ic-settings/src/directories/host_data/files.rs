@@ -33,11 +33,11 @@ pub struct HostFiles {
 }
 
 /// Patterns for the entries which show that this server has used a directory. `ovn-ctl` creates none of them.
-pub const TRACE_PATTERNS: [&str; 3] = ["ovn_ic_zones.json", "ovn_ic_events.jsonl", "aside-*"];
+pub const AUXILIARY_PATTERNS: [&str; 3] = ["ovn_ic_zones.json", "ovn_ic_events.jsonl", "aside-*"];
 
-/// Returns whether a name matches one of [`TRACE_PATTERNS`].
-pub fn is_trace(name: &str) -> bool {
-    TRACE_PATTERNS
+/// Returns whether a name matches one of [`AUXILIARY_PATTERNS`].
+pub fn is_auxiliary(name: &str) -> bool {
+    AUXILIARY_PATTERNS
         .iter()
         .any(|pattern| match pattern.strip_suffix('*') {
             Some(prefix) => name.starts_with(prefix),
@@ -141,8 +141,8 @@ impl HostFiles {
         self.own().filter(|it| it.database().is_some())
     }
 
-    pub fn traces(&self) -> impl Iterator<Item = &HostFile> {
-        self.own().filter(|it| is_trace(&it.name()))
+    pub fn auxiliary_files(&self) -> impl Iterator<Item = &HostFile> {
+        self.own().filter(|it| is_auxiliary(&it.name()))
     }
 
     /// Returns the databases with the usual names outside the server's directory.

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 use ic_schemas::IcDatabase;
 
 pub use self::conflict::{Conflict, comparison_advice, describe, move_command};
-pub use self::files::{HostFile, HostFiles, TRACE_PATTERNS, is_trace};
+pub use self::files::{AUXILIARY_PATTERNS, HostFile, HostFiles, is_auxiliary};
 use crate::Settings;
 
 /// The default directory of this server.
@@ -37,13 +37,13 @@ pub enum Starter {
 /// What the server's directory has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Contents {
-    /// Neither a database nor a trace of this server.
+    /// Neither a database nor an auxiliary file of this server.
     Nothing,
-    /// A trace, but no database, as after `set-aside`.
-    Trace,
-    /// Databases without a trace, which thus come from another server or from a backup.
+    /// An auxiliary file, but no database, as after `set-aside`.
+    OnlyAuxiliary,
+    /// Databases without an auxiliary file, which thus come from another server or from a backup.
     NewDatabases,
-    /// Databases and a trace.
+    /// Databases and an auxiliary file.
     UsedDatabases,
 }
 
@@ -81,9 +81,9 @@ impl Host {
 
     pub fn contents(&self) -> Contents {
         let has_databases = self.files.own_databases().next().is_some();
-        match (has_databases, self.files.traces().next()) {
+        match (has_databases, self.files.auxiliary_files().next()) {
             (false, None) => Contents::Nothing,
-            (false, Some(_)) => Contents::Trace,
+            (false, Some(_)) => Contents::OnlyAuxiliary,
             (true, None) => Contents::NewDatabases,
             (true, Some(_)) => Contents::UsedDatabases,
         }
@@ -119,7 +119,10 @@ impl Host {
         }
         let (own, rivals): (Vec<&HostFile>, Vec<&HostFile>) = match contents {
             Contents::Nothing => (Vec::new(), files.possible_databases().collect()),
-            Contents::Trace => (files.traces().collect(), files.other_databases().collect()),
+            Contents::OnlyAuxiliary => (
+                files.auxiliary_files().collect(),
+                files.other_databases().collect(),
+            ),
             _ if self.is_served => return None,
             _ => (
                 files.own_databases().collect(),

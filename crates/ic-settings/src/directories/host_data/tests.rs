@@ -62,7 +62,7 @@ fn files_decide_who_may_start_the_server() {
         ("etc/ovn_ic_nb_db.db.backup1@9 lib/nb@1", REFUSE),
         ("etc/ovn_ic_zones.json.new@9 lib/nb@1", REFUSE),
         ("lib/nb@1 served", REFUSE),
-        // The directory has only traces.
+        // The directory has only auxiliary files.
         ("etc/zones@5 lib/nb@4 lib/sb@5", START),
         ("etc/zones@5 lib/nb@4 lib/sb@6", REFUSE),
         ("etc/zones@5 etc/aside-1@7 local/nb@6", START),
@@ -157,7 +157,7 @@ fn each_printed_command_ends_the_refusal() {
             let root = tempfile::Builder::new().prefix("a b").tempdir();
             let root = root.expect("a directory");
             let all = host(words).files;
-            for file in all.possible_databases().chain(all.traces()) {
+            for file in all.possible_databases().chain(all.auxiliary_files()) {
                 let path = root.path().join(file.path.strip_prefix("/").expect("root"));
                 fs::create_dir_all(path.parent().expect("a parent")).expect("made");
                 let created = fs::File::create(path).expect("a file");

@@ -73,8 +73,11 @@ pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
 pub fn from_container(path: &Path, container: &Container) -> Result<()> {
     let present = present_values(path, &[])?;
     let directory = database_directory(&present)?;
-    // A rollback leaves our traces and settings. But no earlier version has taken over the settings in a command.
-    let has_served = HostFiles::read(&directory).traces().next().is_some();
+    // A rollback leaves our auxiliary files and settings. But no earlier version has taken over the settings in a command.
+    let has_served = HostFiles::read(&directory)
+        .auxiliary_files()
+        .next()
+        .is_some();
     if has_served && !container.has_unread_settings() {
         return Ok(());
     }

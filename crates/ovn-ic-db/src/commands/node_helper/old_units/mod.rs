@@ -1,8 +1,8 @@
 //! `old-units`: keeps the systemd units of the old servers from serving outdated databases.
 //!
-//! Each unit gets a drop-in with which it cannot start while our directory has a trace of this server. Unlike a mask,
-//! that ends by itself when any rollback moves our files. The helper may run in a container, so it prints a shell script
-//! that the caller runs on the host.
+//! Each unit gets a drop-in with which it cannot start while our directory has an auxiliary file of this server. Unlike
+//! a mask, that ends by itself when any rollback moves our files. The helper may run in a container, so it prints a
+//! shell script that the caller runs on the host.
 
 mod active;
 mod operators;
@@ -15,7 +15,7 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result};
 use ic_settings::config::database_directory;
-use ic_settings::directories::host_data::TRACE_PATTERNS;
+use ic_settings::directories::host_data::AUXILIARY_PATTERNS;
 
 use super::service::unit;
 use super::{read, start};
@@ -94,23 +94,23 @@ fn pattern(directory: &Path) -> String {
 /// Returns the text of a drop-in. The uninstallers read the pattern of its assertion.
 fn drop_in(kind: UnitKind, directory: &Path) -> String {
     let directory = pattern(directory);
-    let traces = format!("{directory}/{{{}}}", TRACE_PATTERNS.join(","));
+    let auxiliary = format!("{directory}/{{{}}}", AUXILIARY_PATTERNS.join(","));
     let settings = match kind {
         UnitKind::Service => format!(
-            "AssertPathExistsGlob=|!{traces}\n\
+            "AssertPathExistsGlob=|!{auxiliary}\n\
              # The unit of ovn-ic-db itself has the same name.\n\
              AssertFileIsExecutable=|/usr/bin/ovn-ic-db"
         ),
         UnitKind::DebianServer => format!(
-            "AssertPathExistsGlob=!{traces}\n\n\
+            "AssertPathExistsGlob=!{auxiliary}\n\n\
              [Service]\n\
              # Automatic restarts skip assertions.\n\
              ExecCondition=/bin/sh -c '! ls -d {} 2>/dev/null | grep -q .'",
-            TRACE_PATTERNS
+            AUXILIARY_PATTERNS
                 .map(|it| format!("{directory}/{it}"))
                 .join(" ")
         ),
-        UnitKind::Instance => format!("AssertPathExistsGlob=!{traces}"),
+        UnitKind::Instance => format!("AssertPathExistsGlob=!{auxiliary}"),
     };
     format!(
         "# Written by ovn-ic-db, which has the current databases in {directory}. The old servers would serve\n\

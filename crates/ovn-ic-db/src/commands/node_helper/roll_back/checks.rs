@@ -181,7 +181,7 @@ impl Node {
         }
         let mut warnings = Vec::from_iter(self.databases.hold.as_ref().and_then(Hold::warning));
         let has_databases = self.files.own_databases().next().is_some();
-        if !has_databases && self.files.traces().next().is_some() {
+        if !has_databases && self.files.auxiliary_files().next().is_some() {
             warnings.push(format!(
                 "{} has no databases to go back with, so the old server may lack transit switches",
                 shell_word(&self.files.directory)

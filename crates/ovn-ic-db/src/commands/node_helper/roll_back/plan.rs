@@ -15,7 +15,7 @@ use super::node::{Installation, Node, OldContainer};
 /// The restart policy of an old container whose own was not recorded.
 const DEFAULT_POLICY: &str = "unless-stopped";
 /// Patterns for the server's files other than the databases, with their temporary copies.
-const TRACES: [&str; 3] = ["aside-*", "ovn_ic_zones.*", "ovn_ic_events.*"];
+const AUXILIARY_AND_TEMPORARY: [&str; 3] = ["aside-*", "ovn_ic_zones.*", "ovn_ic_events.*"];
 /// Patterns for the remaining files. The northbound database goes last, so that it is never the only one missing.
 const DATABASES: [&str; 2] = ["ovn_ic_sb_*", "ovn_ic_*"];
 
@@ -181,7 +181,9 @@ impl Node {
         // With the restart policy `always`, even a stopped container would start at boot, without its databases.
         steps.extend((is_container && services.has_own_container).then_some(Step::RemoveContainer));
         steps.extend(copies.iter().map(|it| Step::Copy(it.path.clone())));
-        let patterns = TRACES.iter().chain(DATABASES.iter().filter(|_| !is_shared));
+        let patterns = AUXILIARY_AND_TEMPORARY
+            .iter()
+            .chain(DATABASES.iter().filter(|_| !is_shared));
         steps.extend(patterns.map(|it| Step::Move(self.files.directory.join(it))));
         steps.extend(services.can_unblock.then_some(Step::UnblockUnits));
         if is_container {

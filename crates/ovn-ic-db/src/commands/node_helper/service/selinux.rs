@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ic_settings::directories::host_data::is_trace;
+use ic_settings::directories::host_data::is_auxiliary;
 use ic_settings::file::store;
 use ovsdb_file::parent_dir;
 use ovsdb_util::text::shell_word;
@@ -81,7 +81,7 @@ fn works_as_it_is(path: &Path, variables: &[&str]) -> Result<bool> {
     let has_run = entries(&databases)
         .iter()
         .filter_map(|it| it.file_name()?.to_str())
-        .any(is_trace);
+        .any(is_auxiliary);
     if !has_run && property("--property=SubState") != "running" {
         return Ok(false);
     }

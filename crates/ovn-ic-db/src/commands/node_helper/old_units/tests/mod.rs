@@ -152,7 +152,7 @@ fn failure_and_active_unit_are_warnings() -> Result<()> {
 }
 
 #[test]
-fn condition_fails_with_each_trace_in_any_directory() -> Result<()> {
+fn condition_fails_with_each_auxiliary_file_in_any_directory() -> Result<()> {
     let directory = "a b'c\"$d%e{f,g}\\ü";
     let text = drop_in(UnitKind::DebianServer, Path::new(directory));
     let (_, condition) = text.split_once("ExecCondition=").context("no condition")?;
