@@ -5,7 +5,7 @@
 pub mod backup;
 pub mod backup_name;
 pub mod conversion;
-pub mod empty_mark;
+pub mod hold_mark;
 pub mod inspection;
 pub mod local_file;
 pub mod repair;

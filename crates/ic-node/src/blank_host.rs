@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ic_bootstrap::ClusterData;
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::EXPECTED;
 use ic_schemas::IcDatabase;
@@ -145,8 +145,8 @@ impl Fence {
 fn is_blank(database: IcDatabase, server: &ObservedServer, switches: &DesiredSwitches) -> bool {
     let name = database.database();
     let is_new = |version: &Version| {
-        empty_mark::value(version).is_some()
-            && !empty_mark::is_of_backup(version)
+        hold_mark::value(version).is_some()
+            && !hold_mark::is_of_backup(version)
             && cluster_data(version, switches) == ClusterData::GeneratedSwitches
     };
     server.members.get(name).is_none()

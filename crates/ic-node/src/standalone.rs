@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use ic_files::backup::{before_conversion, copied};
 use ic_files::conversion::{Conversion, selected_schema};
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_files::local_file::check_name;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
@@ -48,7 +48,7 @@ pub fn prepare(
     let policy = schemas.policy();
     let schema = selected_schema(policy, database)?;
     let Some(mut file) = found else {
-        let version = empty_mark::new_database(Arc::clone(&schema), protects_zones)?;
+        let version = hold_mark::new_database(Arc::clone(&schema), protects_zones)?;
         let file = match version.row_count() {
             0 => DatabaseFile::create_with(Arc::new(Disk), path, schema, IDS)?,
             _ => DatabaseFile::create_from(path, version.with_sequence(0))?,
@@ -112,7 +112,7 @@ pub(crate) fn marked_if_backup(
         "{}: is a backup; zones are held back until it has their transit switches",
         file.path().display()
     );
-    empty_mark::renewed(file.version()).map(Some)
+    hold_mark::renewed(file.version()).map(Some)
 }
 
 /// Replaces the data of a file, and returns the path of its backup.

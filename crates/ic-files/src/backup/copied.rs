@@ -1,5 +1,5 @@
 //! Recognizes a backup that was copied into the database directory. Like an empty database, it may lack transit
-//! switches that the zones have, so it gets the [`empty_mark`](crate::empty_mark).
+//! switches that the zones have, so it gets the [`hold_mark`](crate::hold_mark).
 //!
 //! A backup is identified by the comment of its only transaction, so that its rows can be exactly those of the
 //! database. After the first write or compaction by any server, the file no longer counts as a backup. The comment is a

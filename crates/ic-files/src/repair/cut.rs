@@ -12,7 +12,7 @@ use ovsdb_raft::file::ClusterFile;
 use serde_json::Value;
 
 use super::pending_hold;
-use crate::empty_mark;
+use crate::hold_mark;
 use crate::inspection::Recovered;
 use crate::local_file::LocalFile;
 
@@ -52,15 +52,15 @@ fn replace_tail(lock: &Lock, offset: u64, last: Option<Value>) -> Result<(), Log
     Ok(())
 }
 
-/// Returns the record that gives `version` a new [`empty_mark`], or `None` for a southbound database.
+/// Returns the record that gives `version` a new [`hold_mark`], or `None` for a southbound database.
 fn mark_record(version: &Version, comment: &str) -> Option<Value> {
-    let mut record = empty_mark::record_with(version, &empty_mark::new_value(version))?;
+    let mut record = hold_mark::record_with(version, &hold_mark::new_value(version))?;
     record["_comment"] = comment.into();
     record["_date"] = jiff::Timestamp::now().as_millisecond().into();
     Some(record)
 }
 
-/// Replaces the incomplete write at `offset` of a standalone file by a new [`empty_mark`], in one step and without a
+/// Replaces the incomplete write at `offset` of a standalone file by a new [`hold_mark`], in one step and without a
 /// copy. `version` is the result of the earlier records, which keep their transaction IDs. Blocks.
 pub fn replace_tail_by_mark(lock: &Lock, offset: u64, version: &Version) -> Result<(), LogError> {
     let mark = mark_record(version, "ovn-ic-db removed an incomplete record");
@@ -72,13 +72,13 @@ pub fn replace_tail_by_mark(lock: &Lock, offset: u64, version: &Version) -> Resu
 pub struct Repaired {
     /// The path of the saved original.
     pub copy: PathBuf,
-    /// Whether the file got the [`empty_mark`].
+    /// Whether the file got the [`hold_mark`].
     pub holds_zones: bool,
 }
 
 /// Cuts a standalone file at its damage or at its incomplete last write. Returns `None` if it has neither. Blocks.
 ///
-/// A northbound file that may have lost transit switches gets the [`empty_mark`] in the same step.
+/// A northbound file that may have lost transit switches gets the [`hold_mark`] in the same step.
 pub fn cut_standalone_file(lock: &Lock, recovered: &Recovered) -> anyhow::Result<Option<Repaired>> {
     let version = recovered
         .file

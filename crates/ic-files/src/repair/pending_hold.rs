@@ -1,5 +1,5 @@
 //! The empty marker file `FILE.repaired`, which records that a member has repaired its northbound file, and has yet to
-//! give the database the [`empty_mark`](crate::empty_mark).
+//! give the database the [`hold_mark`](crate::hold_mark).
 //!
 //! The repair cannot write the mark into the file, because only a leader may add entries to a Raft log. The marker's
 //! name is a persistent format.

@@ -129,7 +129,7 @@ impl Policy for Guard {
 
     fn placeholder(&self) -> Option<Placeholder> {
         (self.database == ic_schemas::IcDatabase::Northbound.database())
-            .then_some(ic_files::empty_mark::PLACEHOLDER)
+            .then_some(ic_files::hold_mark::PLACEHOLDER)
     }
 
     fn is_enforced(&self, version: &Version) -> bool {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_files::repair::pending_hold;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_server::database_handles::DatabaseHandle;
@@ -93,7 +93,7 @@ async fn add_mark(context: &ServerContext) -> bool {
     };
     let version = database.committed().version.clone();
     let mut params = vec![json!(NORTHBOUND.database())];
-    params.extend(empty_mark::operations(&version));
+    params.extend(hold_mark::operations(&version));
     params.push(json!({"op": "comment", "comment": "ovn-ic-db repair"}));
     let results =
         own_transaction::execute(&database, &version, Value::from(params).to_string()).await;

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use ic_files::{empty_mark, repair};
+use ic_files::{hold_mark, repair};
 use ovsdb_server::standalone::DatabaseFile;
 
 use super::state::MAX_TRANSACTIONS;
@@ -27,9 +27,9 @@ impl Hold {
         if !self.is_enabled {
             return Ok(file);
         }
-        let former_mark = empty_mark::value(file.version()).map(str::to_owned);
+        let former_mark = hold_mark::value(file.version()).map(str::to_owned);
         let file = mark_if_torn(path, file)?;
-        let Some(mark) = empty_mark::value(file.version()) else {
+        let Some(mark) = hold_mark::value(file.version()) else {
             return Ok(file);
         };
         let ids = file.transaction_ids(MAX_TRANSACTIONS)?;
@@ -83,7 +83,7 @@ mod tests {
         for has_rows in [true, false] {
             let directory = tempfile::tempdir()?;
             let path = directory.path().join("db");
-            DatabaseFile::create_from(&path, empty_mark::new_database(schema.clone(), has_rows)?)?;
+            DatabaseFile::create_from(&path, hold_mark::new_database(schema.clone(), has_rows)?)?;
             let torn = fs::read_to_string(&path)? + "OVSDB JS";
             fs::write(&path, &torn)?;
             fs::create_dir(path.with_added_extension("tmp"))?;

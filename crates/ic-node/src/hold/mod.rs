@@ -4,7 +4,7 @@
 //! backup contains those ports. As long as `ovn-ic` receives no rows, it keeps using its cached copy. A client with
 //! such a copy is recognizable: it asks for the changes since a transaction that this database never had.
 //!
-//! [`empty_mark`] is the stored state. The observer decides when the hold ends.
+//! [`hold_mark`] is the stored state. The observer decides when the hold ends.
 
 mod after_repair;
 mod at_startup;
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_observer::hold::{FILL_TIME, HoldEnd, HoldReport};
 use ic_observer::reports::clients::HeldHost;
 use ic_observer::reports::member::KnownTransactions;
@@ -113,7 +113,7 @@ impl Hold {
     ) -> Option<T> {
         let mut state = self.state.lock();
         let version = &database.committed().version;
-        let mark = empty_mark::value(version);
+        let mark = hold_mark::value(version);
         if state.known.mark != mark.unwrap_or_default() {
             *state = HoldState::new(KnownTransactions {
                 mark: mark.unwrap_or_default().to_owned(),
@@ -196,7 +196,7 @@ impl Hold {
         };
         let name = NORTHBOUND.database();
         if let Some((server, database)) = self.server.upgrade().zip(self.database())
-            && empty_mark::value(&database.committed().version).is_some()
+            && hold_mark::value(&database.committed().version).is_some()
             && server.databases.get(name).is_some_and(|it| it.leads())
             && !self.is_ending.swap(true, Ordering::AcqRel)
         {
@@ -206,8 +206,8 @@ impl Hold {
 
     async fn remove_mark(self: Arc<Self>, database: Arc<Database>, why: String) {
         let text = format!("zones of an earlier database are served from now on: {why}");
-        let removal = [(empty_mark::KEY.to_owned(), None)].into();
-        let params = json!([NORTHBOUND.database(), mutation(empty_mark::TABLE, &removal),
+        let removal = [(hold_mark::KEY.to_owned(), None)].into();
+        let params = json!([NORTHBOUND.database(), mutation(hold_mark::TABLE, &removal),
             {"op": "comment", "comment": text}, {"op": "commit", "durable": true}])
         .to_string();
         let version = database.committed().version.clone();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS, MAX_SWITCHES};
 use ic_observer::reports::clients::HeldHost;
 use ic_observer::reports::member::KnownTransactions;
@@ -119,7 +119,7 @@ impl HoldState {
         HoldReport {
             held: self.held.values().cloned().collect(),
             last_addition: self.last_addition,
-            is_of_backup: empty_mark::is_of_backup(version),
+            is_of_backup: hold_mark::is_of_backup(version),
             deleted_switches: self.known.deleted_switches.clone(),
         }
     }
@@ -130,7 +130,7 @@ impl HoldState {
         let schema = version.schema();
         let before = self.reported.replace(version.clone());
         let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
-        let (mut has_any, mut has_new) = (empty_mark::is_of_backup(version), before.is_none());
+        let (mut has_any, mut has_new) = (hold_mark::is_of_backup(version), before.is_none());
         for name in ["Transit_Switch", "Transit_Router"] {
             let Some(id) = schema.find(name) else {
                 continue;

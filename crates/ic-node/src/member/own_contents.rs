@@ -1,7 +1,7 @@
 //! Determines whether a database contains data that this program would not generate again.
 
 use ic_bootstrap::{ClusterData, StandaloneData};
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
 use ic_settings::switches::DesiredSwitches;
 use ovsdb_engine::{Row, Version};
@@ -16,9 +16,9 @@ pub(super) const ZONE_TABLE: &str = "Availability_Zone";
 /// Classifies the data of a database.
 ///
 /// Two kinds of rows count as generated: transit switches that match `wanted` or any `TS_NUM` on another node, and
-/// global rows that contain only default values or the [`empty_mark`]. Everything else is [`ClusterData::Other`].
+/// global rows that contain only default values or the [`hold_mark`]. Everything else is [`ClusterData::Other`].
 pub fn cluster_data(version: &Version, wanted: &DesiredSwitches) -> ClusterData {
-    let Ok(version) = &empty_mark::removed_from(version) else {
+    let Ok(version) = &hold_mark::removed_from(version) else {
         return ClusterData::Other;
     };
     let schema = version.schema();
@@ -160,7 +160,7 @@ mod tests {
         ] {
             let plan = plan(&wanted, &[], 0);
             let schema = Arc::clone(with(IcDatabase::Northbound, &[]).schema());
-            let empty = empty_mark::new_database(schema, true).expect("a database");
+            let empty = hold_mark::new_database(schema, true).expect("a database");
             let version = if plan.operations.is_empty() {
                 empty
             } else {

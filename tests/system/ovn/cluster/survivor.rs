@@ -87,7 +87,7 @@ fn cluster_is_recreated_from_one_surviving_node() -> Result<()> {
             cluster.start(SURVIVOR)?;
             cluster.wait_until_whole()?;
             cluster.wait_for_servers(3)?;
-            // The hold's key is the only change that the recovery makes.
+            // The hold's mark is the only change that the recovery makes.
             cluster.wait(SURVIVOR, "zone release", 0, "")?;
             for (side, before) in Side::BOTH.into_iter().zip(&before) {
                 let after = converged(cluster, side)?;

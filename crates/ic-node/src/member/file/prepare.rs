@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use ic_bootstrap::LocalFileState;
 use ic_files::backup::before_conversion;
 use ic_files::conversion::{Conversion, selected_schema};
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_files::local_file::LocalFile;
 use ic_schemas::IcDatabase;
 use ic_settings::ClusterSettings;
@@ -34,7 +34,7 @@ pub struct FileBuilder {
     pub schemas: Arc<Schemas>,
     /// The current time, for backup names and record dates.
     pub now: SystemTime,
-    /// Whether a new northbound database gets the [`empty_mark`].
+    /// Whether a new northbound database gets the [`hold_mark`].
     pub protects_zones: bool,
 }
 
@@ -143,7 +143,7 @@ impl FileBuilder {
         schema: Arc<Schema>,
         server_id: ServerId,
     ) -> anyhow::Result<NewLogFile> {
-        let version = empty_mark::new_database(schema, self.protects_zones)?;
+        let version = hold_mark::new_database(schema, self.protects_zones)?;
         self.new_cluster(&version, server_id, "new database", Position::default())
     }
 

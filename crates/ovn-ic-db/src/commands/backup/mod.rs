@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, bail};
 use ic_client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, exit, fetch};
 use ic_files::backup::write::OverwritePolicy;
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ovsdb_daemon::program;
@@ -107,7 +107,7 @@ fn keep_old_backup(directory: &Path, exports: &[DatabaseExport]) -> anyhow::Resu
     };
     // The mark of a backup lasts while a zone is absent, so the data may be complete. A power cut can leave the same
     // mark, so the cause is unknown.
-    let is_of_backup = empty_mark::is_of_backup(&cause.version);
+    let is_of_backup = hold_mark::is_of_backup(&cause.version);
     let reason = if is_of_backup {
         "the server lacks rows of the old backup, and its hold has not ended"
     } else {

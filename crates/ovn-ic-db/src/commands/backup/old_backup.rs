@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 use anyhow::Context;
 use ic_files::inspection::inspect;
-use ic_files::{backup_name, empty_mark};
+use ic_files::{backup_name, hold_mark};
 use ic_node::transit_switches::plan::generated_uuid;
 use ic_protocol::external_ids::ROLL_CALL_KEY;
 use ovsdb_daemon::program;
@@ -22,7 +22,7 @@ use crate::commands::restore::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows, switch_name
 pub fn would_be_lost(path: &Path, new: &Version) -> bool {
     let is_empty = !has_data(new);
     // A database that was created empty keeps its mark while it is being filled.
-    if !is_empty && empty_mark::value(new).is_none() || !path.exists() {
+    if !is_empty && hold_mark::value(new).is_none() || !path.exists() {
         return false;
     }
     let Some(old) = inspect(path, &|_| {}).ok().and_then(|it| it.version) else {
@@ -56,7 +56,7 @@ fn has_data(version: &Version) -> bool {
     let is_data = |row: NamedRow<'_>| match row.table_name() {
         "Transit_Switch" => row.uuid() != generated_uuid(&row.text("name")),
         NB_GLOBAL | SB_GLOBAL => {
-            let is_setting = |key: &String| key != empty_mark::KEY && key != ROLL_CALL_KEY;
+            let is_setting = |key: &String| key != hold_mark::KEY && key != ROLL_CALL_KEY;
             row.pairs("external_ids").keys().any(is_setting) || !row.pairs("options").is_empty()
         }
         _ => true,

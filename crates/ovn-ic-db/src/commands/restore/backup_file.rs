@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_files::inspection::inspect;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
@@ -75,7 +75,7 @@ fn read_one(path: PathBuf, databases: &[IcDatabase], hint: &str) -> anyhow::Resu
         bail!("{name}: contains no data; nothing was changed");
     };
     // `repair` leaves such a file if the record with all rows was damaged. A backup never has the mark.
-    if inspected.records == 2 && empty_mark::is_only_row(&version) {
+    if inspected.records == 2 && hold_mark::is_only_row(&version) {
         bail!("{name}: is not a backup, but an empty database; nothing was changed");
     }
     let found = &version.schema().name;

@@ -9,7 +9,7 @@ use ic_client::{
     Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
     fetch_for_update, read_results,
 };
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_net::client::CallError;
@@ -111,19 +111,19 @@ impl RestoreTarget {
         let wanted = live_protection::keep(&present.version, wanted, &leader.remote)
             .with_context(unchanged)?;
         let wanted = live_rules::keep(&present.version, wanted, rules)?;
-        let mut wanted = empty_mark::removed_from(&wanted)?;
-        let shown = match empty_mark::value(&present.version) {
+        let mut wanted = hold_mark::removed_from(&wanted)?;
+        let shown = match hold_mark::value(&present.version) {
             Some(_) => Some(Difference::between(
-                &empty_mark::removed_from(&present.version)?,
+                &hold_mark::removed_from(&present.version)?,
                 &wanted,
             )),
             None => None,
         };
         let mut hold_warnings: Vec<String> = Vec::new();
-        if let Some(mark) = empty_mark::value(&present.version) {
+        if let Some(mark) = hold_mark::value(&present.version) {
             hold_warnings = reasons_to_hold(&wanted, &ViewQuery { servers, limit }).await;
             if !hold_warnings.is_empty() {
-                wanted = empty_mark::added_to(&wanted, mark)?;
+                wanted = hold_mark::added_to(&wanted, mark)?;
             }
         }
         let difference = Difference::between(&present.version, &wanted);

@@ -7,7 +7,7 @@ use anyhow::Context;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{GlobalExternalIds, LeaderRequirement, exit};
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
 use ic_view::view::View;
 use serde_json::json;
@@ -70,7 +70,7 @@ async fn release(
     // A connection from before the question may have missed an inactivity probe.
     let ids = GlobalExternalIds::read(query.servers.of(DATABASE), DATABASE, query.limit).await;
     let mut ids = ids.context("nothing was changed")?;
-    let removal = |_: &GlobalExternalIds| Ok([(empty_mark::KEY.to_owned(), None)].into());
+    let removal = |_: &GlobalExternalIds| Ok([(hold_mark::KEY.to_owned(), None)].into());
     ids.change("ovn-ic-db zone release", removal).await?;
     record(&query.servers, "released the zones of an earlier database").await;
     Ok(true)
@@ -81,5 +81,5 @@ async fn release(
 async fn is_marked(query: &ViewQuery) -> anyhow::Result<bool> {
     let server = query.connect(DATABASE, LeaderRequirement::Leader).await?;
     let ids = GlobalExternalIds::read_copy(&server.remote, DATABASE, query.limit).await?;
-    Ok(ids.contains_key(empty_mark::KEY))
+    Ok(ids.contains_key(hold_mark::KEY))
 }

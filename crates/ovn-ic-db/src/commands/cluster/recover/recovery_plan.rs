@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use ic_bootstrap::lineage;
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_files::inspection::{Recovered, TransactionFacts};
 use ic_protocol::added_nodes::AddedNodes;
 use ic_settings::NEW_CLUSTER_TIMER;
@@ -109,8 +109,8 @@ impl RecoveryPlan {
             start_after,
         };
         // The raised index defeats the zones' own check for stale data, so the hold has to protect them.
-        let marked = empty_mark::renewed(version)?;
-        let mark = empty_mark::value(&marked).map(str::to_owned);
+        let marked = hold_mark::renewed(version)?;
+        let mark = hold_mark::value(&marked).map(str::to_owned);
         if mark.is_some() {
             description.push_str(HOLD_WARNING);
         }

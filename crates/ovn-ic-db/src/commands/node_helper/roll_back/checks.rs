@@ -16,7 +16,7 @@ const BY_HAND: &str = "follow docs/user/upgrade.md#without-a-service";
 const LOCK_NAME: &str = ".ovn_ic_nb_db.db.~lock~";
 
 impl Hold {
-    /// Returns `None` if no zone is known to depend on the hold. A healthy server can keep its key for long.
+    /// Returns `None` if no zone is known to depend on the hold. A healthy server can keep its mark for long.
     fn warning(&self) -> Option<String> {
         let cause = match &self.missing_switch {
             Some(name) => format!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use ic_files::empty_mark;
+use ic_files::hold_mark;
 use ic_node::zones_file::ZonesFile;
 use ic_observer::hold::issue::HELD_KEY;
 use ic_schemas::IcDatabase;
@@ -27,9 +27,9 @@ pub fn examine(
     };
     let file = contents(IcDatabase::Northbound)?;
     let northbound: &Version = file.version.as_ref()?;
-    let has_key = empty_mark::value(northbound).is_some();
+    let has_mark = hold_mark::value(northbound).is_some();
     // The next start would replace an incomplete last record by the key.
-    if !has_key && file.torn.is_none() {
+    if !has_mark && file.torn.is_none() {
         return None;
     }
     let saved = ZonesFile::new(directory).read().unwrap_or_default();
@@ -48,7 +48,7 @@ pub fn examine(
         missing.remove(&row.text("name"));
     }
     Some(Hold {
-        is_of_backup: !has_key || empty_mark::is_of_backup(northbound),
+        is_of_backup: !has_mark || hold_mark::is_of_backup(northbound),
         has_held_zones,
         missing_switch: missing.into_iter().find(|it| !it.is_empty()),
     })

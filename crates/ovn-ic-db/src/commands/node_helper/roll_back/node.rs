@@ -58,7 +58,7 @@ pub struct Services {
     pub can_unblock_operators: bool,
 }
 
-/// What is known about a northbound database that has the hold's key.
+/// What is known about a northbound database that has the hold's mark.
 #[derive(Debug)]
 pub struct Hold {
     /// Whether the database has started with older data, and not empty.
