@@ -53,7 +53,8 @@ pub const VARIABLES: &[Variable] = variables! {
     cluster: "OVN_IC_DB_HAND_OVER", Some("--hand-over"), "true",
         "Whether a follower proxies the sessions of `ovn-ic` and the OVN tools to the leader.";
     switches: "OVN_IC_DB_PROTECT_ZONES", Some("--protect-zones"), "true",
-        "If the databases start empty, hold back existing zones, which would otherwise delete their transit switches.";
+        "Whether to hold back zones that have seen data that the server lacks. They would otherwise delete \
+         their transit switches.";
     clients: "OVN_IC_DB_LISTEN", Some("--listen"), "all addresses",
         "Comma-separated addresses or host names on which to listen for clients.";
     files: "OVN_IC_DB_DURABLE", Some("--durable"), "always",

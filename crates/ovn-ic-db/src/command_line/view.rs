@@ -33,9 +33,9 @@ pub enum ZoneCommand {
     ///
     /// Removing a connected zone requires --force, because a running ovn-ic recreates the zone's rows.
     Remove(RemoveZoneFlags),
-    /// Let zones connect again after the server started with empty databases
+    /// Let held zones connect again
     ///
-    /// A server that starts with empty databases disconnects existing zones to protect their transit switches.
+    /// A server disconnects zones that have seen data that it lacks, to protect their transit switches.
     /// Each released zone deletes any transit switch that is missing on the server, along with the zone's ports on that
     /// switch. To avoid this, restore a backup or recreate the switches instead.
     Release(ReleaseZonesFlags),
