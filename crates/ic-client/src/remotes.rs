@@ -89,7 +89,7 @@ impl ServerAddresses {
                 Err(RemotesError::InvalidDates(why)) => {
                     let warning =
                         format!("warning: asking only this node, through its Unix sockets: {why}");
-                    program::fail(&warning, ExitCode::SUCCESS);
+                    program::notice(&warning);
                     Ok(ServerAddresses {
                         has_invalid_certificate: true,
                         ..addresses

@@ -1,7 +1,6 @@
 //! Uses TLS for a command that is given keys, even without `ENABLE_SSL=true`.
 
 use std::collections::BTreeSet;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -55,7 +54,7 @@ impl ServerAddresses {
             .collect::<BTreeSet<_>>()
         {
             let warning = format!("warning: {host} does not answer with TLS; trying without it");
-            program::fail(&warning, ExitCode::SUCCESS);
+            program::notice(&warning);
         }
         Ok(self)
     }

@@ -56,21 +56,31 @@ pub fn fail(error: &str, status: ExitCode) -> ExitCode {
     fail_as(PROGRAM_NAME, error, status)
 }
 
-/// Prints an error like [`fail`], under the name of the program that this one replaces. Flushes the log before.
+/// Prints an error like [`fail`], under the name of the program that this one replaces.
 pub fn fail_as(name: &str, error: &str, status: ExitCode) -> ExitCode {
+    notice_as(name, error);
+    status
+}
+
+/// Prints a warning or a notice to standard error.
+pub fn notice(text: &str) {
+    notice_as(PROGRAM_NAME, text);
+}
+
+/// Prints a text like [`notice`], under the name of another program. Flushes the log before.
+pub fn notice_as(name: &str, text: &str) {
     crate::logging::flush();
     let _ = writeln!(
         std::io::stderr(),
         "{name}: {}",
-        ovsdb_util::text::lines(error)
+        ovsdb_util::text::lines(text)
     );
-    status
 }
 
 /// Prints a command's warnings about environment variables to standard error: other programs may read its output.
 pub fn warn_of(environment: &Environment<'_>) {
     for warning in environment.warnings() {
-        fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
+        notice(&format!("warning: {warning}"));
     }
 }
 

@@ -44,7 +44,7 @@ fn use_settings_file() {
     match Config::named(&flags, &variables) {
         Ok(Some(config)) => Environment::override_process(config.below(&flags, &variables)),
         Ok(None) => {}
-        Err(error) => _ = program::fail(&format!("warning: {error}"), ExitCode::SUCCESS),
+        Err(error) => program::notice(&format!("warning: {error}")),
     }
 }
 

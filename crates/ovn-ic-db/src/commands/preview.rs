@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal, Write};
-use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use ic_client::view_query::ViewQuery;
@@ -231,7 +230,7 @@ impl Preview {
     /// If the answer is not yes.
     pub fn confirm(&self, may_ask: bool) -> anyhow::Result<bool> {
         for warning in listed(&self.warnings()) {
-            program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
+            program::notice(&format!("warning: {warning}"));
         }
         let (input, mut errors) = (std::io::stdin(), std::io::stderr());
         let is_person =

@@ -72,7 +72,7 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
         Err(error) => {
             // A misspelled variable may be why another one is rejected.
             for warning in &unknown {
-                program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
+                program::notice(&format!("warning: {warning}"));
             }
             let error = config.map_or(error.to_string(), |it| it.locate(&error, &applied));
             return Err(exit::invalid(error));

@@ -121,7 +121,7 @@ fn keep_old_backup(directory: &Path, exports: &[DatabaseExport]) -> anyhow::Resu
         let advice = "warning: the server still holds back zones with newer data, which can last while a zone is absent. \
                       If the rows were deleted on purpose, and no zone needs a missing transit switch, run \
                       `ovn-ic-db zone release`";
-        program::fail(advice, ExitCode::SUCCESS);
+        program::notice(advice);
     }
     Ok(())
 }

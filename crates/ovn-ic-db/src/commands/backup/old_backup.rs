@@ -4,7 +4,6 @@
 //! that is needed to repair it.
 
 use std::path::Path;
-use std::process::ExitCode;
 use std::time::SystemTime;
 
 use anyhow::Context;
@@ -47,7 +46,7 @@ pub fn keep(path: &Path, reason: &str, now: SystemTime) -> anyhow::Result<()> {
         "warning: {reason}, so the old backup is kept as {}",
         kept.display()
     );
-    program::fail(&warning, ExitCode::SUCCESS);
+    program::notice(&warning);
     Ok(())
 }
 

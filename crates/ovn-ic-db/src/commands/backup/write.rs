@@ -1,7 +1,6 @@
 //! Writes a standalone file, and shows the progress on a terminal.
 
 use std::path::Path;
-use std::process::ExitCode;
 
 use ic_files::backup::copied;
 use ic_files::backup::write::{OverwritePolicy, write};
@@ -40,7 +39,7 @@ pub fn write_for_user(
         if let Err(error) = result {
             let name = created.display();
             let message = format!("{name}: cannot be given to the owner of its directory: {error}");
-            program::fail(&message, ExitCode::SUCCESS);
+            program::notice(&message);
         }
     }
     Ok(size)

@@ -80,7 +80,7 @@ fn check(path: &Path) -> u8 {
             DAMAGED
         }
         Err(Problem::Unreadable(error)) => {
-            program::fail(&error.to_string(), ExitCode::SUCCESS);
+            program::notice(&error.to_string());
             UNREADABLE
         }
     }

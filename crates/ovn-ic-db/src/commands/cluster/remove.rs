@@ -1,6 +1,5 @@
 //! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases, and undoes `cluster add`.
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
         .await
         .and_then(|zones| warning(&zones, &canonical(host)))
     {
-        program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
+        program::notice(&format!("warning: {warning}"));
     }
     let names: Vec<_> = found
         .iter()

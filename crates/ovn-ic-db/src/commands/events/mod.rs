@@ -78,7 +78,7 @@ async fn warn_if_unknown(query: &ViewQuery, name: &str) {
         && !view.switches.iter().any(|it| it.name == name)
         && let Err(error) = find_zone(&view, name)
     {
-        program::fail(&format!("warning: {error}"), ExitCode::SUCCESS);
+        program::notice(&format!("warning: {error}"));
     }
 }
 

@@ -73,7 +73,7 @@ pub fn next_step(
                  them there first, or the zones delete their transit switches",
                 host.files.directory.display()
             );
-            program::fail_as(SCRIPT, &notice, std::process::ExitCode::SUCCESS);
+            program::notice_as(SCRIPT, &notice);
             if host.is_chosen { "serve" } else { "ask" }
         }
         _ => "serve",

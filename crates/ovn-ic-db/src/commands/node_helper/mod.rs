@@ -163,7 +163,7 @@ fn reply(lines: &[String]) -> Result<()> {
 }
 
 fn warn(warning: &str) {
-    program::fail_as(SCRIPT, &format!("warning: {warning}"), ExitCode::SUCCESS);
+    program::notice_as(SCRIPT, &format!("warning: {warning}"));
 }
 
 /// Creates a directory that only its owner can enter, with the date and a random part after `prefix` in its name.

@@ -67,7 +67,7 @@ fn run(flags: &PkiFlags) -> anyhow::Result<()> {
             "warning: the CA expires on {end}, and no certificate is valid beyond that; {extend}, \
              and give the new files to all nodes and zones before that day"
         );
-        program::fail(&warning, ExitCode::SUCCESS);
+        program::notice(&warning);
     }
     Ok(())
 }

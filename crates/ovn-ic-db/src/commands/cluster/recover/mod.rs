@@ -143,7 +143,7 @@ fn store_transactions(path: &Path, plan: &RecoveryPlan) {
         let warning = format!(
             "warning: all zones are held back at first, as the transaction IDs cannot be saved: {error:#}"
         );
-        program::fail(&warning, ExitCode::SUCCESS);
+        program::notice(&warning);
     }
 }
 
