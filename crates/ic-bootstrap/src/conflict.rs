@@ -73,7 +73,7 @@ pub enum ConflictAction {
 #[derive(Debug, Clone)]
 pub struct ConflictDetector {
     own: Host,
-    /// The nodes of `NODE_IPS`, or `None` without it. Then the members of the own cluster count.
+    /// The hosts in `NODE_IPS`. If that is unset, this cluster's members take their place.
     nodes: Option<BTreeSet<Host>>,
     statements: BTreeMap<Host, Statement>,
     majority: Option<Majority>,

@@ -74,7 +74,7 @@ impl Obstacles {
             (!nodes.is_empty()).then(|| NodeNames(&nodes).to_string())
         };
         let first = match (with(JoinObstacle::Closing), decision) {
-            // The decision takes them for nodes without a cluster.
+            // The decision mistakes these nodes for ones without a cluster, so its text is omitted.
             (Some(nodes), Decision::Wait(_)) if !decision.needs_person() => {
                 format!("its connections are closed at once by {nodes}, as by an enforcing guard")
             }

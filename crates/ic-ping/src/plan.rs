@@ -17,7 +17,7 @@ pub struct Target {
     pub path: Result<Path, Obstacle>,
 }
 
-/// The gateway that this host is, and what it pings.
+/// The local gateway and the targets that it pings.
 #[derive(Debug)]
 pub struct Plan<'a> {
     pub all: &'a Interconnection,

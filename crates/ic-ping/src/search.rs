@@ -10,7 +10,7 @@ use crate::packet::{MIN_SIZE, Tunnel};
 
 /// Number of source ports, each of which sends one counted echo.
 pub const FLOWS: usize = 32;
-/// The flows of each round before the first answer. A target is silent only after all flows have tried.
+/// The flows to try in each round until the first answer. A target counts as silent only after all were tried.
 const CONTACT: [Range<usize>; 3] = [0..4, 4..16, 16..FLOWS];
 /// Number of rounds in which an echo must be lost before its size counts as too large, or its flow as dead.
 const ATTEMPTS: usize = 3;

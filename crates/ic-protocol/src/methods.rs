@@ -28,7 +28,7 @@ pub const ACCESS: &str = "ovn_ic_db.access";
 pub const SETTINGS: &str = "ovn_ic_db.settings";
 
 /// How the error begins that a server replies with in the place of a view that has stopped.
-pub const STOPPED: &str = "the view stopped";
+pub const VIEW_STOPPED_PREFIX: &str = "the view stopped";
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.
 pub const MAX_TEXT: usize = 200;

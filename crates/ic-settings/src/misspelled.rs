@@ -6,7 +6,7 @@ use ovsdb_daemon::settings::is_service_address;
 
 use crate::variables::VARIABLES;
 
-/// The prefix of the variables that the replaced deployments do not have.
+/// The prefix of our own variables, unlike those of Kube-OVN and `ovn-ctl`.
 const PREFIX: &str = "OVN_IC_DB_";
 /// The prefix and its misspellings.
 const PREFIXES: [&str; 5] = [PREFIX, "OVN_ICDB_", "OVNICDB_", "OVNIC_DB_", "OVN_IC_"];

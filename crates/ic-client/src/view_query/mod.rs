@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use ic_protocol::methods::{INTERCONNECTION, MAX_TEXT, RECORD, STOPPED};
+use ic_protocol::methods::{INTERCONNECTION, MAX_TEXT, RECORD, VIEW_STOPPED_PREFIX};
 use ic_schemas::IcDatabase;
 use ic_settings::Environment;
 use ic_view::view::{View, is_starting};
@@ -134,7 +134,9 @@ impl ViewQuery {
         loop {
             let mut reply = self.current_view(servers, zone).await;
             if let Err(NoReply::Servers(failures)) = &reply
-                && failures.iter().any(|it| it.why.contains(STOPPED))
+                && failures
+                    .iter()
+                    .any(|it| it.why.contains(VIEW_STOPPED_PREFIX))
             {
                 // A server whose process was paused makes its next view at once.
                 sleep(VIEW_DELAY).await;

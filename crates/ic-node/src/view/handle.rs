@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ic_observer::observer::Observer;
 use ic_observer::reports::member::MemberReport;
-use ic_protocol::methods::STOPPED;
+use ic_protocol::methods::VIEW_STOPPED_PREFIX;
 use ic_view::text::Text;
 use ic_view::view::{Event, LocalAuthor, Trace, View, is_starting};
 use ovsdb_util::{blocking, panics};
@@ -69,7 +69,10 @@ impl InterconnectionHandle {
         if !current.has_failed && (age < MAX_AGE || is_starting(&current.view.databases)) {
             Ok(())
         } else {
-            Err(format!("{STOPPED} {} s ago; see the log", age.as_secs()))
+            Err(format!(
+                "{VIEW_STOPPED_PREFIX} {} s ago; see the log",
+                age.as_secs()
+            ))
         }
     }
 
@@ -229,7 +232,7 @@ mod tests {
             handle.set_view(view.clone());
             assert!(call(method).is_ok(), "{method}");
             handle.0.current.lock().made -= MAX_AGE;
-            assert!(call(method).is_err_and(|why| why.starts_with(STOPPED)));
+            assert!(call(method).is_err_and(|why| why.starts_with(VIEW_STOPPED_PREFIX)));
         }
     }
 
@@ -241,7 +244,7 @@ mod tests {
         assert!(
             handle
                 .check_current()
-                .is_err_and(|why| why.starts_with(STOPPED))
+                .is_err_and(|why| why.starts_with(VIEW_STOPPED_PREFIX))
         );
         handle.set_view(View::default());
         assert_eq!(handle.check_current(), Ok(()));

@@ -21,7 +21,7 @@ type Rule = (
 /// A symptom is hidden if each of its subjects is also the subject of a cause. The order of the rules does not matter:
 /// a cause hides its symptoms even if it is itself hidden or still within its grace period.
 #[rustfmt::skip]
-const HIDES: &[Rule] = &[
+const SUPPRESSION_RULES: &[Rule] = &[
     // Clusters under one name remove each other's rows, and insert the same ones at the same time.
     (&[ZoneTwice], |_| true,
         &[NoGateway, NoPath, NoPort, NoSubnet, UnknownNextHop, WriteLoop, WritesRejected, OvnIcTooOld]),
@@ -68,7 +68,10 @@ const DEFERS: &[Rule] = &[(&[ZoneGone, NorthboundUnreached], |it| it.subjects.le
 
 /// Removes the issues that are only symptoms of others.
 pub fn without_symptoms(mut issues: Vec<Issue>) -> Vec<Issue> {
-    let (hidden, deferred) = (explained(HIDES, &issues), explained(DEFERS, &issues));
+    let (hidden, deferred) = (
+        explained(SUPPRESSION_RULES, &issues),
+        explained(DEFERS, &issues),
+    );
     if issues.iter().any(|it| it.kind == EmptyDatabase) {
         issues.retain(|it| !HIDDEN_BY_EMPTY_DATABASE.contains(&it.kind));
     }

@@ -50,7 +50,7 @@ fn no_move_serves_missing_or_outdated_data() -> Result<()> {
         systemctl enable ovn-ic-db; exits 0 'now disabled' ovn-ic-db-node start --if-changed
         ovn-ic-db-node stop; exits 1 'Assertion failed' systemctl start ovn-ic-db
         touch /var/lib/ovn/ovn_ic_sb_db.db; before=$(state)
-        echo OVN_DBDIR=/srv >>/etc/default/ovn-ic; exits 1 'OVN_DBDIR is /srv' ovn-ic-db-node roll-back
+        echo OVN_DBDIR=/srv >>/etc/default/ovn-ic; exits 1 'OVN_DBDIR to /srv' ovn-ic-db-node roll-back
         sed -i /OVN_DBDIR/d /etc/default/ovn-ic; exits 1 'may be newer' ovn-ic-db-node start
         exits 1 'newer than both' ovn-ic-db-node roll-back; [ \"$before\" = \"$(state)\" ]
         follow 'mv --backup'",

@@ -33,8 +33,8 @@ pub fn hosts_in(values: &Values, name: &str) -> Vec<Host> {
         .collect()
 }
 
-/// Selects the receiver's address: the first of `known` that this machine has and that is in `nodes`. Only one of the two
-/// may be true, as with a node that is yet to be added, or an address that is yet to be configured.
+/// Selects the receiver's address: the first of `known` that this machine has and that is in `nodes`. If no address
+/// meets both conditions, one is enough: the node may not be added yet, or its address not configured.
 pub fn select_address(
     known: &[Host],
     nodes: &[Host],

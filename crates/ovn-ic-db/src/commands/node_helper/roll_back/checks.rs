@@ -77,7 +77,7 @@ impl Node {
         let usual = Path::new(DISTRIBUTION_DIRECTORY);
         if let Some(directory) = self.old_directory.as_ref().filter(|it| *it != usual) {
             bail!(
-                "by the old service's settings, its OVN_DBDIR is {} and not {DISTRIBUTION_DIRECTORY}: {BY_HAND}",
+                "the old service sets OVN_DBDIR to {}, but this command copies only to {DISTRIBUTION_DIRECTORY}: {BY_HAND}",
                 shell_word(directory)
             );
         }
@@ -159,7 +159,8 @@ impl Node {
         );
         ensure!(
             replaced.iter().all(|it| Some(it.modified) <= newest),
-            "the rollback would replace a database that is newer than both of this server:\n{}\nThis server has:\n{}\n\
+            "the rollback would replace a database that is newer than both of this server's databases:\n{}\n\
+             This server has:\n{}\n\
              {}\nTo go back with this server's data, run:\n  `{}`\n\
              To go back with the other files, run:\n  `ovn-ic-db-node set-aside`\nThen repeat this command",
             describe(replaced.iter().copied()),
