@@ -15,3 +15,4 @@ install -m 755 "$here/start-ic-db.sh" "$here/ovn-ic-healthcheck.sh" "$here/clean
 install -D -m 755 -t "$root/usr/sbin" "$here/../packaging/ovn-ic-db-node"
 install -m 644 "$here/../LICENSE" "$documents/"
 sh "$here/../packaging/make-notices.sh" >"$documents/NOTICES"
+sh "$here/../packaging/install-manual.sh" "$root"

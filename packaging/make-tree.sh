@@ -17,6 +17,7 @@ install -D -m 644 "$here/logrotate" "$root/usr/share/ovn-ic-db/logrotate"
 
 mkdir -p "$root/usr/share/doc/ovn-ic-db-server" "$root/usr/share/man/man1"
 "$here/make-notices.sh" >"$root/usr/share/doc/ovn-ic-db-server/NOTICES"
+"$here/install-manual.sh" "$root"
 "$program" man "$root/usr/share/man/man1"
 gzip -9n "$root/usr/share/doc/ovn-ic-db-server/NOTICES" "$root"/usr/share/man/man1/*
 

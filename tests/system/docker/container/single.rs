@@ -78,13 +78,15 @@ fn check_clean_up(container: &Container) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the image has the licence notices of the compiled-in code.
-fn check_notices(sandbox: &Sandbox, container: &Container) -> Result<()> {
+/// Checks that the image has the licence notices of the compiled-in code, and the manual.
+fn check_documents(sandbox: &Sandbox, container: &Container) -> Result<()> {
     let inside = format!("{}:/usr/share/doc/ovn-ic-db/NOTICES", container.name);
     let copy = sandbox.folder().join("NOTICES");
     docker(&["cp", &inside, copy.to_str().context("UTF-8")?])?;
     let notices = String::from_utf8_lossy(&fs::read(copy)?).into_owned();
     ensure!(notices.contains("\nopenraft ") && notices.contains("jemalloc"));
+    let page = "/usr/share/doc/ovn-ic-db-server/docs/user/lost-majority.md";
+    docker(&["cp", &format!("{}:{page}", container.name), "-"])?;
     Ok(())
 }
 
@@ -104,7 +106,7 @@ fn guide_command_works_with_docker() -> Result<()> {
     network.wait_for_transit_switch()?;
     check_tools(&container)?;
     check_clean_up(&container)?;
-    check_notices(&sandbox, &container)?;
+    check_documents(&sandbox, &container)?;
     let program_size = container.exec(&["stat", "--format=%s", "/usr/bin/ovn-ic-db"])?;
     let ready = network.http_get("/readyz")?;
     ensure!(ready.split(' ').nth(1) == Some("200"), "{ready}");
@@ -230,6 +232,6 @@ fn minimal_image_serves() -> Result<()> {
     let container = sandbox.run("minimal", &options, &[image])?;
     container.wait_for(&HEALTH)?;
     ensure!(container.exec(&["sh", "-c", "true"]).is_err());
-    check_notices(&sandbox, &container)?;
+    check_documents(&sandbox, &container)?;
     container.stop()
 }
