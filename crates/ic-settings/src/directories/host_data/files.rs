@@ -33,6 +33,8 @@ pub struct HostFiles {
 }
 
 /// Patterns for the entries which show that this server has used a directory. `ovn-ctl` creates none of them.
+///
+/// `start_container` in `packaging/ovn-ic-db-node` has a copy of these names.
 pub const AUXILIARY_PATTERNS: [&str; 3] = ["ovn_ic_zones.json", "ovn_ic_events.jsonl", "aside-*"];
 
 /// Returns whether a name matches one of [`AUXILIARY_PATTERNS`].

@@ -33,6 +33,7 @@ print_unit() {
 }
 
 # The operator may start this server with a unit of an old name. Our own condition names a directory, and no program.
+# The expression is also in `old_service_state` of ovn-ic-db-node.
 runs_this_server() {
     grep -v ^ExecCondition= | grep -qE '^\s*Exec.*(docker|podman|[/=]ovn-ic-db(-node)?(\s|$))'
 }
