@@ -215,6 +215,10 @@ impl SettingsFile {
         );
     }
 
+    pub fn unset_note(&mut self, key: &str) {
+        self.replace(|it| it.note(key).is_some(), None);
+    }
+
     /// Rewrites the lines so that Docker and systemd read the same values, for versions that rely on them.
     pub fn simplify(&mut self) {
         for entry in &mut self.entries {

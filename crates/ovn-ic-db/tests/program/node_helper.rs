@@ -88,6 +88,12 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
     let with_keys = "ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb; sleep infinity";
     expect("bash start-ic-db.sh", "options local", 0, "--network")?;
     expect("./mine", "options local", 1, "set OVN_IC_DB_LISTEN=::")?;
+    expect(
+        "TS_NUM=3 bash start-ic-db.sh",
+        "options local",
+        1,
+        "sets TS_NUM",
+    )?;
     std::fs::write(node.path("ovn_ic_zones.json"), "")?;
     expect("./mine", "options local", 0, "--network")?;
     for decision in ["OVN_IC_DB_LISTEN=127.0.0.1", "OVN_IC_DB_PLAINTEXT=allow"] {
@@ -95,4 +101,33 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
         expect(with_keys, &format!("set {decision}"), 0, "")?;
     }
     expect(with_keys, "options local", 0, "--network")
+}
+
+#[test]
+fn addresses_of_an_earlier_take_over_are_no_decision() -> Result<()> {
+    let mut node = Node::started()?;
+    node.stop()?;
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
+    let migrate = |address: &str, more: &str, status, listen: &str| {
+        let [nb, sb] = ["nb", "sb"]
+            .map(|db| format!("--db-ic-{db}-create-insecure-remote --db-ic-{db}-addr={address}"));
+        std::fs::write(node.path("old"), format!("OVN_CTL_OPTS={nb} {sb} {more}"))?;
+        node.cli()
+            .expect("node-helper file migrate <old", status, "")?;
+        let file = std::fs::read_to_string(node.path("file"))?;
+        let value = file
+            .lines()
+            .find_map(|it| it.strip_prefix("OVN_IC_DB_LISTEN="));
+        ensure!(value.unwrap_or_default() == listen, "{file}");
+        Ok(())
+    };
+    migrate("0.0.0.0", "", 0, "0.0.0.0")?;
+    migrate("127.0.0.1", "", 0, "127.0.0.1")?;
+    migrate("127.0.0.1", "--unknown", 1, "127.0.0.1")?;
+    node.cli().expect(
+        "node-helper file set OVN_IC_DB_LISTEN=127.0.0.1 </dev/null",
+        0,
+        "",
+    )?;
+    migrate("0.0.0.0", "--unknown", 0, "127.0.0.1")
 }

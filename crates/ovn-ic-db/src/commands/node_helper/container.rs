@@ -106,6 +106,14 @@ impl Container {
         self.flags().is_err()
     }
 
+    /// Returns the names of the server's variables that its command sets.
+    pub fn variables_in_command(&self) -> impl Iterator<Item = &str> {
+        self.command()
+            .into_iter()
+            .flat_map(shell_words)
+            .filter_map(assigned_variable)
+    }
+
     fn flags(&self) -> Result<RunFlags> {
         let words = self.command();
         let is_named = |word: &str, name: &str| word.rsplit('/').next() == Some(name);
@@ -223,14 +231,19 @@ impl Container {
 
 /// Returns whether a part of another program's command sets one of the server's variables, or keys for TLS.
 fn contains_setting(command: &str) -> bool {
-    command
-        .split(|it: char| it.is_whitespace() || ";&(\"'".contains(it))
-        .any(|word| {
-            word.split_once('=')
-                .is_some_and(|(name, _)| variables::has_effect(name))
-                || word.starts_with("--")
-                    && (word.contains("-ssl-") || word.contains("private-key"))
-        })
+    shell_words(command).any(|word| {
+        assigned_variable(word).is_some()
+            || word.starts_with("--") && (word.contains("-ssl-") || word.contains("private-key"))
+    })
+}
+
+fn shell_words(command: &str) -> impl Iterator<Item = &str> {
+    command.split(|it: char| it.is_whitespace() || ";&(\"'".contains(it))
+}
+
+/// Returns the name of the server's variable that a word sets, if any.
+fn assigned_variable(word: &str) -> Option<&str> {
+    Some(word.split_once('=')?.0).filter(|name| variables::has_effect(name))
 }
 
 #[cfg(test)]

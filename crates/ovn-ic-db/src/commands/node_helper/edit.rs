@@ -11,6 +11,7 @@ use ovsdb_daemon::settings::{Sources, hosts};
 use ovsdb_util::text;
 
 use super::container::Container;
+use super::migration::derived;
 use super::start::IMAGE;
 use super::{read, warn};
 
@@ -57,9 +58,10 @@ pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> 
     let names: Vec<_> = values.keys().map(String::as_str).collect();
     store::edit(path, |file| {
         container.map_or(Ok(()), |it| it.add_settings(path, file, &names))?;
-        values
-            .iter()
-            .for_each(|(name, value)| file.set(name, value));
+        for (name, value) in &values {
+            file.set(name, value);
+            derived::confirm(file, name);
+        }
         // A reboot would apply the value. Settings that only lack another one are completed by the next command.
         if resolve(&file.values()).is_err() {
             values

@@ -102,6 +102,8 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["simplify"] => edit::simplify(path),
         ["options", log_driver] => {
             let container = container()?;
+            // This refusal comes first, as the addresses of a container with its own network must not be taken over.
+            let options = options::of(container.as_ref(), log_driver)?;
             // The scripts of all versions call this verb before they replace a container, so none skips the check.
             if let Some(old) = container
                 .as_ref()
@@ -109,7 +111,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
             {
                 migration::from_container(path, old)?;
             }
-            reply(&options::of(container.as_ref(), log_driver)?)
+            reply(&options)
         }
         ["image"] => reply(&start::recorded_image(&read(path)?.file)),
         ["image", name, id] => start::record_image(path, name, id),

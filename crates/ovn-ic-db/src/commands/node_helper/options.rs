@@ -145,7 +145,8 @@ fn kept(container: &Container) -> Result<Vec<String>> {
     ensure!(
         lost.is_empty(),
         "a new container would lose these options of the container ovn-ic-db: {}. To do without them and its other \
-         options, stop and remove it, and start again; its settings are saved",
+         options, set OVN_IC_DB_LISTEN to the addresses for clients, stop and remove it, and start again; its settings \
+         are saved",
         lost.join(", ")
     );
 

@@ -242,15 +242,12 @@ impl<'a> Access<'a> {
             }
         }
         if self.listeners.is_empty() && self.are_addresses_known && !options.is_kube_ovn {
-            self.add_doubt(match server.has_rows {
-                true => format!(
+            self.add_doubt(if server.has_rows { format!(
                     "by the options and rows that were found, {name} had no TCP port on this host, but the \
                      new server opens one"
-                ),
-                false => format!(
+                ) } else { format!(
                     "the addresses of {name} are unknown, as no option names them and its rows cannot be read"
-                ),
-            });
+                ) });
         }
     }
 

@@ -5,6 +5,7 @@
 
 mod access;
 mod command;
+pub mod derived;
 pub mod options;
 mod refusal;
 mod service;
@@ -84,6 +85,12 @@ pub fn from_container(path: &Path, container: &Container) -> Result<()> {
     let mut options = command::options(&Vec::from_iter(
         container.command().into_iter().map(str::to_owned),
     ));
+    let missing = container
+        .variables_in_command()
+        .filter(|it| !present.contains_key(*it));
+    options.unknown.extend(missing.map(|name| {
+        format!("the container's command sets {name}, which the new server lacks until you add it to the set command")
+    }));
     options.may_hide_tls |=
         options.is_guess && with_values(&container.variables(), tls_enabled) == Ok(true);
     migrate(
@@ -108,14 +115,17 @@ fn migrate(
         .map(|database| old_server(database, files.iter().find(|it| it.database == database)));
     let machine = ThisMachine::default();
     let migration = Migration::of(&servers, options, present, &machine);
+    store::edit(path, |file| {
+        migration
+            .values
+            .iter()
+            .for_each(|(name, value)| file.set(name, value));
+        if !migration.is_refused() {
+            derived::record(file, &migration.values);
+        }
+        Ok(())
+    })?;
     if !migration.values.is_empty() {
-        store::edit(path, |file| {
-            migration
-                .values
-                .iter()
-                .for_each(|(name, value)| file.set(name, value));
-            Ok(())
-        })?;
         let lines = migration
             .values
             .iter()
@@ -143,6 +153,7 @@ fn present_values(path: &Path, unit_variables: &[&str]) -> Result<Values> {
     config.check_syntax()?;
     let mut values = start::server_values(&config, unit_variables)?;
     values.retain(|name, value| !value.trim().is_empty() || variables::may_be_empty(name));
+    values.retain(|name, value| !derived::is_derived(&config.file, name, value));
     Ok(values)
 }
 

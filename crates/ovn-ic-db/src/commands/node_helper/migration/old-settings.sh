@@ -14,8 +14,8 @@ print_files() {
 }
 
 print_units() {
-    for directory in /lib/systemd/system /usr/lib/systemd/system /run/systemd/system /etc/systemd/system \
-        /run/systemd/system.control /etc/systemd/system.control; do
+    for directory in /lib/systemd/system /usr/lib/systemd/system /usr/local/lib/systemd/system /run/systemd/system \
+        /etc/systemd/system /run/systemd/system.control /etc/systemd/system.control; do
         directory=$root$directory
         # The advice for a file that hides our unit gives it the suffix .old.
         for name in ovn- ovn-ic- ovn-ic-db ovn-ovsdb- ovn-ovsdb-server- ovn-ovsdb-server-ic- ovn-ovsdb-server-ic-nb \

@@ -127,7 +127,9 @@ fn assignments(sources: &[Source]) -> Vec<Assignment<'_>> {
         };
         for line in lines {
             match line {
-                Line::Variable(name, value) => add(false, name, value),
+                Line::Variable(name, value) | Line::Exported(name, value) => {
+                    add(false, name, value)
+                }
                 Line::Setting(name, value) if name == "Environment" => {
                     let words = shlex::split(value).unwrap_or_default();
                     let pairs = words.iter().filter_map(|it| it.split_once('='));
@@ -226,6 +228,12 @@ fn check_source(options: &mut Options, source: &Source, has_options: bool) {
                     options.add_unread(unknown(name, path), value);
                 }
             }
+            Line::Exported(name, value)
+                if [DEBIAN_VARIABLE, RPM_VARIABLE].contains(&name.as_str()) =>
+            {
+                let cause = unknown(&format!("export {name}"), path);
+                options.add_unread(format!("{cause}, as systemd ignores that line"), value);
+            }
             Line::Invalid(number, text)
                 if is_usual_file(path) || text.contains("-ic-") && text.contains("--") =>
             {
@@ -235,8 +243,17 @@ fn check_source(options: &mut Options, source: &Source, has_options: bool) {
         }
     }
     let lacks_file = source.settings("EnvironmentFile").next().is_none();
-    if has_options && lacks_file && is_listed("ovn-ovsdb-server-ic-DB.service", program_name(path))
-    {
+    // A unit without the file has not seen its options. The service can also get them from a drop-in, so
+    // it is doubted only if it has options of its own.
+    let setting = if path.contains(SHARED_UNIT) {
+        "Environment"
+    } else {
+        "ExecStart"
+    };
+    let reads_options = source
+        .settings(setting)
+        .any(|it| it.contains(DEBIAN_VARIABLE) || it.contains(RPM_VARIABLE));
+    if has_options && lacks_file && reads_options && path.ends_with(".service") {
         options.add_unread(unknown("the missing EnvironmentFile", path), "");
     }
 }
@@ -247,7 +264,11 @@ fn is_usual_command(command: &str, has_options: bool) -> bool {
     let Some(words) = shlex::split(command).filter(|it| !it.iter().any(|it| it == ";")) else {
         return false;
     };
-    if program(command) != "ovn-ctl" {
+    // A program of that name in another place may be a wrapper that adds options.
+    if !words
+        .first()
+        .is_some_and(|it| it.ends_with("/scripts/ovn-ctl"))
+    {
         return words.is_empty() || is_listed(HARMLESS_PROGRAMS, program(command));
     }
     let (variables, others): (Vec<String>, Vec<String>) = words
@@ -302,7 +323,7 @@ mod tests {
         for text in [
             "OVN_CTL_OPTS=--db-ic-nb-addr=10.0.0.1",
             "\u{feff}OVN_CTL_OPTS=\"--a \\\r\n  --db-ic-nb-addr=10.0.0.1\"\r\n",
-            "export OVN_CTL_OPTS='--db-ic-nb-addr=\"10.0.0.1\"'\n# OVN_CTL_OPTS=--db-ic-nb-addr=10.0.0.2",
+            "OVN_CTL_OPTS='--db-ic-nb-addr=\"10.0.0.1\"'\n# OVN_CTL_OPTS=--db-ic-nb-addr=10.0.0.2",
             "OVN_CTL_OPTS=--db-ic-nb-port=1\nOVN_CTL_OPTS=\"\n--db-ic-nb-addr=10.0.0.1\n\"",
             "OVN_IC_DB_OPTS=--db-ic-nb-addr=10.0.0.1\n==> /etc/sysconfig/ovn <==\nOTHER=$A",
             "OVN_IC_DB_OPTS=--db-ic-nb-port=1\n==> /etc/sysconfig/ovn-ic-db <==\n\u{feff}OVN_IC_DB_OPTS = \
@@ -315,6 +336,7 @@ mod tests {
             assert!(!options.is_guess, "{text}");
         }
         for text in [
+            "export OVN_CTL_OPTS=--db-ic-nb-create-insecure-remote",
             "A=--b\nOVN_CTL_OPTS=\"$A\"",
             "OVN_CTL_OPTS=\"--db-ic-nb-port=1",
             "==> /etc/default/ovn-ic <==\n. /etc/site",

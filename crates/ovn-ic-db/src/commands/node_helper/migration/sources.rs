@@ -16,6 +16,8 @@ pub struct Source {
 pub enum Line {
     /// The name and the unquoted value of a variable in an environment file.
     Variable(String, String),
+    /// The same after `export`. systemd ignores such a line, but an init script does not.
+    Exported(String, String),
     /// The name and the value of a setting in a unit's section `Service`.
     Setting(String, String),
     /// The number and the text of a line that is no assignment.
@@ -81,6 +83,8 @@ fn parse_file(lines: &[&str]) -> Vec<Line> {
                 pair.map(|(name, value)| Line::Setting(name.to_owned(), value.to_owned()))
             }
             (Some(_), _) => continue,
+            (None, pair) if line.starts_with("export ") => pair
+                .and_then(|(name, value)| Some(Line::Exported(name.to_owned(), unquote(value)?))),
             (None, pair) => pair
                 .and_then(|(name, value)| Some(Line::Variable(name.to_owned(), unquote(value)?))),
         };

@@ -136,7 +136,7 @@ fn overrides_of_the_units_are_named() -> anyhow::Result<()> {
         "ovn-ic-db.service.d/a.conf",
     );
     let rpm = "Environment=OVN_RUNDIR=%t/ovn\nEnvironmentFile=-/etc/sysconfig/ovn\nExecStartPre=-/bin/chown -R ${A} ${B}\n\
-        ExecStart=/ovn-ctl \\\n --ovn-user=${OVN_USER_ID} start_ic_ovsdb $OVN_IC_DB_OPTS";
+        ExecStart=/scripts/ovn-ctl \\\n --ovn-user=${OVN_USER_ID} start_ic_ovsdb $OVN_IC_DB_OPTS";
     for (path, settings, expected) in [
         ("ovn-ic-db.service", rpm, ""),
         (
@@ -148,19 +148,29 @@ fn overrides_of_the_units_are_named() -> anyhow::Result<()> {
         (server, "LimitNOFILE=9\nEnvironment=TZ=UTC", ""),
         (
             server,
-            "ExecStart=\nExecStart=/ovn-ctl run_ic_nb_ovsdb $OVN_CTL_OPTS",
+            "ExecStart=\nExecStart=/scripts/ovn-ctl run_ic_nb_ovsdb $OVN_CTL_OPTS",
             "",
         ),
-        (server, "ExecStart=/ovn-ctl run_ic_nb_ovsdb", "ExecStart"),
         (
             server,
-            "ExecStart = /ovn-ctl $OVN_CTL_OPTS \\\r\n --db-ic-nb-addr=::1",
+            "ExecStart=/scripts/ovn-ctl run_ic_nb_ovsdb",
             "ExecStart",
         ),
         (
             server,
-            "ExecStart=/ovn-ctl $OVN_CTL_OPTS $MORE",
+            "ExecStart = /scripts/ovn-ctl $OVN_CTL_OPTS \\\r\n --db-ic-nb-addr=::1",
             "ExecStart",
+        ),
+        (
+            server,
+            "ExecStart=/scripts/ovn-ctl $OVN_CTL_OPTS $MORE",
+            "ExecStart",
+        ),
+        (server, "ExecStart=/bin/ovn-ctl $OVN_CTL_OPTS", "ExecStart"),
+        (
+            "mine.service",
+            "ExecStart=/scripts/ovn-ctl start_ic_ovsdb $OVN_CTL_OPTS",
+            "EnvironmentFile",
         ),
         (server, "ExecStartPost=/ovs-appctl", "ExecStartPost"),
         (server, "EnvironmentFile=", "EnvironmentFile"),
@@ -168,7 +178,7 @@ fn overrides_of_the_units_are_named() -> anyhow::Result<()> {
         (server, "IPAddressDeny=any", "IPAddressDeny"),
         (
             "ovn-ovsdb-server-ic-sb.service",
-            "ExecStart=/ovn-ctl $OVN_CTL_OPTS",
+            "ExecStart=/scripts/ovn-ctl $OVN_CTL_OPTS",
             "EnvironmentFile",
         ),
         (
@@ -178,7 +188,7 @@ fn overrides_of_the_units_are_named() -> anyhow::Result<()> {
         ),
         (
             "mine.service",
-            "ExecStart=/ovn-ctl start_ic_ovsdb",
+            "ExecStart=/scripts/ovn-ctl start_ic_ovsdb",
             "ExecStart",
         ),
         (

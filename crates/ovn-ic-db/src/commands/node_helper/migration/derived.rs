@@ -1,0 +1,40 @@
+//! Remembers which of the deciding settings a take-over has written, as those are no decision of the operator.
+//!
+//! They outlive a rollback or a failed start, and the old servers may have been restricted before the next take-over.
+
+use ic_settings::file::{SettingsFile, Values};
+
+use super::settings::{LISTEN, PLAINTEXT};
+
+/// The deciding settings, each with the key of the note that has its derived value.
+const NOTES: [(&str, &str); 2] = [(LISTEN, "derived-listen"), (PLAINTEXT, "derived-plaintext")];
+
+/// Returns whether a setting has the value that a take-over gave it.
+pub fn is_derived(file: &SettingsFile, name: &str, value: &str) -> bool {
+    NOTES
+        .iter()
+        .any(|(its, key)| *its == name && file.note(key) == Some(value))
+}
+
+/// Makes the value of a setting the operator's own.
+pub fn confirm(file: &mut SettingsFile, name: &str) {
+    for (_, key) in NOTES.iter().filter(|(its, _)| *its == name) {
+        file.unset_note(key);
+    }
+}
+
+/// Records the `values` of a take-over that goes ahead, and removes the deciding settings that only an earlier one had.
+pub fn record(file: &mut SettingsFile, values: &Values) {
+    let present = file.values();
+    for (name, key) in NOTES {
+        if let Some(value) = values.get(name) {
+            file.set_note(key, value);
+        } else if present
+            .get(name)
+            .is_some_and(|it| is_derived(file, name, it))
+        {
+            file.unset(name);
+            file.unset_note(key);
+        }
+    }
+}
