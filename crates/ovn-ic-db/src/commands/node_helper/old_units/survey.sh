@@ -12,9 +12,13 @@ describe_unit() {
     printf '%s %s\n%s\0' "$1" "$facts ${3-}" "$2"
 }
 
-# A unit may start its servers through a script, or have lost its file, so the processes count too.
+# A unit may start its servers through a script, or have lost its file, so the processes count too. Those in
+# another network cannot take our ports: they belong to a system container, whose units have the same names.
 describe_old_units() {
-    groups=$(printf '%s\n' "${root-}"/proc/[0-9]*/comm | xargs grep -lx ovsdb-server | sed 's/comm$/cgroup/' | xargs -r cat)
+    network=$(readlink "${root-}/proc/self/ns/net")
+    groups=$(printf '%s\n' "${root-}"/proc/[0-9]*/comm | xargs grep -lx ovsdb-server | while read -r file; do
+        [ "$(readlink "${file%/*}/ns/net")" != "$network" ] || cat "${file%/*}/cgroup"
+    done)
     for name; do
         describe_unit "$name" "$(systemctl cat "$name.service")" \
             "$(printf '%s\n' "$groups" | grep -q "/$name\.service\$" && echo has-server)"

@@ -86,6 +86,11 @@ fn server_behind_a_script_is_found_by_its_process() -> Result<()> {
         )?;
         assert_says(&host.ask("active")?, expected);
     }
+    // The same server in a system container is harmless.
+    let namespaces = host.0.path().join("proc/7/ns");
+    std::fs::create_dir(&namespaces)?;
+    std::os::unix::fs::symlink("net:[2]", namespaces.join("net"))?;
+    assert_says(&host.ask("active")?, "");
     Ok(())
 }
 
