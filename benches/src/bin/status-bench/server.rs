@@ -36,7 +36,8 @@ pub struct MeasuredServer {
 
 impl MeasuredServer {
     pub fn start() -> Result<MeasuredServer> {
-        let server = Standalone::start()?;
+        // A writer that waits for the disk would hide what the requests cost it.
+        let server = Standalone::start_with(&["--durable=asked"], &[])?;
         let pid = server.node.pid().context("the server is not running")?;
         let process = format!("/proc/{pid}").into();
         Ok(MeasuredServer { server, process })

@@ -23,12 +23,12 @@ pub struct Standalone {
 }
 
 impl Standalone {
-    /// Starts a node with the durability of `ovsdb-server`, so that their times can be compared.
+    /// Starts a node with the default settings.
     ///
     /// # Errors
     /// If the program does not start.
     pub fn start() -> Result<Self> {
-        Self::start_with(&["--durable=asked"], &[])
+        Self::start_with(&[], &[])
     }
 
     /// Starts a node with more options and variables, and waits until it is ready. This opens no database session.

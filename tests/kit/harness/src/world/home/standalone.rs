@@ -23,11 +23,15 @@ impl SingleServer {
     pub fn start(program: Program, dir: &Path) -> Result<Self> {
         let northbound = dir.join("nb.db");
         create_database(&northbound, &debian_schema(Bound::North.schema())?)?;
-        let options = Options {
+        let mut options = Options {
             tcp: true,
             arguments: vec![northbound.into()],
             ..Options::default()
         };
+        if program == Program::OvnIcDb {
+            // By default, this mode replies before it writes, so what survives the kill would depend on the disk's speed.
+            options.arguments.insert(0, "--durable=always".into());
+        }
         let southbound = Source::Schema(debian_schema(Bound::South.schema())?);
         let server = Server::start(program, &southbound, &options)?;
         Ok(Self { server })
