@@ -12,8 +12,8 @@ fn run_checks(mut server: impl Interconnect) -> Result<Report> {
     run(&mut server, &mut standalone_faults())
 }
 
-/// The times are only printed, for `make world`. `WORLD_AGAINST=reference` compares `ovsdb-server` with itself on the
-/// newest schemas, which tests the checks themselves.
+/// The times are only printed, for `make world`. Both servers have their defaults, so only ovn-ic-db syncs each write.
+/// `WORLD_AGAINST=reference` compares `ovsdb-server` with itself on the newest schemas, which tests the checks themselves.
 #[test]
 fn zones_converge_as_on_ovsdb_server() -> Result<()> {
     let expected = run_checks(ReferenceServers::start(&newer_ovn::schemas()?)?)?;
