@@ -233,6 +233,13 @@ impl NamedRow<'_> {
             .collect()
     }
 
+    /// Returns the UUIDs in a set, or none if the column is missing.
+    pub fn references(&self, column: &str) -> impl Iterator<Item = Uuid> {
+        let column = self.table.find(column).into_iter();
+        let atoms = column.flat_map(|column| self.row.get(column).keys());
+        atoms.filter_map(Atom::as_uuid)
+    }
+
     fn atom(&self, column: &str) -> Option<&Atom> {
         self.row.get(self.table.find(column)?).atoms().first()
     }
