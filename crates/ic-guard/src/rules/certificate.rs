@@ -1,7 +1,17 @@
 //! Handles the common names that `ovs-pki` issues: `NAME id:UUID`, with a new UUID at each renewal.
 
 /// The suffix of a name in a rule that matches any ID.
-pub(super) const ANY_ID: &str = " id:*";
+const ANY_ID: &str = " id:*";
+
+/// Returns a common name, or a name in a rule, up to its ID.
+pub fn without_id(name: &str) -> &str {
+    name.split_once(" id:").map_or(name, |(start, _)| start)
+}
+
+/// Returns whether a name in a rule matches any ID.
+pub fn has_any_id(name: &str) -> bool {
+    name.ends_with(ANY_ID)
+}
 
 /// Returns the name for a rule that also matches the renewals of a certificate. `None` if the name has no ID.
 pub fn renewable_name(common_name: &str) -> Option<String> {

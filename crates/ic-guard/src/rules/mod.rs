@@ -17,7 +17,7 @@ use std::net::IpAddr;
 use ic_addresses::unquoted;
 use ipnet::IpNet;
 
-pub use certificate::{matches_certificate, renewable_name};
+pub use certificate::{has_any_id, matches_certificate, renewable_name, without_id};
 pub use file::{export, import};
 use network::NetworkMap;
 pub use pattern::matches_pattern;
@@ -293,17 +293,15 @@ impl Rules {
 
     /// Returns the keys that the first version of the guard would not understand.
     pub fn later_keys(&self) -> BTreeSet<String> {
-        let has_any_id = |hosts: &Hosts| {
-            hosts
-                .certificates
-                .iter()
-                .any(|it| it.ends_with(certificate::ANY_ID))
-        };
+        let has_wildcard = |hosts: &Hosts| hosts.certificates.iter().any(|it| has_any_id(it));
         let zones = self
             .zones
             .iter()
-            .filter(|(_, rule)| !rule.former_names.is_empty() || has_any_id(&rule.hosts));
-        let operators = self.operators.iter().filter(|(_, hosts)| has_any_id(hosts));
+            .filter(|(_, rule)| !rule.former_names.is_empty() || has_wildcard(&rule.hosts));
+        let operators = self
+            .operators
+            .iter()
+            .filter(|(_, hosts)| has_wildcard(hosts));
         let roles = operators.chain(&self.readers).map(|(key, _)| key.clone());
         zones.map(|(zone, _)| zone_key(zone)).chain(roles).collect()
     }

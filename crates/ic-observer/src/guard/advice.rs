@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ic_guard::rules::{Rules, ZoneRule, renewable_name, typed, zone_key};
+use ic_guard::rules::{Rules, ZoneRule, has_any_id, renewable_name, typed, without_id, zone_key};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, Connection, Refusal, RefusalKind, Zone};
 use ovsdb_util::text::shell_word;
@@ -111,10 +111,7 @@ impl Adviser<'_> {
 
     /// Returns the zones that a client's address or certificate points to.
     fn likely_owners(&self, refusal: &Refusal) -> Vec<&Arc<Zone>> {
-        let name = refusal
-            .certificate
-            .as_ref()
-            .and_then(|it| it.split(" id:").next());
+        let name = refusal.certificate.as_deref().map(without_id);
         let zones = self.zones.iter();
         zones
             .filter(|zone| name == Some(&zone.name) || has_host(zone, &refusal.host))
@@ -275,7 +272,7 @@ impl Adviser<'_> {
         let flags = match (&refusal.certificate, rule) {
             (Some(name), Some(rule)) if !rule.hosts.certificates.is_empty() => {
                 // A wildcard would also admit the earlier certificates that a rule with exact names leaves out.
-                let has_wildcard = rule.hosts.certificates.iter().any(|it| is_wildcard(it));
+                let has_wildcard = rule.hosts.certificates.iter().any(|it| has_any_id(it));
                 certificate_flag("--add-certificate", name, has_wildcard)
             }
             (Some(name), None) if uses_certificates(self.rules) => {
@@ -350,15 +347,11 @@ fn has_only_certificates(rule: &ZoneRule) -> bool {
     rule.hosts.has_only_certificates()
 }
 
-fn is_wildcard(name: &str) -> bool {
-    name.ends_with(" id:*")
-}
-
 /// Returns the flag that admits a certificate, and its renewals if `with_renewals`. `None` if no flag can express it.
 pub fn certificate_flag(flag: &str, name: &str, with_renewals: bool) -> Option<String> {
     let renewable = renewable_name(name).filter(|_| with_renewals);
     let listed = renewable.as_deref().unwrap_or(name);
     // A certificate must not bring its own wildcard into a rule.
-    (!is_wildcard(name) && typed::is_common_name(listed))
+    (!has_any_id(name) && typed::is_common_name(listed))
         .then(|| format!("{flag}={}", shell_word(listed)))
 }

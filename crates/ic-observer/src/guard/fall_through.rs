@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ic_addresses::network_text;
-use ic_guard::rules::{Hosts, Mode, Role, Rules, matches_certificate, typed};
+use ic_guard::rules::{Hosts, Mode, Role, Rules, matches_certificate, typed, without_id};
 use ic_view::format::{sentence_list, short_name};
 use ic_view::view::View;
 use ipnet::IpNet;
@@ -141,7 +141,7 @@ impl FallThrough<'_> {
             .filter(|it| has_rights(it, self.new, zone));
         let certificate = own
             .filter_map(|it| it.certificate.as_deref())
-            .find(|it| it.split(" id:").next() == Some(zone) && entries.certificates.is_empty());
+            .find(|it| without_id(it) == zone && entries.certificates.is_empty());
         if let Some(flag) =
             certificate.and_then(|it| certificate_flag("--add-certificate", it, true))
         {

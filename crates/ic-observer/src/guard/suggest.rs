@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
-use ic_guard::rules::{Hosts, Mode, Rules, ZoneRule, renewable_name, zone_key};
+use ic_guard::rules::{Hosts, Mode, Rules, ZoneRule, renewable_name, without_id, zone_key};
 use ic_view::format::sentence_list;
 use ic_view::view::{View, Zone};
 use ipnet::IpNet;
@@ -276,7 +276,7 @@ impl<'a> ZoneHosts<'a> {
                 && clients.len() == 1
                 && self.certificates.len() > 1
                 && self.caller.certificate.as_deref() != Some(name);
-            is_only_host && (name.split(" id:").next() == Some(zone) || is_distinct)
+            is_only_host && (without_id(name) == zone || is_distinct)
         })
     }
 
