@@ -1,7 +1,9 @@
 //! The advice for a client that the guard refuses.
 //!
 //! The rules do not record whom an operator has shut out, so such a client looks like one that was forgotten. A command
-//! is therefore offered only if it weakens no rule, and the text says what to verify before running it.
+//! is therefore offered only if it weakens no rule, and the text says what to verify before running it. While the guard
+//! is enforcing, a command also needs evidence that the client belongs to the zone whose rule it extends: a wrong guess
+//! would give a removed zone the rights of another one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,14 +16,17 @@ use ovsdb_util::text::shell_word;
 use super::refusals::inserted_switch;
 use super::remedies::{command, uses_certificates, zone_command};
 use crate::renaming::rename_commands;
-use crate::reports::guard::{GuardClient, address_of};
+use crate::reports::guard::{GuardClient, address_of, known_writers};
 use crate::reports::member::Sighting;
+
+const VERIFY_OWNER: &str =
+    "First verify whose client this is, and that it was not shut out on purpose.";
 
 /// What to do about a refusal.
 #[derive(Debug)]
 pub struct Advice {
     pub remedy: Text,
-    /// Empty if every command could undo a restriction, or if no flag can express a name.
+    /// Empty if every command could undo a restriction or would rest on a guess, or if no flag can express a name.
     pub commands: Vec<Command>,
 }
 
@@ -171,24 +176,25 @@ impl Adviser<'_> {
         let is_by_certificate = refusal.certificate.is_some()
             || rules.values().all(has_only_certificates)
             || candidates.iter().any(needs_certificate);
-        let verify = "First verify whose client this is, and that it was not shut out on purpose.";
         if uses_certificates(self.rules) && is_by_certificate {
             let remedy = text!(
                 "{} A zone's client needs the certificate in its rule, and a new zone needs \
                  `ovn-ic-db guard zone NAME --certificate COMMON-NAME`.",
-                verify
+                VERIFY_OWNER
             );
             return Advice::new(remedy, None);
         }
         let host = shell_word(&refusal.host);
         let line = if candidates.is_empty() {
             format!("guard zone NAME --from {host}  # a new zone")
+        } else if refusal.enforced {
+            return for_unknown_owner(&format!("--add-from {host}"));
         } else {
             format!("guard zone NAME --add-from {host}  # the zone that runs there")
         };
         let remedy = text!(
             "{} If it belongs to a zone or an operator, add it to the corresponding rule.",
-            verify
+            VERIFY_OWNER
         );
         Advice::new(remedy, [command(line)])
     }
@@ -281,6 +287,9 @@ impl Adviser<'_> {
             (_, Some(_)) => Some(format!("--add-from {host}")),
             (_, None) => Some(format!("--from {host}")),
         };
+        if refusal.enforced && !self.has_evidence(zone, refusal) {
+            return for_unknown_owner(flags.as_deref().unwrap_or("--add-certificate COMMON-NAME"));
+        }
         let remedy = text!(
             "First verify that the client belongs to {:name}, and that its address or key was not shut out on purpose. \
              Only then add it to that zone's rule.",
@@ -289,6 +298,26 @@ impl Adviser<'_> {
         let zone = self.rules.present_name(zone);
         let flags = flags.filter(|_| self.can_name(zone));
         Advice::new(remedy, flags.map(|it| zone_command(zone, &it)))
+    }
+
+    /// Returns whether the certificate or address that a zone's rule would get is known to be that zone's.
+    ///
+    /// Zones can share the address that they write from, so that address alone proves nothing. Neither does the
+    /// zone's absence, or an attempt to write its rows.
+    fn has_evidence(&self, name: &str, refusal: &Refusal) -> bool {
+        let (Some(zone), Some(rule)) = (self.zone(name), self.rules.rule_of(name)) else {
+            return false;
+        };
+        let (listed, is_gateway) = (&rule.hosts.certificates, has_gateway(zone, &refusal.host));
+        match refusal.certificate.as_deref().map(without_id) {
+            Some(shown) if !listed.is_empty() => {
+                let is_named = shown == self.rules.present_name(name)
+                    || listed.iter().any(|it| without_id(it) == shown);
+                let has_written = known_writers(zone).iter().any(|it| it.host == refusal.host);
+                is_named && (is_gateway || has_written)
+            }
+            _ => is_gateway,
+        }
     }
 
     /// Returns why no command adds a client to a zone's rule, and what to do instead. `None` if one may.
@@ -328,6 +357,16 @@ impl Adviser<'_> {
             name
         ))
     }
+}
+
+/// Returns the advice for a client whose zone only a person can name. `flags` would add it to that zone's rule.
+fn for_unknown_owner(flags: &str) -> Advice {
+    let remedy = text!(
+        "{} If it belongs to a zone that has a rule, run {:code}; a new zone needs a rule of its own.",
+        VERIFY_OWNER,
+        zone_command("NAME", flags).line
+    );
+    Advice::new(remedy, None)
 }
 
 fn is_connected(zone: &Zone) -> bool {

@@ -140,6 +140,7 @@ impl FallThrough<'_> {
             .iter()
             .filter(|it| has_rights(it, self.new, zone));
         let certificate = own
+            .clone()
             .filter_map(|it| it.certificate.as_deref())
             .find(|it| without_id(it) == zone && entries.certificates.is_empty());
         if let Some(flag) =
@@ -147,7 +148,12 @@ impl FallThrough<'_> {
         {
             return edit(&format!("{flag} "));
         }
-        let addresses = self.addresses(zone);
+        // An address that the zone once wrote from may have been shut out since.
+        let mut addresses = self.addresses(zone);
+        addresses.retain(|address| {
+            let is_there = |it: &GuardClient| it.address() == Some(address.addr());
+            hosts.from.iter().any(|it| it.contains(address)) || own.clone().any(is_there)
+        });
         let is_shared = |it: &IpNet| lost.from.iter().any(|lost| lost.contains(it));
         if hosts.has_only_certificates() || addresses.is_empty() || addresses.iter().any(is_shared)
         {

@@ -1,7 +1,7 @@
 //! Tests that the guard says whom it still admits, and that its advice undoes no restriction.
 
 use ic_view::unseen;
-use ic_view::view::{Gateway, GuardedZone, Refusal, RefusalKind};
+use ic_view::view::{Connection, Evidence, Gateway, GuardedZone, Refusal, RefusalKind};
 
 use super::tests::{client, connected, rules, suggested};
 use super::*;
@@ -71,12 +71,7 @@ fn refused_client_gets_a_command_only_if_that_weakens_no_rule() {
         (by_name, "10.0.0.1/new", "10.0.0.1/a", ""),
         (by_name, "10.0.0.1/new", "10.0.0.9/removed", ""),
         (by_name, "10.0.0.1", "10.0.0.9/a", ""),
-        (
-            by_name,
-            "10.0.0.1",
-            "10.0.0.1/next",
-            "zone a --add-certificate=next",
-        ),
+        (by_name, "10.0.0.1", "10.0.0.1/next", ""),
         (
             by_name,
             "10.0.0.1",
@@ -112,6 +107,106 @@ fn refused_client_gets_a_command_only_if_that_weakens_no_rule() {
         advised(by_name, "10.0.0.1/new", "10.0.0.2/b", Some("b"), &[]),
         ""
     );
+}
+
+/// Returns the advice for a refusal while all zones are away. They have written from 10.0.0.1, and `a` has a gateway at
+/// 10.0.0.5.
+fn advised_while_away(
+    rules: &Rules,
+    refusal: &Refusal,
+    evidence: Option<Evidence>,
+) -> (String, String) {
+    let zones = rules.zones().keys().map(|name| {
+        let (mut view, _) = connected(&[&format!("{name} 10.0.0.1")]);
+        let gateway = Gateway {
+            addresses: Vec::from_iter((name == "a").then(|| "10.0.0.5".to_owned())),
+            ..Gateway::default()
+        };
+        Arc::new(Zone {
+            connection: Connection::Gone { since: 0 },
+            evidence,
+            gateways: vec![gateway],
+            ..Arc::unwrap_or_clone(view.zones.remove(0))
+        })
+    });
+    let adviser = Adviser {
+        rules,
+        zones: &Vec::from_iter(zones),
+        clients: &std::collections::BTreeSet::new(),
+        sightings: &[],
+    };
+    let advice = adviser.advise(refusal);
+    let lines = advice.commands.iter().map(|it| it.line.as_str());
+    (lines.collect(), advice.remedy.to_string())
+}
+
+#[test]
+fn enforcing_guard_extends_a_rule_only_on_evidence() {
+    let (by_name, by_address) = ("zone.a certificate=key", "zone.a from=10.0.0.2");
+    let two_zones = "zone.a from=10.0.0.2; zone.b from=10.0.0.3";
+    for (rules, refused, flags, has_evidence) in [
+        (by_address, "10.0.0.5", "--add-from 10.0.0.5", true),
+        (by_address, "10.0.0.9", "--add-from 10.0.0.9", false),
+        (by_address, "10.0.0.1", "--add-from 10.0.0.1", false),
+        (by_address, "10.0.0.9/a", "--add-from 10.0.0.9", false),
+        (two_zones, "10.0.0.5", "--add-from 10.0.0.5", true),
+        (two_zones, "10.0.0.9", "--add-from 10.0.0.9", false),
+        (two_zones, "10.0.0.1", "--add-from 10.0.0.1", false),
+        (by_name, "10.0.0.1/a", "--add-certificate=a", true),
+        (by_name, "10.0.0.5/a", "--add-certificate=a", true),
+        (
+            by_name,
+            "10.0.0.1/key id:2",
+            "--add-certificate='key id:2'",
+            true,
+        ),
+        (by_name, "10.0.0.1/b", "--add-certificate=b", false),
+        (by_name, "10.0.0.5/b", "--add-certificate=b", false),
+        (by_name, "10.0.0.1/a2", "--add-certificate=a2", false),
+    ] {
+        let (parsed, client) = (enforced(rules), client(refused));
+        for (kind, owner) in [
+            (RefusalKind::Connection, None),
+            (RefusalKind::Write, Some("a")),
+        ] {
+            let mut refusal = Refusal {
+                kind,
+                host: client.host.clone(),
+                certificate: client.certificate.clone(),
+                owner: owner.map(str::to_owned),
+                enforced: true,
+                ..Refusal::default()
+            };
+            let (commands, remedy) = advised_while_away(&parsed, &refusal, None);
+            let case = format!("{rules}, {refused}, {kind:?}: {remedy}");
+            if has_evidence {
+                assert_eq!(
+                    commands,
+                    format!("ovn-ic-db guard zone a {flags}"),
+                    "{case}"
+                );
+            } else {
+                assert_eq!(commands, "", "{case}");
+                assert!(
+                    remedy.contains(&format!("guard zone NAME {flags}")),
+                    "{case}"
+                );
+            }
+            // A guard that only reports has shut nobody out.
+            refusal.enforced = false;
+            let (commands, _) = advised_while_away(&parsed, &refusal, None);
+            assert!(commands.contains(flags), "{case}");
+        }
+    }
+    // A host that only the number of sessions assigns to the zone is a guess as well.
+    let refusal = Refusal {
+        host: "10.0.0.1".to_owned(),
+        certificate: Some("a".to_owned()),
+        enforced: true,
+        ..Refusal::default()
+    };
+    let (commands, _) = advised_while_away(&enforced(by_name), &refusal, Some(Evidence::Count));
+    assert_eq!(commands, "");
 }
 
 #[test]
@@ -160,6 +255,16 @@ fn suggestion_brings_back_no_address_and_no_key() {
 }
 
 #[test]
+fn suggestion_guesses_no_network_while_the_guard_is_enforcing() {
+    let present = enforced("zone.a from=10.0.9.1; zone.b from=10.0.2.1; operator.o from=10.0.1.1");
+    let found = suggested(&present, "", &["a 10.0.1.1", "b 10.0.2.1"], &["", ""]);
+    assert!(
+        found[0].contains("10.0.1.1") && !found[0].contains("/24"),
+        "{found:?}"
+    );
+}
+
+#[test]
 fn removed_zone_is_told_apart_from_the_rules_that_still_admit_it() {
     for (rest, neighbor, expected) in [
         ("zone.a certificate=a", "10.0.0.1/a", &[][..]),
@@ -183,6 +288,11 @@ fn removed_zone_is_told_apart_from_the_rules_that_still_admit_it() {
             "zone.a certificate=b",
             "10.0.0.2/b",
             &["zone a --add-certificate COMMON-NAME --remove-certificate=b"],
+        ),
+        (
+            "zone.a from=10.0.0.0/24",
+            "10.0.0.2 10.0.9.9",
+            &["zone a --add-from 10.0.0.2 --remove-from 10.0.0.0/24"],
         ),
         (
             "zone.a from=10.0.0.0/24; reader.r from=10.0.0.0/8",

@@ -227,9 +227,11 @@ impl<'a> ZoneHosts<'a> {
             return hosts.certificates.push(self.lasting_name(name));
         }
         let is_alone = |zones: Option<&BTreeSet<&str>>| zones.is_some_and(|it| it.len() == 1);
-        // With only one zone, there is no evidence that each zone has its own network.
-        let network = site_network(address)
-            .filter(|network| self.zones_at.len() > 1 && is_alone(self.zones_in.get(network)));
+        // With only one zone, there is no evidence that each zone has its own network. While the guard is enforcing,
+        // the network may also hold a zone that was shut out.
+        let network = site_network(address).filter(|network| {
+            !is_enforced && self.zones_at.len() > 1 && is_alone(self.zones_in.get(network))
+        });
         hosts.from.push(network.unwrap_or(address.into()));
         if let Some(network) = network {
             notes.push(format!(

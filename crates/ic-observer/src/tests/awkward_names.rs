@@ -241,6 +241,11 @@ fn of_scripts(affixes: &Affixes) -> BTreeSet<Call> {
 }
 
 fn of_guard(affixes: &Affixes) -> BTreeSet<Call> {
+    affixes.calls(&guard_lines(affixes, true) | &guard_lines(affixes, false))
+}
+
+fn guard_lines(affixes: &Affixes, enforced: bool) -> BTreeSet<String> {
+    let mode = if enforced { "enforce" } else { "report" };
     let [own, other, unknown, certificate, switch, broken] =
         ["own", "other", "unknown", "cn", "ts", "broken"].map(|it| affixes.name(it));
     let by_certificate = ZoneRule {
@@ -251,7 +256,7 @@ fn of_guard(affixes: &Affixes) -> BTreeSet<Call> {
         ..ZoneRule::default()
     };
     let rules = Arc::new(Rules::parse([
-        ("guard.mode".to_owned(), "enforce".to_owned()),
+        ("guard.mode".to_owned(), mode.to_owned()),
         (zone_key(&own), "from=10.0.1.0/24".to_owned()),
         (zone_key(&other), by_certificate.to_value()),
         (zone_key(&broken), "from=x".to_owned()),
@@ -264,17 +269,22 @@ fn of_guard(affixes: &Affixes) -> BTreeSet<Call> {
         certificate: Some(certificate.clone()),
         owner: owner.cloned(),
         what: format!("insert Transit_Switch {switch}"),
-        enforced: true,
+        enforced,
         count: 2,
         ..Refusal::default()
     };
-    let refusals = vec![
-        refusal("10.0.1.1", Some(&unknown)),
+    // Without evidence, these get commands only from a guard that reports.
+    let mut refusals = vec![
         refusal("10.0.1.2", Some(&other)),
-        refusal("10.0.1.3", None),
-        refusal("10.0.2.1", Some(&unknown)),
         refusal("10.0.2.2", Some(&own)),
     ];
+    if enforced {
+        refusals.extend([
+            refusal("10.0.1.1", Some(&unknown)),
+            refusal("10.0.1.3", None),
+            refusal("10.0.2.1", Some(&unknown)),
+        ]);
+    }
     let mut observer = Observer::new("a".to_owned());
     observer.set_rules(0, [Arc::clone(&rules), rules]);
     let report = MemberReport {
@@ -288,7 +298,7 @@ fn of_guard(affixes: &Affixes) -> BTreeSet<Call> {
     observer.report(0, report);
     observer.tick(0);
     let view = observer.view(0);
-    affixes.calls(lines([view.findings, view.pending].concat()))
+    lines([view.findings, view.pending].concat())
 }
 
 const SET_UPS: [fn(&Affixes) -> BTreeSet<Call>; 3] = [of_rows, of_scripts, of_guard];

@@ -75,11 +75,15 @@ fn zone_gets_a_subnet(world: &World) -> Result<()> {
 fn ovn_ic_moves(world: &World) -> Result<()> {
     let line = "stop ovn-ic; ip address del 198.51.100.4/24 dev mgmt; ip address add 198.51.100.44/24 dev mgmt; start_ic";
     world.run("az4", line)?;
-    follow_advice(
-        world,
-        "host_refused",
-        "guard zone az4 --add-from 198.51.100.44",
-    )?;
+    // Nothing shows whose address that is, so the command is only in the text, and the operator names the zone.
+    let line = "ovn-ic-db guard zone NAME --add-from 198.51.100.44";
+    eventually(|| {
+        let report = world.run("db1", "ovn-ic-db doctor --format json || true")?;
+        ensure!(report.contains(line), "{report}");
+        ensure!(!report.contains("guard zone az4 --add-from"), "{report}");
+        Ok(())
+    })?;
+    world.run("db1", &line.replace("NAME", "az4"))?;
     wait_learned(world, 1)
 }
 
