@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ic_view::format::{age, counted, sentence_list};
-use ic_view::view::{Connection, Platform, Timestamp, View, Zone};
+use ic_view::view::{Connection, GuardMode, GuardView, Platform, Timestamp, View, Zone};
 
 use crate::names::name;
 use crate::table::{Cell, Table};
@@ -58,17 +58,43 @@ pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> 
         let keep = if done { "keep" } else { "would keep" };
         end += &format!("The other zones {keep} {ports} that all zones share. ");
     }
-    let short = name(&zone.name);
-    end += &match zone.connection {
-        Connection::Connected { .. } => {
-            format!("Its ovn-ic is connected and registers {short} again.")
-        }
-        _ => format!("If its ovn-ic connects again, {short} is registered again."),
-    };
+    end += &outlook(view, zone);
     if !done {
         end += " Nothing has been changed.";
     }
     out + &paragraph(&end)
+}
+
+/// Returns a sentence that says whether a removed zone comes back.
+fn outlook(view: &View, zone: &Zone) -> String {
+    let short = name(&zone.name);
+    let enforcing = view
+        .guard
+        .as_ref()
+        .filter(|it| it.mode == GuardMode::Enforce);
+    match (enforcing, zone.connection) {
+        (Some(guard), _) if !has_rule(guard, &zone.name) => {
+            format!(
+                "The guard has no rule for {short}, so only a client with an operator's rights can register it."
+            )
+        }
+        // A zone appears connected for a while after its rule has stopped admitting it.
+        (Some(_), Connection::Connected { .. }) => {
+            format!("Its ovn-ic registers {short} again if the guard still admits it.")
+        }
+        (None, Connection::Connected { .. }) => {
+            format!("Its ovn-ic is connected and registers {short} again.")
+        }
+        _ => format!("If its ovn-ic connects again, {short} is registered again."),
+    }
+}
+
+/// Returns whether a rule covers a zone, by its present name or a former one.
+fn has_rule(guard: &GuardView, zone: &str) -> bool {
+    guard.zones.iter().any(|it| {
+        let rule = it.rule.as_ref();
+        rule.is_some_and(|rule| it.name == zone || rule.former_names.iter().any(|old| old == zone))
+    })
 }
 
 /// Returns the form of a verb for `count` things, and for what is `done` or would be.
@@ -173,4 +199,57 @@ fn learners(view: &View, zone: &Zone) -> Option<(String, usize)> {
         names.push(counted(count - names.len(), "other zone"));
     }
     (count > 0).then(|| (sentence_list(&names), count))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ic_view::view::{GuardedZone, ShownRule};
+
+    use super::*;
+
+    #[test]
+    fn zone_comes_back_unless_an_enforcing_guard_has_no_rule_for_it() {
+        let rule = ShownRule {
+            former_names: vec!["former".to_owned()],
+            ..ShownRule::default()
+        };
+        let zones = [("ruled", Some(rule)), ("withheld", None)].map(|(name, rule)| {
+            Arc::new(GuardedZone {
+                name: name.to_owned(),
+                rule,
+                ..GuardedZone::default()
+            })
+        });
+        for (mode, name, comes_back) in [
+            (GuardMode::Enforce, "ruled", true),
+            (GuardMode::Enforce, "former", true),
+            (GuardMode::Enforce, "withheld", false),
+            (GuardMode::Enforce, "other", false),
+            (GuardMode::Report, "other", true),
+            (GuardMode::Off, "other", true),
+        ] {
+            let view = View {
+                guard: Some(GuardView {
+                    mode,
+                    zones: zones.to_vec(),
+                    ..GuardView::default()
+                }),
+                ..View::default()
+            };
+            for connection in [
+                Connection::Connected { since: 0 },
+                Connection::Gone { since: 0 },
+            ] {
+                let zone = Zone {
+                    name: name.to_owned(),
+                    connection,
+                    ..Zone::default()
+                };
+                let said = outlook(&view, &zone);
+                assert_eq!(said.contains(" again"), comes_back, "{mode:?}: {said}");
+            }
+        }
+    }
 }
