@@ -105,7 +105,7 @@ impl Routes {
     pub fn insert(&mut self, id: RowId, route: Route) {
         if let Some(prefix) = route.offered_prefix() {
             self.by_prefix.insert((prefix, route.origin, id));
-            count_key(&mut self.lengths, length(prefix), true);
+            count_key(&mut self.lengths, family_and_length(prefix), true);
         }
         self.by_id.insert(id, route);
     }
@@ -115,7 +115,7 @@ impl Routes {
         shrink_if_sparse(&mut self.by_id);
         if let Some(prefix) = route.offered_prefix() {
             self.by_prefix.remove(&(prefix, route.origin, id));
-            count_key(&mut self.lengths, length(prefix), false);
+            count_key(&mut self.lengths, family_and_length(prefix), false);
         }
         Some(route)
     }
@@ -144,7 +144,7 @@ impl Routes {
     /// Returns the prefixes that contain the given one or are the same, and that a route may have. The shortest one
     /// comes first.
     pub fn around(&self, prefix: IpNet) -> impl DoubleEndedIterator<Item = IpNet> {
-        let (is_ipv6, longest) = length(prefix);
+        let (is_ipv6, longest) = family_and_length(prefix);
         let lengths = self.lengths.range((is_ipv6, 0)..=(is_ipv6, longest));
         lengths
             .filter_map(move |((_, bits), _)| Some(IpNet::new(prefix.addr(), *bits).ok()?.trunc()))
@@ -163,7 +163,7 @@ impl Routes {
     }
 }
 
-fn length(prefix: IpNet) -> (bool, u8) {
+fn family_and_length(prefix: IpNet) -> (bool, u8) {
     (prefix.addr().is_ipv6(), prefix.prefix_len())
 }
 

@@ -1,4 +1,4 @@
-//! Zones that several clusters write.
+//! Zones that several OVN installations write.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,12 +61,12 @@ impl Contest {
 }
 
 impl Contests {
-    /// Returns whether several clusters write a zone.
+    /// Returns whether several OVN installations write a zone.
     pub fn contains(&self, zone: &str) -> bool {
         self.zones.contains_key(zone)
     }
 
-    /// Returns the writers of a zone that several clusters write.
+    /// Returns the writers of a zone that several OVN installations write.
     pub fn get(&self, zone: &str) -> Option<&Contest> {
         self.zones.get(zone)
     }

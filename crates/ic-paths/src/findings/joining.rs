@@ -274,7 +274,7 @@ fn networks_pattern(network: IpNet) -> String {
     format!("networks.*\"{start}[^\"]*.{length}\"")
 }
 
-/// Returns an issue for each spoke that its hub leads other spokes to, but not back.
+/// Returns an issue for each spoke that other spokes reach through the hub, but that has no route back.
 pub fn no_way_back(analysis: &Analysis) -> Vec<Issue> {
     let issues = analysis.one_ways().into_iter().map(|way| {
         let OneWay {

@@ -22,7 +22,7 @@ pub struct Load {
 
 impl Load {
     /// Adds the load of another server. Returns `None` if the server does not report its load.
-    pub fn and(self, report: &DatabaseStatus) -> Option<Load> {
+    pub fn plus(self, report: &DatabaseStatus) -> Option<Load> {
         let load = report.load.as_ref()?;
         let uptime = report.process.uptime;
         let transactions = rates(load.transactions, uptime);

@@ -93,7 +93,7 @@ impl Summary {
 
     /// Adds the load, the data and the issues of an ovn-ic-db server.
     fn add_status(&mut self, remote: &str, status: &DatabaseStatus) {
-        self.load = self.load.unwrap_or_default().and(status).or(self.load);
+        self.load = self.load.unwrap_or_default().plus(status).or(self.load);
         if let Some(contents) = &status.contents {
             self.add_data(Some(&contents.schema_version), &contents.rows);
         }
