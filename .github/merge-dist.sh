@@ -16,6 +16,10 @@ for file in "$2"/*; do
     cp "$file" "$1/$name"
 done
 cd "$1"
+# GitHub replaces the tilde of a release candidate's package when it is uploaded, and the checksums must find the file.
+for file in *~*; do
+    [ ! -e "$file" ] || mv "$file" "$(echo "$file" | tr '~' .)"
+done
 rm SHA256SUMS
 sums=$(sha256sum -- *)
 printf '%s\n' "$sums" >SHA256SUMS

@@ -10,6 +10,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version *= *"\([^"]*\)".*/\1/p' Cargo.toml)
+debian_version=$(echo "$version" | tr - '~')
 status=0
 
 refuse() {
@@ -19,7 +20,9 @@ refuse() {
 
 # Takes PLACE VALUE [EXPECTED]. An empty value disagrees too, so a file whose layout has changed does not pass unread.
 check() {
-    [ "$2" = "${3:-$version}" ] || refuse "$1 is ${2:-missing}, but Cargo.toml has version $version"
+    expected=${3:-$version}
+    if [ "$expected" = "$version" ]; then note=; else note=" (expected here: $expected)"; fi
+    [ "$2" = "$expected" ] || refuse "$1 is ${2:-missing}, but Cargo.toml has version $version$note"
 }
 
 # Prints the values of a key in YAML or in a Debian control file: KEY <FILE
@@ -47,8 +50,8 @@ check_chart() {
 
 check_debian_version() {
     case $2 in
-    "$version"-[0-9]*) ;;
-    *) check "$1" "$2" ;;
+    "$debian_version"-[0-9]*) ;;
+    *) check "$1" "$2" "$debian_version" ;;
     esac
 }
 
@@ -83,7 +86,7 @@ check_sources() {
         check "Dockerfile: the version label" "$label"
     done
     check_debian_version "packaging/deb/control: Version" \
-        "$(values_of Version <packaging/deb/control | sed "s/@VERSION@/$version/")"
+        "$(values_of Version <packaging/deb/control | sed "s/@VERSION@/$debian_version/")"
 
     [ -z "${RELEASE_TAG:-}" ] || check RELEASE_TAG "$RELEASE_TAG" "v$version"
     [ -z "${VERSION:-}" ] || check_debian_version VERSION "$VERSION"

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Makes the Debian package, and prints its name: packaging/make-deb.sh PROGRAM DIRECTORY
 #
-#   VERSION     [the program's]
+#   VERSION     [the program's, with 1.0.0-rc.1 written as 1.0.0~rc.1]
 #   MAINTAINER  NAME <ADDRESS> [an address that receives no mail]
 set -eu
 # The modes in the package must not depend on the user who builds it.
@@ -13,7 +13,8 @@ fi
 here=$(cd "$(dirname "$0")" && pwd)
 program=$(realpath "$1")
 target=$2
-version=${VERSION:-$("$program" --version | cut -d ' ' -f 2)}
+# Debian takes what follows a hyphen for a revision, which would sort above the final release.
+version=${VERSION:-$("$program" --version | cut -d ' ' -f 2 | tr - '~')}
 maintainer=${MAINTAINER:-The developers of ovn-ic-db <ovn-ic-db@example.org>}
 architecture=$(dpkg --print-architecture)
 work=$(mktemp -d)

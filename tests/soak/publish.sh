@@ -30,7 +30,7 @@ make_image() {
 cd $work
 for architecture in amd64 arm64; do
     mkdir $architecture
-    for name in ovn-ic-db-1.2.3{.tgz,.cdx.json,-NOTICES.txt} server_$architecture.deb; do
+    for name in ovn-ic-db-1.2.3{.tgz,.cdx.json,-NOTICES.txt} server_1.2.3~rc.1_$architecture.deb; do
         echo $architecture >"$architecture/$name"
     done
     for kind in '' -minimal; do
@@ -41,6 +41,7 @@ done
 
 "$repository/.github/merge-dist.sh" amd64 arm64
 (cd amd64 && sha256sum --check SHA256SUMS && says '^11 ' wc -l SHA256SUMS)
+test -e amd64/server_1.2.3.rc.1_arm64.deb
 git init --quiet
 git -c user.name=test -c user.email=test@example.org commit --quiet --allow-empty --message test
 for tag in v1.2.2 v1.2.3 v2.0.0-rc1; do git tag $tag; done

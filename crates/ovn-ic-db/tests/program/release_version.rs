@@ -165,6 +165,23 @@ fn new_version_in_cargo_toml_names_all_that_is_left_to_change() -> Result<()> {
 }
 
 #[test]
+fn debian_version_of_a_release_candidate_has_a_tilde() -> Result<()> {
+    let line = |version| format!("\nversion = \"{version}\"");
+    let tree = edited_tree("Cargo.toml", &line(VERSION), &line("1.0.0-rc.1"))?;
+    for (value, is_refused) in [
+        ("1.0.0~rc.1", false),
+        ("1.0.0~rc.1-2", false),
+        ("1.0.0-rc.1", true),
+    ] {
+        let lines = disagreements(&tree, &[("VERSION", value)])?;
+        let names = |place| lines.iter().any(|it| it.starts_with(place));
+        ensure!(names("VERSION") == is_refused, "{value}: {lines:?}");
+        ensure!(!names("packaging/deb/control"), "{lines:?}");
+    }
+    Ok(())
+}
+
+#[test]
 fn version_that_cannot_be_found_is_refused() -> Result<()> {
     for (file, key) in [
         ("packaging/chart/Chart.yaml", "\nappVersion:"),
