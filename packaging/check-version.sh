@@ -62,6 +62,19 @@ check_program() {
     check "$place: the program's version" "$("$@" --version | cut -d ' ' -f 2)"
 }
 
+# The examples name images and release files. Any other version in a page is that of a past release.
+check_examples() {
+    examples=$(grep -HnoE 'ovn-ic-db(:|-|-server_)[0-9]+\.[0-9]+\.[0-9]+[-~.A-Za-z0-9]*' "$@" |
+        sed -E 's/(-(x86|aarch64|image|minimal|NOTICES)|\.(tgz|cdx)).*//; s/\.$//')
+    for example in $examples; do
+        place="${example%%:ovn-ic-db*}: the example's version"
+        case $example in
+        *-server_*) check_debian_version "$place" "${example#*-server_}" ;;
+        *) check "$place" "${example#*:ovn-ic-db?}" ;;
+        esac
+    done
+}
+
 check_sources() {
     # Packages of this workspace have no source. The fuzzers' own package is not released.
     for file in Cargo.lock fuzz/Cargo.lock; do
@@ -80,6 +93,12 @@ check_sources() {
     for file in docker/kubernetes/ovn-ic-db.yaml compose.yaml docker/compose.yaml; do
         check_images "$file: image" "$(values_of image <$file)"
     done
+    # The annotation ends in Helm's revision.
+    check "docker/kubernetes/ovn-ic-db.yaml: ovn-ic-db/release" \
+        "$(values_of 'ovn-ic-db\/release' <docker/kubernetes/ovn-ic-db.yaml | sed 's/-[0-9]*$//')"
+    check "UPGRADING.md: the first version" \
+        "$(grep -oE '[0-9]+\.[0-9]+\.[0-9]+(-[-.A-Za-z0-9]*[A-Za-z0-9])?' UPGRADING.md | head -n 1)"
+    check_examples README.md docs/user/*.md
     check_images "Makefile: IMAGE" "$(sed -n 's/^IMAGE ?= //p' Makefile)"
     labels=$(sed -n 's/.*org\.opencontainers\.image\.version="\{0,1\}\([^" ]*\).*/\1/p' Dockerfile)
     for label in $labels; do

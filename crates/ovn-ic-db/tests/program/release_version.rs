@@ -16,15 +16,20 @@ const OTHER: &str = "0.0.9";
 
 /// The scripts and the files that they read. Without the other files, a `make-dist.sh` that fails to refuse cannot
 /// build anything.
-const FILES: [&str; 14] = [
+const FILES: [&str; 19] = [
     "Cargo.lock",
     "Cargo.toml",
     "Dockerfile",
     "Makefile",
+    "README.md",
+    "UPGRADING.md",
     "compose.yaml",
     "crates/ovn-ic-db/Cargo.toml",
     "docker/compose.yaml",
     "docker/kubernetes/ovn-ic-db.yaml",
+    "docs/user/install.md",
+    "docs/user/kubernetes.md",
+    "docs/user/upgrade.md",
     "fuzz/Cargo.lock",
     "packaging/chart/Chart.yaml",
     "packaging/chart/values.yaml",
@@ -97,6 +102,7 @@ fn repository_has_one_version() -> Result<()> {
 fn file_with_another_version_is_refused_by_name() -> Result<()> {
     let locked = "name = \"ovsdb\"\nversion = \"";
     let label = "LABEL org.opencontainers.image.version=";
+    let debian = VERSION.replace('-', "~");
     // Each case has a file, the text before its version, and that version.
     let replaced = [
         ("Cargo.lock", locked, VERSION),
@@ -105,6 +111,12 @@ fn file_with_another_version_is_refused_by_name() -> Result<()> {
         ("packaging/chart/Chart.yaml", "\nappVersion: ", VERSION),
         ("packaging/chart/values.yaml", "ovn-ic-db:", "latest"),
         ("docker/kubernetes/ovn-ic-db.yaml", "ovn-ic-db:", "latest"),
+        ("docker/kubernetes/ovn-ic-db.yaml", "release: \"", VERSION),
+        ("UPGRADING.md", "", VERSION),
+        ("docs/user/install.md", "ovn-ic-db-server_", &debian),
+        ("docs/user/install.md", "tar -xf ovn-ic-db-", VERSION),
+        ("docs/user/kubernetes.md", "image=ovn-ic-db:", VERSION),
+        ("docs/user/upgrade.md", "ovn-ic-db:", VERSION),
         ("compose.yaml", "IMAGE:-ovn-ic-db:", "latest"),
         ("docker/compose.yaml", "IMAGE:-ovn-ic-db:", "latest"),
         ("Makefile", "IMAGE ?= ovn-ic-db:", "latest"),
@@ -160,6 +172,17 @@ fn new_version_in_cargo_toml_names_all_that_is_left_to_change() -> Result<()> {
     ] {
         let line = format!("{place} is {VERSION}, but Cargo.toml has version {OTHER}");
         ensure!(lines.contains(&line), "{line} is not in {lines:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn mention_of_a_past_release_is_no_disagreement() -> Result<()> {
+    let heading = format!("Since {OTHER}, this works.\n\n## ");
+    for file in ["UPGRADING.md", "docs/user/upgrade.md"] {
+        let tree = edited_tree(file, "## ", &heading)?;
+        let output = run(tree.path(), "check-version.sh", &[])?;
+        ensure!(output.status.success(), "{output:?}");
     }
     Ok(())
 }

@@ -57,7 +57,10 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
     let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
     writers.wait_until_all_write()?;
     for (section, image) in [
-        ("upgrade.md#upgrade", "ovn-ic-db:0.8.0"),
+        (
+            "upgrade.md#upgrade",
+            concat!("ovn-ic-db:", env!("CARGO_PKG_VERSION")),
+        ),
         ("upgrade.md#roll-back", "ovn-ic-db:latest"),
     ] {
         site.follow(section)?;
@@ -65,7 +68,7 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
             // A new host must get the version of the others.
             site.run('A', "ovn-ic-db-node copy-to 192.168.65.6")?;
             let (_, settings) = site.run('D', "ovn-ic-db-node set")?;
-            ensure!(settings.contains("# image=ovn-ic-db:0.8.0"), "{settings}");
+            ensure!(settings.contains(&format!("# image={image}")), "{settings}");
         }
         for machine in "ABC".chars() {
             let runs = site
