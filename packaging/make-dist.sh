@@ -4,6 +4,7 @@
 #   PROGRAM      a built ovn-ic-db to use instead of a new release build
 #   IMAGE        name of the images, without a tag [ovn-ic-db]
 #   RELEASE_TAG  the git tag that is being released, to compare with the version [none]
+#   MAINTAINER   see make-deb.sh; required with RELEASE_TAG
 set -eu
 cd "$(dirname "$0")/.."
 umask 022
@@ -16,6 +17,8 @@ fail() {
 
 [ -z "${PROGRAM:-}" ] || [ -x "$PROGRAM" ] || fail "PROGRAM=$PROGRAM is not an executable file"
 version=$(packaging/check-version.sh) || fail "the versions disagree: correct the places above; nothing was built"
+[ -z "${RELEASE_TAG:-}" ] || [ -n "${MAINTAINER:-}" ] ||
+    fail "a release must name the maintainer of its Debian package: set MAINTAINER to 'NAME <ADDRESS>'"
 
 # All that is missing is named before the build, which takes minutes.
 missing=

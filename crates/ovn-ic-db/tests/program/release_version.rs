@@ -63,7 +63,7 @@ fn edited_tree(file: &str, old: &str, new: &str) -> Result<TempDir> {
 
 fn run(tree: &Path, script: &str, variables: &[(&str, &str)]) -> Result<Output> {
     let mut command = Command::new(tree.join("packaging").join(script));
-    for name in ["IMAGE", "PROGRAM", "RELEASE_TAG", "VERSION"] {
+    for name in ["IMAGE", "MAINTAINER", "PROGRAM", "RELEASE_TAG", "VERSION"] {
         command.env_remove(name);
     }
     Ok(command.envs(variables.iter().copied()).output()?)
@@ -173,6 +173,18 @@ fn new_version_in_cargo_toml_names_all_that_is_left_to_change() -> Result<()> {
         let line = format!("{place} is {VERSION}, but Cargo.toml has version {OTHER}");
         ensure!(lines.contains(&line), "{line} is not in {lines:?}");
     }
+    Ok(())
+}
+
+#[test]
+fn release_without_a_maintainer_is_refused() -> Result<()> {
+    let (tree, tag) = (linked_tree()?, format!("v{VERSION}"));
+    // The workflow passes an empty value if the repository lacks the variable.
+    let variables = [("RELEASE_TAG", tag.as_str()), ("MAINTAINER", "")];
+    let output = run(tree.path(), "make-dist.sh", &variables)?;
+    let error = String::from_utf8(output.stderr)?;
+    ensure!(error.contains("set MAINTAINER"), "{error}");
+    ensure!(!output.status.success() && !tree.path().join("dist").exists());
     Ok(())
 }
 
