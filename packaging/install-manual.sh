@@ -1,8 +1,9 @@
 #!/bin/sh
-# Installs the pages that the program's messages name below a directory: packaging/install-manual.sh ROOT
+# Installs the manual, and the files that it tells operators to use, below a directory: packaging/install-manual.sh ROOT
 set -eu
 documents=$(realpath "$1")/usr/share/doc/ovn-ic-db-server
 cd "$(dirname "$0")/.."
-for page in UPGRADING.md docs/user/*.* docs/user/reference/*.md; do
-    install -D -m 644 "$page" "$documents/$page"
+for file in SECURITY.md UPGRADING.md docs/user/*.* docs/user/reference/*.md \
+    docker/prometheus/prometheus.yaml docker/prometheus/alerts.yaml docker/grafana/ovn-ic-db.json; do
+    install -D -m 644 "$file" "$documents/$file"
 done

@@ -26,7 +26,13 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
             "zgrep '{work}' /usr/share/doc/ovn-ic-db-server/NOTICES.gz"
         ))?;
     }
-    host.run("test -s /usr/share/doc/ovn-ic-db-server/docs/user/reference/files.md")?;
+    for file in [
+        "docs/user/reference/files.md",
+        "SECURITY.md",
+        "docker/prometheus/alerts.yaml",
+    ] {
+        host.run(&format!("test -s /usr/share/doc/ovn-ic-db-server/{file}"))?;
+    }
     // The package derives this from the program's symbols. The manual promises it, as RHEL 9 has no newer one.
     host.run("dpkg-query --status ovn-ic-db-server | grep -F 'libc6 (>= 2.34)'")?;
     host.run("systemctl enable --now ovn-ic-db")?;
