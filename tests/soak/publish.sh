@@ -30,9 +30,10 @@ make_image() {
 cd $work
 for architecture in amd64 arm64; do
     mkdir $architecture
-    for name in ovn-ic-db-1.2.3{.tgz,.cdx.json,-NOTICES.txt} server_1.2.3~rc.1_$architecture.deb; do
+    for name in ovn-ic-db-1.2.3{.cdx.json,-NOTICES.txt} server_1.2.3~rc.1_$architecture.deb; do
         echo $architecture >"$architecture/$name"
     done
+    tar -czf $architecture/ovn-ic-db-1.2.3.tgz --transform 's,^chart,ovn-ic-db,' -C "$repository/packaging" chart
     for kind in '' -minimal; do
         make_image $architecture "ovn-ic-db:1.2.3$kind" >"$architecture/ovn-ic-db-1.2.3-image$kind.tar"
     done
@@ -46,6 +47,8 @@ git init --quiet
 git -c user.name=test -c user.email=test@example.org commit --quiet --allow-empty --message test
 for tag in v1.2.2 v1.2.3 v2.0.0-rc1; do git tag $tag; done
 "$repository/.github/push-images.sh" amd64 $registry/Owner/ovn-ic-db 1.2.3
+says "^image: $registry/owner/ovn-ic-db:1.2.3$" tar -xOf amd64/ovn-ic-db-1.2.3.tgz ovn-ic-db/values.yaml
+(cd amd64 && sha256sum --check SHA256SUMS && says '^11 ' wc -l SHA256SUMS)
 for tag in 1.2.3 latest 1.2.3-minimal latest-minimal; do
     for architecture in amd64 arm64; do
         docker pull --platform linux/$architecture $registry/owner/ovn-ic-db:$tag
@@ -54,7 +57,7 @@ for tag in 1.2.3 latest 1.2.3-minimal latest-minimal; do
 done
 
 git tag v1.10.0
-for file in amd64/*-image*.tar; do cp "$file" "${file/1.2.3/2.0.0-rc1}"; done
+for file in amd64/*-image*.tar amd64/*.tgz; do cp "$file" "${file/1.2.3/2.0.0-rc1}"; done
 for version in 1.2.3 2.0.0-rc1; do
     "$repository/.github/push-images.sh" amd64 $registry/other $version
     test -d $work/registry/docker/registry/v2/repositories/other/_manifests/tags/$version
