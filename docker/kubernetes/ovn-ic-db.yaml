@@ -8,7 +8,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: ovn-ic-server
-  namespace: kube-system
+  namespace: "kube-system"
   annotations:
     # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
     ovn-ic-db/variables: '[{"name":"TS_NUM","value":"3"},{"name":"ENABLE_SSL","value":"false"}]'
@@ -19,7 +19,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: ovn-ic-server
-  namespace: kube-system
+  namespace: "kube-system"
 rules:
   - apiGroups: [""]
     resources: ["pods"]
@@ -29,7 +29,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: ovn-ic-server
-  namespace: kube-system
+  namespace: "kube-system"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -37,14 +37,14 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: ovn-ic-server
-    namespace: kube-system
+    namespace: "kube-system"
 ---
 # Two of three nodes are a majority: drained one at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: ovn-ic-server
-  namespace: kube-system
+  namespace: "kube-system"
 spec:
   maxUnavailable: 1
   selector:
@@ -56,7 +56,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: ovn-ic-server
-  namespace: kube-system
+  namespace: "kube-system"
 spec:
   replicas: 3
   # One pod at a time, so that the cluster keeps its quorum.
@@ -110,7 +110,7 @@ spec:
         # As in Kube-OVN's pods. An unprivileged ovn-central exits if one of the files belongs to another user.
         - name: hostpath-init
           image: "ovn-ic-db:latest"
-          imagePullPolicy: IfNotPresent
+          imagePullPolicy: "IfNotPresent"
           command: ["chown", "-R", "65534:65534", "/etc/ovn", "/var/run/ovn", "/var/log/ovn"]
           securityContext:
             # Kube-OVN's Deployment says true, which would stay when the chart takes it over.
@@ -131,7 +131,7 @@ spec:
       containers:
         - name: ovn-ic-server
           image: "ovn-ic-db:latest"
-          imagePullPolicy: IfNotPresent
+          imagePullPolicy: "IfNotPresent"
           command: ["ovn-ic-db", "run"]
           securityContext:
             privileged: false

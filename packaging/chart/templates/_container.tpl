@@ -30,6 +30,11 @@ the running Deployment, even if it is absent there: a default would delete trans
 {{- list (get $byName "TS_NUM") (get $byName "ENABLE_SSL") | compact | toJson -}}
 {{- end -}}
 
+{{/* A value as the user has written it. Unlike toString, toJson prints a large number without an exponent. */}}
+{{- define "ovn-ic-db.text" -}}
+{{- ternary . (toJson . | trimPrefix "null") (kindIs "string" .) -}}
+{{- end -}}
+
 {{/* The variables of the value env, as items of a container's list. */}}
 {{- define "ovn-ic-db.furtherVariables" -}}
 {{- $setBy := dict "NODE_IPS" "nodes" "LOCAL_IP" "nodes" "POD_IP" "nodes" "POD_IPS" "nodes" "TS_NUM" "transitSwitches" "ENABLE_SSL" "tls" -}}
@@ -40,7 +45,6 @@ the running Deployment, even if it is absent there: a default would delete trans
     {{- fail (printf "env: %s is set by Kubernetes" $name) -}}
   {{- end }}
 - name: {{ $name | quote }}
-  {{- /* Unlike toString, toJson prints a large number without an exponent. */}}
-  value: {{ ternary $value (toJson $value | trimPrefix "null") (kindIs "string" $value) | quote }}
+  value: {{ include "ovn-ic-db.text" $value | quote }}
 {{- end -}}
 {{- end -}}

@@ -44,7 +44,7 @@ Empty if the names are neither given nor can be looked up, as in `helm template`
 {{- $names := list -}}
 {{- if .Values.nodeNames -}}
   {{- range .Values.nodeNames -}}
-    {{- $names = append $names (toString . | trim | lower) -}}
+    {{- $names = append $names (include "ovn-ic-db.text" . | trim | lower) -}}
   {{- end -}}
   {{- if ne (uniq $names | len) (len $addresses) -}}
     {{- fail (printf "nodeNames must have one name for each address of nodes: %s for %s" (join "," $names) (join "," $addresses)) -}}

@@ -8,7 +8,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: ovn-ic-server
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   annotations:
     # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
     ovn-ic-db/variables: {{ toYaml $inherited | nindent 6 | trim }}
@@ -19,7 +19,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: ovn-ic-server
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
 rules:
   - apiGroups: [""]
     resources: ["pods"]
@@ -29,7 +29,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: ovn-ic-server
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -37,14 +37,14 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: ovn-ic-server
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ .Release.Namespace | quote }}
 ---
 # Two of three nodes are a majority: drained one at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: ovn-ic-server
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
 spec:
   maxUnavailable: 1
   selector:
@@ -56,7 +56,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: ovn-ic-server
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- if $single }}
   annotations:
     # An upgrade to a cluster checks that this node creates it.
@@ -131,7 +131,7 @@ spec:
         # As in Kube-OVN's pods. An unprivileged ovn-central exits if one of the files belongs to another user.
         - name: hostpath-init
           image: {{ .Values.image | quote }}
-          imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . }}
+          imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . | quote }}
           command: ["chown", "-R", "65534:65534", "/etc/ovn", "/var/run/ovn", "/var/log/ovn"]
           securityContext:
             # Kube-OVN's Deployment says true, which would stay when the chart takes it over.
@@ -152,7 +152,7 @@ spec:
       containers:
         - name: ovn-ic-server
           image: {{ .Values.image | quote }}
-          imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . }}
+          imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . | quote }}
           command: ["ovn-ic-db", "run"]
           securityContext:
             privileged: false

@@ -28,21 +28,27 @@ const MANIFEST_HEAD: &str = "\
 
 const THREE: [&str; 3] = ["192.168.65.3", "192.168.65.4", "192.168.65.5"];
 
-/// Renders the chart in `argv[1]` with the JSON values in `argv[2]`, as the revision `argv[3]`.
+/// Renders the chart in `argv[1]` with the JSON values in `argv[2]`, as the revision `argv[3]` in the namespace
+/// `argv[4]`.
 const RENDER: &str = "
 import json, sys, helm_python
 path, values = sys.argv[1], json.loads(sys.argv[2])
 with helm_python.Chart.load(path) as chart:
-    files = chart.render(values, name='ovn-ic-db', namespace='kube-system', revision=int(sys.argv[3]))
+    files = chart.render(values, name='ovn-ic-db', namespace=sys.argv[4], revision=int(sys.argv[3]))
 errors = helm_python.lint(path, values=values)['errors']
 assert not errors, errors
 print('\\n'.join(text.strip() for name, text in sorted(files.items()) if name.endswith('.yaml') and text.strip()))
 ";
 
 fn render(values: &Value, revision: u32) -> Result<String> {
+    render_in("kube-system", values, revision)
+}
+
+fn render_in(namespace: &str, values: &Value, revision: u32) -> Result<String> {
     let output = Command::new(python_environment()?)
         .args(["-c", RENDER, CHART])
         .args([values.to_string(), revision.to_string()])
+        .arg(namespace)
         .output()?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{error}");
@@ -108,6 +114,24 @@ fn further_variables_are_texts_and_replace_defaults() -> Result<()> {
     let pods = template(&json!({"nodes": THREE, "env": Value::from_iter(given)}), 1)?;
     for (name, _, text) in cases {
         ensure!(variables(&pods, name) == [text], "{name}: {pods}");
+    }
+    Ok(())
+}
+
+#[test]
+fn names_that_look_like_numbers_stay_texts() -> Result<()> {
+    let values = json!({"nodes": THREE, "nodeNames": [12_345_678, "1e3", "true"], "imagePullSecrets": [{"name": "7"}]});
+    let documents: Vec<Value> = serde_saphyr::from_multiple(&render_in("2024", &values, 1)?)?;
+    let all = json!(documents).to_string();
+    ensure!(!all.contains(":2024,") && !all.contains(":2024}"), "{all}");
+    for part in [
+        r#""namespace":"2024""#,
+        r#""values":["12345678"]"#,
+        r#""values":["1e3"]"#,
+        r#""values":["true"]"#,
+        r#"{"name":"7"}"#,
+    ] {
+        ensure!(all.contains(part), "{part}: {all}");
     }
     Ok(())
 }
