@@ -1,9 +1,9 @@
 //! `ovn-ic-db node-helper FILE VERB ...`: handles settings, containers and files for the `ovn-ic-db-node` script.
 //!
 //! The command is hidden, and only that script and the installers call it. During an upgrade or a rollback, the script
-//! also calls the other version, or passes one version's output to the other. So the arguments, output and exit statuses
-//! of `check`, `wait`, `formats`, `remember`, `revert`, `send` and `receive` must not change. Only a version without this
-//! command exits with status 2.
+//! also calls the other version, or passes one version's output to the other. So every verb must keep working for the
+//! scripts of earlier versions, and the script must work without new verbs. Only a version without this command exits
+//! with status 2.
 
 mod container;
 mod databases;

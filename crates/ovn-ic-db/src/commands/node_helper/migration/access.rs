@@ -23,8 +23,19 @@ pub trait Machine {
     fn is_same_file(&self, a: &str, b: &str) -> bool;
 }
 
-/// The paths of the private key, the certificate and the CA.
-pub type Keys = [String; 3];
+/// The paths of the files for TLS.
+#[derive(Debug, Clone, Default)]
+pub struct Keys {
+    pub key: String,
+    pub certificate: String,
+    pub ca: String,
+}
+
+impl Keys {
+    pub fn paths(&self) -> [&str; 3] {
+        [&self.key, &self.certificate, &self.ca]
+    }
+}
 
 /// What the file of one database shows of its `ovsdb-server`.
 #[derive(Debug)]
@@ -130,13 +141,13 @@ pub struct Access<'a> {
 impl<'a> Access<'a> {
     pub fn of(server: &'a OldServer, options: &Options, machine: &dyn Machine) -> Access<'a> {
         let option = |name: &str| options.get(server.database, name);
-        let keys: Keys = [0, 1, 2].map(|at| {
-            let of_row = server.ssl_row.as_ref().map(|it| it[at].as_str());
-            option(options::KEY_FILES[at])
-                .or(of_row)
-                .unwrap_or_default()
-                .to_owned()
-        });
+        let row = server.ssl_row.clone().unwrap_or_default();
+        let [key, certificate, ca] = options::KEY_FILES.map(|it| option(it).map(str::to_owned));
+        let keys = Keys {
+            key: key.unwrap_or(row.key),
+            certificate: certificate.unwrap_or(row.certificate),
+            ca: ca.unwrap_or(row.ca),
+        };
         let has_key_options = options::KEY_FILES.iter().any(|it| option(it).is_some());
         let mut remotes = server.targets.iter().chain(&server.members);
         let uses_tls = remotes.any(|it| is_listed("pssl* ssl*", &it.trim().to_lowercase()))
@@ -150,7 +161,7 @@ impl<'a> Access<'a> {
             port: server.database.default_port(),
             are_addresses_known: !options.is_guess,
             // Other values are columns, `none`, or relative to a directory that is not known.
-            keys: Some(keys).filter(|it| it.iter().all(|path| path.starts_with('/'))),
+            keys: Some(keys).filter(|it| it.paths().iter().all(|path| path.starts_with('/'))),
             has_key_options,
             uses_tls,
             has_tls_sign: uses_tls

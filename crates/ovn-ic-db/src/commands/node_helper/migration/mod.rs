@@ -2,6 +2,9 @@
 //!
 //! A first start on another server's files goes ahead only if everything that decided who could connect is reproduced
 //! for each database, or is known to be harmless. Otherwise the operator must decide.
+//!
+//! `service` and `command` read the old command line into `Options`. `access` derives each old server's listeners,
+//! `settings` looks for equal ones, and `refusal` explains what remains.
 
 mod access;
 mod command;
@@ -38,7 +41,7 @@ use ovsdb_net::names;
 use ovsdb_raft::file::{LogStart, Replayed};
 use ovsdb_util::text;
 
-use self::access::{Machine, OldServer};
+use self::access::{Keys, Machine, OldServer};
 use self::options::Options;
 use self::settings::Migration;
 pub use self::sources::SCRIPT as OLD_SETTINGS_SCRIPT;
@@ -176,9 +179,11 @@ fn old_server(database: IcDatabase, file: Option<&ExistingFile>) -> OldServer {
             .flat_map(TlsConfig::targets)
             .map(str::to_owned)
             .collect(),
-        ssl_row: table("SSL")
-            .next()
-            .map(|row| ["private_key", "certificate", "ca_cert"].map(|it| row.text(it))),
+        ssl_row: table("SSL").next().map(|row| Keys {
+            key: row.text("private_key"),
+            certificate: row.text("certificate"),
+            ca: row.text("ca_cert"),
+        }),
         // Kube-OVN gives each of its switches a subnet. A server that has yet to join may get such switches.
         is_plain_ovn: version.is_some()
             && !table("Transit_Switch").any(|it| it.pairs("external_ids").contains_key("subnet")),

@@ -5,15 +5,17 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use ovsdb_net::address::Host;
 use ovsdb_util::text::{self, shell_word};
 
-use super::access::{Access, ListenAddress, listen_value, widest};
+use super::access::{Access, Keys, ListenAddress, listen_value, widest};
 use super::settings::{CA_CERT, ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT};
 
-/// Where the manual keeps the keys.
-const USUAL_KEYS: [&str; 3] = [
-    "/etc/ovn/tls/key",
-    "/etc/ovn/tls/cert",
-    "/etc/ovn/tls/cacert",
-];
+/// Returns where the manual keeps the keys.
+fn usual_keys() -> Keys {
+    Keys {
+        key: "/etc/ovn/tls/key".to_owned(),
+        certificate: "/etc/ovn/tls/cert".to_owned(),
+        ca: "/etc/ovn/tls/cacert".to_owned(),
+    }
+}
 
 pub fn text(migration: &Migration) -> String {
     let mut lines = vec![
@@ -81,7 +83,7 @@ fn choices(migration: &Migration) -> Vec<Vec<ListenAddress>> {
         && old.iter().all(|it| !it.uses_tls || it.keys.is_some())
         && migration
             .keys()
-            .is_none_or(|[_, _, ca]| migration.with_other_ca(ca).is_empty());
+            .is_none_or(|it| migration.with_other_ca(&it.ca).is_empty());
     let is_safe = !of_both.is_empty() && is_ca_known && (are_known || !has_wildcard(&of_both));
 
     let mut choices = Vec::new();
@@ -152,11 +154,8 @@ impl Choice {
         if migration.is_tls_enabled() && migration.keys().is_none() {
             return;
         }
-        let keys = migration
-            .keys()
-            .cloned()
-            .unwrap_or(USUAL_KEYS.map(str::to_owned));
-        let ca: &str = migration.present.get(CA_CERT).unwrap_or(&keys[2]);
+        let keys = migration.keys().cloned().unwrap_or_else(usual_keys);
+        let ca: &str = migration.present.get(CA_CERT).unwrap_or(&keys.ca);
         for (name, own) in migration.with_other_ca(ca) {
             self.effect += &format!(
                 ". {name} then trusts the CA in {} instead of that in {own}",
@@ -173,7 +172,7 @@ impl Choice {
         }
         let missing = KEYS
             .into_iter()
-            .zip(keys)
+            .zip(keys.paths().map(str::to_owned))
             .filter(|(name, _)| !migration.present.contains_key(*name));
         self.settings.extend(missing);
     }

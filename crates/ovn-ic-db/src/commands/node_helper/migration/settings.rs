@@ -11,6 +11,7 @@ use ic_settings::file::Values;
 use ic_settings::tls_rows::demand::{self, PlainClients};
 use ic_settings::{KeyFlags, key_files, list_items, tls_enabled};
 use ovsdb_net::address::{Address, Host};
+use ovsdb_server::admission::Plaintext;
 use ovsdb_util::text;
 
 use super::access::{
@@ -114,7 +115,7 @@ impl<'a> Migration<'a> {
     /// Returns the databases that trusted another CA than this one, each with the path of its own.
     pub fn with_other_ca(&self, ca: &str) -> Vec<(&'static str, String)> {
         let all = self.old.iter().filter(|it| it.uses_tls);
-        let all = all.filter_map(|it| Some((it.name(), &it.keys.as_ref()?[2])));
+        let all = all.filter_map(|it| Some((it.name(), &it.keys.as_ref()?.ca)));
         let others = all.filter(|(_, own)| !self.machine.is_same_file(own, ca));
         others.map(|(name, own)| (name, text::value(own))).collect()
     }
@@ -224,7 +225,7 @@ impl<'a> Migration<'a> {
         {
             self.set(ENABLE_SSL, "true");
             KEYS.iter()
-                .zip(&keys)
+                .zip(keys.paths())
                 .for_each(|(name, path)| self.set(name, path));
         }
         let has_own_keys = self.has_own_keys();
@@ -237,13 +238,16 @@ impl<'a> Migration<'a> {
                 (None, _) if !self.is_tls_enabled() => self
                     .causes
                     .push(format!("{name} used TLS, but its keys are unknown")),
-                (Some([_, own, _]), Some(shared)) if !self.machine.is_same_file(own, shared) => {
-                    self.warnings.push(format!(
-                        "{name} gets the certificate {} in place of {}",
-                        text::value(shared),
-                        text::value(own)
-                    ))
-                }
+                (
+                    Some(Keys {
+                        certificate: own, ..
+                    }),
+                    Some(shared),
+                ) if !self.machine.is_same_file(own, shared) => self.warnings.push(format!(
+                    "{name} gets the certificate {} in place of {}",
+                    text::value(shared),
+                    text::value(own)
+                )),
                 _ => {}
             }
         }
@@ -272,9 +276,9 @@ impl<'a> Migration<'a> {
             return;
         }
         let other_policy = if self.has_own_keys() {
-            "refuse"
+            Plaintext::Refuse
         } else {
-            "allow"
+            Plaintext::Allow
         };
         let chosen = self.chosen_addresses();
         for policy in [None, Some(other_policy)] {
@@ -287,7 +291,12 @@ impl<'a> Migration<'a> {
             if value != "::" {
                 self.set(LISTEN, &value);
             }
-            return policy.into_iter().for_each(|it| self.set(PLAINTEXT, it));
+            match policy {
+                Some(Plaintext::Allow) => self.set(PLAINTEXT, "allow"),
+                Some(Plaintext::Refuse) => self.set(PLAINTEXT, "refuse"),
+                None => {}
+            }
+            return;
         }
         let describe = |old: &Access| {
             let listeners = Vec::from_iter(old.at_port().map(Listener::to_string));
@@ -303,10 +312,10 @@ impl<'a> Migration<'a> {
         &self,
         old: &Access,
         address: &ListenAddress,
-        policy: Option<&str>,
+        policy: Option<Plaintext>,
     ) -> bool {
         if policy.is_some() || self.get(ENABLE_SSL).is_some() || old.server.ssl_row.is_none() {
-            return policy != Some("refuse");
+            return policy != Some(Plaintext::Refuse);
         }
         let port = self.get(&variable(old.server.database, "PORT"));
         let port = port.and_then(|it| it.parse().ok()).unwrap_or(old.port);
@@ -321,7 +330,7 @@ impl<'a> Migration<'a> {
 
     /// Returns whether both databases require TLS at these addresses exactly where they did, or the operator has decided.
     /// At a new address, a database that had any TLS listener must require it.
-    fn keeps_protocols(&self, addresses: &[ListenAddress], policy: Option<&str>) -> bool {
+    fn keeps_protocols(&self, addresses: &[ListenAddress], policy: Option<Plaintext>) -> bool {
         let is_kept = |old: &Access, address| {
             let had_tls = old
                 .listener_at(address)
@@ -336,7 +345,7 @@ impl<'a> Migration<'a> {
     }
 
     /// Returns addresses with which no listener is added or lost, or `None` if there are none.
-    fn reproducing_addresses(&self, policy: Option<&str>) -> Option<Vec<ListenAddress>> {
+    fn reproducing_addresses(&self, policy: Option<Plaintext>) -> Option<Vec<ListenAddress>> {
         let addresses = widest(self.old_addresses().filter(|address| {
             self.old.iter().all(|it| it.listener_at(address).is_some())
                 && self.keeps_protocols(std::slice::from_ref(*address), policy)
@@ -346,7 +355,7 @@ impl<'a> Migration<'a> {
             addresses.iter().any(|it| it.covers(&listener.address))
                 || listener.is_row
                     && !listener.address.is_wildcard()
-                    && (listener.is_tls || policy != Some("refuse"))
+                    && (listener.is_tls || policy != Some(Plaintext::Refuse))
         };
         let is_complete = self.old.iter().flat_map(|it| it.at_port()).all(is_kept);
         (is_complete && !addresses.is_empty()).then_some(addresses)

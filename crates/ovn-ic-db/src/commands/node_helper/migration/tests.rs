@@ -4,7 +4,7 @@ use ic_schemas::IcDatabase;
 use ic_settings::file::Values;
 use ovsdb_net::address::Host;
 
-use super::access::{Machine, OldServer};
+use super::access::{Keys, Machine, OldServer};
 use super::options::{Options, name_for};
 use super::refusal;
 use super::settings::{ENABLE_SSL, LISTEN, Migration, PLAINTEXT};
@@ -53,7 +53,11 @@ fn server(database: IcDatabase, case: &str) -> OldServer {
             .collect(),
         ssl_row: words()
             .find_map(|it| it.strip_prefix("row:"))
-            .map(|ca| ["/k", "/c", ca].map(str::to_owned)),
+            .map(|ca| Keys {
+                key: "/k".to_owned(),
+                certificate: "/c".to_owned(),
+                ca: ca.to_owned(),
+            }),
         is_plain_ovn: words().any(|it| it == "no-kube-ovn"),
         members: members
             .map(|it| format!("tcp:{it}:{}", database.default_port() + 2))
