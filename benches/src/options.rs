@@ -98,6 +98,8 @@ pub struct Sizes {
     pub start_up: usize,
     /// Number of rows for measuring the memory of a row.
     pub memory: usize,
+    /// Time that a server has to return the memory of those rows after their deletion.
+    pub release_time: Duration,
 }
 
 /// Sizes of the scenario `zones`, which runs with each number of zones on each number of nodes.
@@ -155,6 +157,7 @@ impl Options {
                 idle: 100,
                 start_up: 5000,
                 memory: 5000,
+                release_time: Duration::ZERO,
             };
         }
         let scale = usize::from(self.scale);
@@ -167,6 +170,7 @@ impl Options {
             idle: 1000,
             start_up: 100_000 * scale,
             memory: 100_000 * scale,
+            release_time: Duration::from_secs(60),
         }
     }
 

@@ -87,8 +87,10 @@ fn routes(run: &mut Run<'_>) -> Result<()> {
     let delete = requests::transact(r#",{"op":"delete","table":"Route","where":[]}"#);
     server.call(&delete, Expect::Anything)?;
     server.compact()?;
+    // An allocator returns pages gradually, so an earlier sample would depend on the machine's load.
+    std::thread::sleep(run.sizes.release_time);
     let emptied = [
-        ("", server.resident()?),
+        ("", settled_resident(server.pid())?),
         ("anonymous ", anonymous(server.pid())?),
     ];
     for (kind, bytes) in emptied {
