@@ -45,7 +45,7 @@ pub fn reporter(
 
 /// Returns the state of the database's file, or `None` if the cluster member has not opened it.
 fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
-    let (path, status, compacted, unwritten, compaction_failure) = match handle {
+    let (path, status, compacted, compaction_failure) = match handle {
         DatabaseHandle::Standalone(database) => {
             let file = &database.log;
             let path = file.path().to_owned();
@@ -53,7 +53,6 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
                 path,
                 file.status(),
                 file.last_compaction(),
-                file.unwritten(),
                 file.counters().rewriting_failure(),
             )
         }
@@ -62,7 +61,7 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
             let status = node.file_status()?;
             let failure = node.counters().file.rewriting_failure();
             let path = node.path().to_owned();
-            (path, status, node.last_compaction(), 0, failure)
+            (path, status, node.last_compaction(), failure)
         }
     };
     Some(FileReport {
@@ -70,7 +69,7 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
         size: status.size,
         compact_size: status.base,
         compacted: compacted.map(milliseconds),
-        unwritten: u64::try_from(unwritten).unwrap_or(u64::MAX),
+        unwritten: 0,
         failure: status
             .failed
             .or(status.displaced)

@@ -216,9 +216,7 @@ impl Appender {
     /// times. After an error, the caller can discard records that it has not acknowledged with
     /// [`roll_back`](Self::roll_back).
     pub fn sync(&mut self) -> Result<(), LogError> {
-        if self.needs_repair() {
-            return self.repair();
-        }
+        self.repair()?;
         if self.synced == self.end {
             return Ok(());
         }

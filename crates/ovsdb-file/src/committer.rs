@@ -34,8 +34,10 @@ use crate::queue::{Committing, Queue};
 use crate::queue_item::{CompactedFile, QueueItem};
 use crate::{Appender, Batch, LogError, RecordBuffer, SyncPolicy};
 
-/// The maximum time between a write and its sync.
-const MAX_SYNC_DELAY: Duration = Duration::from_millis(10);
+/// The longest time between a write and the start of its sync. Later writes wait for that sync, so it should be rare.
+const MAX_SYNC_DELAY: Duration = Duration::from_secs(1);
+/// The number of unsynced bytes at which a sync starts. The appender keeps these bytes in memory.
+const MAX_UNSYNCED_BYTES: u64 = 1 << 20;
 /// The interval between attempts to repair the file after a failure.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -63,7 +65,8 @@ pub(crate) struct Committer {
     queue: Arc<Queue<Committer>>,
     stats: Arc<LogStats>,
     compacting: Arc<AtomicBool>,
-    /// The time of the oldest write that still needs a background sync, or `None` if there is none.
+    /// The time of the oldest write that still needs a background sync, or of the last failed attempt. `None` if there
+    /// is no such write.
     unsynced_since: Option<Instant>,
     /// Whether the last background sync failed. It is retried every second, but logged only once.
     is_sync_failing: bool,
@@ -76,11 +79,8 @@ pub(crate) struct Committer {
 
 impl Committing for Committer {
     fn idle_timeout(&self) -> Option<Duration> {
-        match self.unsynced_since {
-            _ if self.appender.needs_repair() => Some(REPAIR_INTERVAL),
-            Some(since) => Some(MAX_SYNC_DELAY.saturating_sub(since.elapsed())),
-            None => None,
-        }
+        let repair = self.appender.needs_repair().then_some(REPAIR_INTERVAL);
+        self.time_until_sync().or(repair)
     }
 }
 
@@ -109,24 +109,27 @@ impl Committer {
         Box::new(committer)
     }
 
-    /// Runs a round: commits the items, or syncs earlier writes if there are none.
+    /// Runs a round: commits the items, and syncs earlier writes if that is due or there are no items.
     pub(crate) fn run_round(&mut self, items: &mut VecDeque<QueueItem>) {
+        let is_idle = items.is_empty();
+        self.commit_items(items);
+        if is_idle || self.time_until_sync() == Some(Duration::ZERO) {
+            self.sync_in_background();
+        }
+        self.end_round();
+    }
+
+    /// Runs a round on a writer's thread. A background sync is left to the log's thread, so that the writer can go on.
+    pub(crate) fn run_writers_round(&mut self, items: &mut VecDeque<QueueItem>) {
+        self.commit_items(items);
+        self.end_round();
+    }
+
+    fn end_round(&mut self) {
         debug_assert!(
             self.queued_at_failure.is_empty(),
             "a failure is reported within its round"
         );
-        if items.is_empty() {
-            self.sync_in_background();
-        }
-        self.commit_items(items);
-        debug_assert!(items.is_empty(), "each item has an outcome");
-        if self
-            .unsynced_since
-            .is_some_and(|since| since.elapsed() >= MAX_SYNC_DELAY)
-            && !self.appender.needs_repair()
-        {
-            self.sync_in_background();
-        }
         self.publish();
         if !self.appender.needs_repair()
             && let Some(unsynced_rename) = self.unsynced_rename.take()
@@ -159,6 +162,15 @@ impl Committer {
         self.stats.publish(&self.appender);
     }
 
+    /// Returns the time until the next background sync, or `None` if no write needs one.
+    fn time_until_sync(&self) -> Option<Duration> {
+        let left = MAX_SYNC_DELAY.saturating_sub(self.unsynced_since?.elapsed());
+        // After a failure, nothing is appended before a sync has succeeded, so there is no hurry.
+        let is_too_much = self.appender.len() - self.appender.synced() >= MAX_UNSYNCED_BYTES
+            && !self.appender.needs_repair();
+        Some(if is_too_much { Duration::ZERO } else { left })
+    }
+
     /// Syncs writes that are already acknowledged. A failure is only logged: the bytes are kept in
     /// memory, and written again before the next append.
     fn sync_in_background(&mut self) {
@@ -171,6 +183,7 @@ impl Committer {
                 }
             }
             Err(error) => {
+                self.unsynced_since = self.unsynced_since.map(|_| Instant::now());
                 if !std::mem::replace(&mut self.is_sync_failing, true) {
                     tracing::warn!(parent: self.span(), "{error}; retrying every second");
                 }
@@ -255,16 +268,18 @@ impl Committer {
         let outcome = written.and_then(|()| {
             let mut acknowledged = start;
             if self.policy != SyncPolicy::Always {
+                // The callbacks may read the file's size.
+                self.publish();
                 while waiting.front().is_some_and(|(_, durable, _)| !durable) {
                     if let Some((end, _, done)) = waiting.pop_front() {
                         acknowledged = end;
                         done(Ok(()));
                     }
                 }
+                if self.policy == SyncPolicy::OnRequest && acknowledged > start {
+                    self.unsynced_since.get_or_insert_with(Instant::now);
+                }
                 if waiting.is_empty() {
-                    if self.policy == SyncPolicy::OnRequest {
-                        self.unsynced_since.get_or_insert_with(Instant::now);
-                    }
                     return Ok(());
                 }
             }
@@ -272,7 +287,6 @@ impl Committer {
             match &synced {
                 Ok(()) => self.unsynced_since = None,
                 Err(_) => {
-                    self.unsynced_since.get_or_insert_with(Instant::now);
                     debug_assert!(
                         (self.appender.synced()..=self.appender.len()).contains(&acknowledged)
                     );

@@ -28,7 +28,7 @@ pub enum SyncPolicy {
     /// Every batch waits for the sync.
     Always,
     /// Durable batches, and those after them in the same round, wait for the sync. Other batches
-    /// only wait for the write. They are synced at most 10 ms after the write.
+    /// only wait for the write. Their sync starts a second after the write, or when 1 MiB is unsynced.
     OnRequest,
     /// As [`OnRequest`](Self::OnRequest), but the other batches are synced only with the next durable one. This is for
     /// records that nobody relies on: syncing them separately would delay the next durable batch.
@@ -74,7 +74,7 @@ pub struct Status {
     pub displaced: Option<Arc<LogError>>,
 }
 
-/// How long a non-durable batch waits for more batches to share its write. Not used with `SyncPolicy::Always`.
+/// How long a batch that nobody waits for is kept back, so that it can share a write.
 const BATCHING_DELAY: Duration = Duration::from_micros(200);
 
 /// A running log. Dropping it commits and syncs the queued batches and releases the lock.
@@ -140,8 +140,8 @@ impl Log {
         let counters = appender.counters.clone();
         let scheduler = appender.fs.scheduler();
         let batching_delay = match options.sync {
-            SyncPolicy::Always => Duration::ZERO,
-            SyncPolicy::OnRequest | SyncPolicy::DurableOnly => BATCHING_DELAY,
+            SyncPolicy::Always | SyncPolicy::OnRequest => Duration::ZERO,
+            SyncPolicy::DurableOnly => BATCHING_DELAY,
         };
         let queue = Arc::new(Queue::new(
             options.max_bytes,

@@ -30,6 +30,8 @@ struct State<C> {
     idle_committer: Option<Box<C>>,
     /// Whether the log's thread waits for the committer to be returned.
     is_committer_wanted: bool,
+    /// Whether the log's thread waits for work with a timeout, and so wakes up by itself.
+    has_timeout: bool,
     /// The thread that is currently committing with a permit, if any.
     permit_thread: Option<ThreadId>,
     /// The number of consecutive rounds with only one batch.
@@ -62,6 +64,7 @@ impl<C: Committing> Queue<C> {
                 closed: false,
                 idle_committer: None,
                 is_committer_wanted: false,
+                has_timeout: false,
                 permit_thread: None,
                 lone_rounds: 0,
                 is_delaying: false,
@@ -92,18 +95,15 @@ impl<C: Committing> Queue<C> {
         Ok(())
     }
 
-    /// Submits a batch for a caller that can commit. Returns the committer if the caller waits for the batch, the log
-    /// is idle, and there seems to be no other writer.
+    /// Submits a batch for a caller that can commit. Returns the committer if the log is idle, its thread has no work
+    /// that is due, and there seems to be no other writer.
     pub(crate) fn submit_inline(&self, batch: Batch) -> Result<Option<Box<C>>, SubmitError> {
         let mut state = self.state();
         let alone = state.items.is_empty() && state.lone_rounds >= LONE_WRITER_ROUNDS;
-        let commits_inline = alone && (batch.durable || self.batching_delay.is_zero());
         state = self.enqueue(state, batch)?;
-        let committer = if commits_inline {
-            state.idle_committer.take()
-        } else {
-            None
-        };
+        let committer = state
+            .idle_committer
+            .take_if(|committer| alone && committer.idle_timeout() != Some(Duration::ZERO));
         if committer.is_none() {
             self.wake(state);
         }
@@ -218,6 +218,7 @@ impl<C: Committing> Queue<C> {
         while state.items.is_empty() && !state.closed {
             let idle_timeout = committer.idle_timeout();
             state.idle_committer = Some(committer);
+            state.has_timeout = idle_timeout.is_some();
             let timed_out;
             (state, timed_out) = self.wait(state, idle_timeout);
             committer = loop {
@@ -291,8 +292,11 @@ impl<C: Committing> Queue<C> {
             state.lone_rounds = 0;
         }
         let is_committer_wanted = std::mem::take(&mut state.is_committer_wanted);
-        let wake =
-            is_committer_wanted || has_items || state.closed || committer.idle_timeout().is_some();
+        // A timeout that is running ends in time for later writes too. Waking the thread for each would only cost time.
+        let needs_timer = committer
+            .idle_timeout()
+            .is_some_and(|left| left.is_zero() || !state.has_timeout);
+        let wake = is_committer_wanted || has_items || state.closed || needs_timer;
         state.idle_committer = Some(committer);
         drop(state);
         if wake {

@@ -94,20 +94,13 @@ impl DatabaseHandle {
 
     /// Returns why the file cannot be written, or `None` if it can.
     pub fn write_failure(&self) -> Option<String> {
-        let database = match self {
+        match self {
             DatabaseHandle::Member(member) => {
                 let node = member.node()?;
                 let of_file = || Some(node.file_status()?.failed?.to_string());
-                return node.failure().or_else(of_file);
+                node.failure().or_else(of_file)
             }
-            DatabaseHandle::Standalone(database) => database,
-        };
-        let unwritten = database.log.unwritten();
-        match database.log.status().failed {
-            Some(error) => Some(error.to_string()),
-            None => {
-                (unwritten > 0).then(|| format!("{unwritten} transactions are not in the file yet"))
-            }
+            DatabaseHandle::Standalone(database) => Some(database.log.status().failed?.to_string()),
         }
     }
 }

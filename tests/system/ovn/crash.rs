@@ -156,11 +156,20 @@ fn records(file: &Path) -> Result<usize> {
 
 #[test]
 fn killed_server_loses_no_acknowledged_transaction() -> Result<()> {
+    kill_repeatedly("--durable=always")
+}
+
+#[test]
+fn killed_server_loses_no_transaction_that_it_has_not_synced() -> Result<()> {
+    kill_repeatedly("--durable=asked")
+}
+
+fn kill_repeatedly(durability: &str) -> Result<()> {
     let mut schema: Value = serde_json::from_str(SCHEMA)?;
     schema["tables"]["c"] = json!({"isRoot": true, "indexes": [["w"]],
         "columns": {"w": {"type": "integer"}, "n": {"type": "integer"}}});
     let options = Options {
-        arguments: vec!["--durable=always".into()],
+        arguments: vec![durability.into()],
         ..Options::default()
     };
     let mut server = Server::start(

@@ -77,9 +77,13 @@ fn file_size_limit_does_not_stop_the_server() -> Result<()> {
         )?;
         Ok(())
     };
-    let mut program = Node::started()?;
-    limit(&program, Some(32 << 10))?;
-    fails_and_recovers(&mut program, "File too large", |program| {
-        limit(program, None)
-    })
+    for durable in ["always", "asked"] {
+        let mut program = Node::new()?.set("OVN_IC_DB_DURABLE", durable);
+        program.start()?;
+        limit(&program, Some(32 << 10))?;
+        fails_and_recovers(&mut program, "File too large", |program| {
+            limit(program, None)
+        })?;
+    }
+    Ok(())
 }

@@ -28,6 +28,13 @@ impl SettingError {
     pub fn setting(&self) -> &str {
         &self.source
     }
+
+    /// Appends advice to the reason.
+    #[must_use]
+    pub fn with_advice(mut self, advice: &str) -> SettingError {
+        self.reason = format!("{}; {advice}", self.reason);
+        self
+    }
 }
 
 impl fmt::Display for SettingError {
@@ -263,8 +270,8 @@ pub fn own_address(source: &'static str, address: IpAddr) -> Result<(), SettingE
     }
 }
 
-/// Reads when transactions are acknowledged. With `always` it is after their fsync. With `asked` it is at once, unless
-/// the client requests durability (RFC 7047 5.2.7). Returns `None` for any other text.
+/// Reads when transactions are acknowledged. With `always` it is after their fsync. With `asked` it is after their
+/// write, unless the client requests durability (RFC 7047 5.2.7). Returns `None` for any other text.
 pub fn sync_policy(text: &str) -> Option<SyncPolicy> {
     match text {
         "always" => Some(SyncPolicy::Always),

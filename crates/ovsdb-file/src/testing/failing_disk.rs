@@ -1,4 +1,4 @@
-//! The real file system, with switches that make operations fail or writes wait.
+//! The real file system, with switches that make operations fail or wait.
 
 use std::io;
 use std::path::Path;
@@ -25,9 +25,17 @@ pub struct Switches {
     pub failing_syncs: AtomicU32,
     /// The number of syncs so far.
     pub syncs: AtomicU32,
-    /// Whether writes wait.
-    held: Mutex<bool>,
+    /// The kind of call that waits.
+    held: Mutex<Option<Call>>,
+    /// The number of calls that are waiting.
+    waiting: AtomicU32,
     released: Condvar,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Call {
+    Write,
+    Sync,
 }
 
 impl Switches {
@@ -37,18 +45,30 @@ impl Switches {
 
     /// Makes all writes wait until [`release`](Switches::release).
     pub fn hold(&self) {
-        *self.held.lock().unwrap() = true;
+        *self.held.lock().unwrap() = Some(Call::Write);
+    }
+
+    /// Makes all syncs wait until [`release`](Switches::release).
+    pub fn hold_syncs(&self) {
+        *self.held.lock().unwrap() = Some(Call::Sync);
+    }
+
+    /// Returns whether a call is waiting.
+    pub fn is_holding(&self) -> bool {
+        self.waiting.load(Ordering::SeqCst) > 0
     }
 
     pub fn release(&self) {
-        *self.held.lock().unwrap() = false;
+        *self.held.lock().unwrap() = None;
         self.released.notify_all();
     }
 
-    fn wait_until_released(&self) {
+    fn wait_until_released(&self, call: Call) {
         let mut held = self.held.lock().unwrap();
-        while *held {
+        while *held == Some(call) {
+            self.waiting.fetch_add(1, Ordering::SeqCst);
             held = self.released.wait(held).unwrap();
+            self.waiting.fetch_sub(1, Ordering::SeqCst);
         }
     }
 }
@@ -122,7 +142,7 @@ impl LogFile for FailingFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        self.1.wait_until_released();
+        self.1.wait_until_released(Call::Write);
         // A full disk still accepts writes within the file's size.
         if self.1.full.load(Ordering::SeqCst) && offset + bytes.len() as u64 > self.0.len()? {
             let part = bytes.len() / 2;
@@ -142,6 +162,7 @@ impl LogFile for FailingFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.1.wait_until_released(Call::Sync);
         self.1.syncs.fetch_add(1, Ordering::SeqCst);
         if self.1.sync_fails.load(Ordering::SeqCst) || take_failure(&self.1.failing_syncs) {
             return Err(io::Error::from_raw_os_error(5));

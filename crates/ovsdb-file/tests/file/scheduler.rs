@@ -2,11 +2,12 @@
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use ovsdb_file::testing::{SimulatedDisk, Writeback};
+use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_file::{
     Appender, Batch, FileSystem, Log, LogError, LogScheduler, Magic, Options, ScheduledLog,
-    WakeCallback,
+    SyncPolicy, WakeCallback,
 };
 
 /// A scheduler that keeps all tasks until the test runs them.
@@ -49,6 +50,10 @@ const PATH: &str = "/simulated/a.db";
 
 impl SteppedLog {
     fn new() -> SteppedLog {
+        SteppedLog::with(SyncPolicy::Always)
+    }
+
+    fn with(sync: SyncPolicy) -> SteppedLog {
         let disk = SimulatedDisk::new(1, Writeback::InOrder);
         let scheduler = Arc::new(ManualScheduler::default());
         disk.set_scheduler(scheduler.clone());
@@ -57,7 +62,11 @@ impl SteppedLog {
         let appender = Appender::create(fs, lock, Magic::Json, |records| {
             records.record(|text| text.extend_from_slice(b"{}"))
         });
-        let log = Log::start(appender.unwrap(), Options::default()).unwrap();
+        let options = Options {
+            sync,
+            ..Options::default()
+        };
+        let log = Log::start(appender.unwrap(), options).unwrap();
         SteppedLog {
             disk,
             scheduler,
@@ -66,14 +75,14 @@ impl SteppedLog {
         }
     }
 
-    fn submit(&self, text: &'static str) {
-        let done = self.done.clone();
+    fn submit(&self, text: &str) {
+        let (done, text) = (self.done.clone(), text.to_owned());
         let batch = Batch {
+            size_hint: text.len(),
             encode: Box::new(move |out| {
                 out.record(|record| record.extend_from_slice(text.as_bytes()))
             }),
-            size_hint: text.len(),
-            durable: true,
+            durable: false,
             done: Box::new(move |result| done.lock().unwrap().push(result.is_ok())),
         };
         self.log.try_submit(batch).unwrap();
@@ -81,6 +90,10 @@ impl SteppedLog {
 
     fn step(&self) -> bool {
         self.scheduler.logs.lock().unwrap()[0].step()
+    }
+
+    fn idle_timeout(&self) -> Option<Duration> {
+        self.scheduler.logs.lock().unwrap()[0].idle_timeout()
     }
 
     fn done(&self) -> Vec<bool> {
@@ -103,6 +116,37 @@ fn batches_are_only_written_in_a_step() {
     assert!(stepped.step());
     assert_eq!(stepped.done(), [true, true]);
     assert!(stepped.has(r#"{"a":2}"#));
+}
+
+#[test]
+fn acknowledged_write_is_synced_within_a_second_even_after_a_failed_sync() {
+    let stepped = SteppedLog::with(SyncPolicy::OnRequest);
+    stepped.submit(r#"{"a":1}"#);
+    stepped.step();
+    assert_eq!(stepped.done(), [true]);
+    assert!(!stepped.has(r#"{"a":1}"#));
+    for sync in [100, 100, 0] {
+        assert!(stepped.idle_timeout().unwrap() <= Duration::from_secs(1));
+        stepped.disk.set_faults(Faults {
+            sync,
+            ..Faults::default()
+        });
+        stepped.step();
+    }
+    assert!(stepped.has(r#"{"a":1}"#));
+    assert_eq!(stepped.idle_timeout(), None);
+}
+
+#[test]
+fn unsynced_bytes_are_bounded_without_an_idle_step() {
+    let stepped = SteppedLog::with(SyncPolicy::OnRequest);
+    let record = format!(r#"{{"a":"{}"}}"#, "x".repeat(300_000));
+    for _ in 0..10 {
+        stepped.submit(&record);
+        stepped.step();
+        let synced = stepped.disk.read_synced(Path::new(PATH), |_, it| it.len());
+        assert!(stepped.log.status().size - (synced.unwrap() as u64) < 1 << 20);
+    }
 }
 
 #[test]

@@ -114,7 +114,7 @@ pub struct FileReport {
     pub compact_size: u64,
     /// Time since the last compaction. `None` if there was none since the start of the server.
     pub compacted: Option<u64>,
-    /// Number of acknowledged transactions that are not in the file because writing them has failed.
+    /// Always 0. Servers up to 0.8.0 count the acknowledged transactions whose write has failed.
     pub unwritten: u64,
     /// Reason why the file cannot be written. `None` if it can.
     pub failure: Option<String>,

@@ -28,8 +28,6 @@ pub(super) struct CompletionQueue {
     waiting: VecDeque<PendingCompletion>,
     /// Number of the first entry in `waiting`.
     first: u64,
-    /// Number below which all writes have their outcome.
-    settled: u64,
 }
 
 impl CompletionQueue {
@@ -46,28 +44,6 @@ impl CompletionQueue {
             outcome,
         });
         self.first + self.waiting.len() as u64 - 1
-    }
-
-    /// Returns whether all writes before this number have their outcome.
-    pub(super) fn is_settled_before(&mut self, number: u64) -> bool {
-        self.settled = self.settled.max(self.first);
-        while self.settled < number {
-            match self.waiting.get(self.index(self.settled)) {
-                Some(waiting)
-                    if waiting.outcome.is_none() && waiting.kind == CompletionKind::Write =>
-                {
-                    return false;
-                }
-                _ => self.settled += 1,
-            }
-        }
-        true
-    }
-
-    /// Returns the number of the first write without an outcome.
-    pub(super) fn first_unsettled(&mut self) -> Option<u64> {
-        let end = self.first + self.waiting.len() as u64;
-        (!self.is_settled_before(end)).then_some(self.settled)
     }
 
     /// Sets an outcome. Returns false if the entry has one already or was removed.
@@ -132,13 +108,9 @@ mod tests {
         let first = push(&mut queue, CompletionKind::Barrier);
         let second = push(&mut queue, CompletionKind::Write);
         let third = push(&mut queue, CompletionKind::Write);
-        assert!(queue.is_settled_before(second) && !queue.is_settled_before(third));
-        assert_eq!(queue.first_unsettled(), Some(second));
         assert!(queue.settle(third, Ok(())));
         assert_eq!(outcomes(&mut queue), [true], "the barrier");
         assert!(queue.settle(second, Ok(())));
-        assert!(queue.is_settled_before(third));
-        assert_eq!(queue.first_unsettled(), None);
         assert!(!queue.settle(first, Ok(())), "gone");
         assert_eq!(outcomes(&mut queue), [true, true]);
         assert!(queue.waiting.is_empty());

@@ -13,8 +13,7 @@ use ovsdb_util::text::os_error_text;
 use super::transaction_id::has_ids;
 use crate::file_form::write_changes;
 
-/// A transaction to be written by the log's thread. It is kept until the write has succeeded, as an
-/// acknowledged transaction must be written again after a failure.
+/// A transaction that the thread which commits it still has to encode.
 #[derive(Debug)]
 pub(super) struct Record {
     changes: Arc<Changes>,

@@ -1,8 +1,7 @@
 //! The log of a standalone database: submits proposals to the file's log and calls their callbacks in order.
 //!
-//! With [`SyncPolicy::OnRequest`], most proposals are acknowledged as soon as the file's log has accepted them. If
-//! their write fails later, clients have already seen them. They are kept in memory and written before anything else.
-//! Until that succeeds, no further proposal is acknowledged early.
+//! A proposal succeeds only when the file's log has reported its write. So no client sees a change that the end of the
+//! process or a full disk could undo.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -10,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{History, Version};
-use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status, SyncPolicy};
+use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::completion_queue::CompletionKind;
@@ -23,7 +22,6 @@ use crate::commit_log::{CommitCallback, CommitLog, DeferredIo, Proposal};
 /// The log of a database in a file.
 pub struct StandaloneLog {
     pub(super) log: Log,
-    pub(super) sync: SyncPolicy,
     state: Mutex<State>,
     /// Notified when no write is in flight.
     idle: Condvar,
@@ -42,24 +40,17 @@ impl std::fmt::Debug for StandaloneLog {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Standalone")
             .field("log", &self.log)
-            .field("sync", &self.sync)
             .finish_non_exhaustive()
     }
 }
 
 impl StandaloneLog {
-    pub(super) fn new(
-        log: Log,
-        sync: SyncPolicy,
-        schema: Arc<Schema>,
-        history: History,
-    ) -> Arc<StandaloneLog> {
+    pub(super) fn new(log: Log, schema: Arc<Schema>, history: History) -> Arc<StandaloneLog> {
         let opened = Instant::now();
         let rules = CompactionSchedule::new(Model::Standalone, opened.elapsed(), random());
         let file = log.path().to_path_buf();
         Arc::new_cyclic(|weak_self| StandaloneLog {
             log,
-            sync,
             state: Mutex::new(State::new(schema, history, file)),
             idle: Condvar::new(),
             schedule: Mutex::new(Schedule {
@@ -92,13 +83,6 @@ impl StandaloneLog {
 
     pub fn counters(&self) -> &Arc<ovsdb_file::Counters> {
         self.log.counters()
-    }
-
-    /// Returns the number of acknowledged transactions that are not in the file because writing them has
-    /// failed.
-    pub fn unwritten(&self) -> usize {
-        let state = self.state.lock();
-        state.unwritten.len() + state.retrying.len()
     }
 
     /// Returns whether the file should be compacted now by the rules of `ovsdb-server`. This is cheap and
@@ -137,18 +121,13 @@ impl StandaloneLog {
         self.schedule.lock().last.map(|last| last.elapsed())
     }
 
-    /// Checks the file, and retries the write of acknowledged transactions. If there are none, checks whether the disk
-    /// has recovered. Should be called about once a second. Blocks.
+    /// Checks the file and, after a failed write, whether the disk has recovered. Should be called about once a second.
+    /// Blocks.
     pub fn tick(&self) {
         self.log.check();
         let end = self.log.status().size;
-        let (unwritten, probe_range) = {
-            let state = self.state.lock();
-            (!state.unwritten.is_empty(), state.disk.probe_range(end))
-        };
-        if unwritten {
-            self.change(|state| state.retry = true);
-        } else if let Some(range) = probe_range
+        let probe_range = self.state.lock().disk.probe_range(end);
+        if let Some(range) = probe_range
             && self.log.probe(range).is_ok()
         {
             self.change(|state| {
@@ -165,27 +144,12 @@ impl StandaloneLog {
     /// Writes pending transactions, syncs, and closes the file. A compaction or conversion in progress is
     /// canceled, with all that waits for it. Blocks. Must not be called by a callback.
     pub fn close(&self) -> Result<(), LogError> {
-        // The first round may end with failed writes, which the second one retries.
-        for _ in 0..2 {
-            self.change(|state| state.retry = true);
-            let mut state = self.state.lock();
-            while !state.is_idle() {
-                self.idle.wait(&mut state);
-            }
+        let mut state = self.state.lock();
+        while !state.is_idle() {
+            self.idle.wait(&mut state);
         }
-        self.log.close()?;
-        let state = self.state.lock();
-        match (&state.last_failure, state.unwritten.len()) {
-            (Some(failure), lost @ 1..) => Err(LogError::Io {
-                file: self.log.path().to_path_buf(),
-                action: format!("cannot write {lost} acknowledged transactions"),
-                error: match failure.io_error() {
-                    Some(source) => std::io::Error::new(source.kind(), source.to_string()),
-                    None => std::io::Error::other(failure.to_string()),
-                },
-            }),
-            _ => Ok(()),
-        }
+        drop(state);
+        self.log.close()
     }
 
     /// Changes the state, then submits the tasks and runs the callbacks that the change has unblocked.

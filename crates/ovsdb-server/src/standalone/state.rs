@@ -7,7 +7,6 @@ use std::sync::Arc;
 use ovsdb::{Error, Schema};
 use ovsdb_engine::History;
 use ovsdb_file::LogError;
-use tracing::Span;
 
 use super::completion_queue::CompletionQueue;
 use super::disk_health::DiskHealth;
@@ -49,7 +48,6 @@ pub(super) enum Replacing {
 /// The state that the mutex of a standalone log protects.
 pub(super) struct State {
     pub(super) completions: CompletionQueue,
-    pub(super) span: Span,
     /// Whether a thread is calling callbacks. Other threads leave their outcomes to it.
     pub(super) is_calling_back: bool,
     /// Callbacks that are called without regard to the order of proposals.
@@ -67,15 +65,6 @@ pub(super) struct State {
     pub(super) log_failed: bool,
     /// Error for all proposals until the writer has returned to the last committed version.
     pub(super) failed: Option<Error>,
-    /// Number below which all writes are acknowledged, except for failed ones.
-    pub(super) acknowledged: u64,
-    /// Acknowledged transactions whose write has failed. They must be written before anything newer. The log's
-    /// queue limits their number.
-    pub(super) unwritten: Vec<Arc<Record>>,
-    /// Formerly unwritten transactions that were submitted again.
-    pub(super) retrying: Vec<Arc<Record>>,
-    /// Whether `unwritten` must be submitted even if there are no new tasks.
-    pub(super) retry: bool,
     pub(super) replacing: Option<Replacing>,
     /// Schema for new proposals: that of the file, or that of a conversion in progress.
     pub(super) schema: Arc<Schema>,
@@ -83,7 +72,6 @@ pub(super) struct State {
     /// The most recent proposals with IDs, for use in a compaction. Unlike the database's history, it includes
     /// proposals in flight.
     pub(super) history: History,
-    pub(super) last_failure: Option<Arc<LogError>>,
     pub(super) disk: DiskHealth,
 }
 
@@ -91,7 +79,6 @@ impl State {
     pub(super) fn new(schema: Arc<Schema>, history: History, file: PathBuf) -> State {
         State {
             completions: CompletionQueue::default(),
-            span: Span::current(),
             is_calling_back: false,
             unordered: Vec::new(),
             overflow: VecDeque::new(),
@@ -100,15 +87,10 @@ impl State {
             in_log: 0,
             log_failed: false,
             failed: None,
-            acknowledged: 0,
-            unwritten: Vec::new(),
-            retrying: Vec::new(),
-            retry: false,
             replacing: None,
             schema: schema.clone(),
             schema_in_file: schema,
             history,
-            last_failure: None,
             disk: DiskHealth::new(file),
         }
     }
@@ -120,105 +102,29 @@ impl State {
     /// Returns whether no write is in flight. Tasks that wait for a rewrite of the file do not count, as that
     /// may never end if the disk fails.
     pub(super) fn is_idle(&self) -> bool {
-        // A conversion blocks the retry of acknowledged transactions. It fails together with their write, but the
-        // log reports that a moment later. Closing the file in between would lose them.
-        let is_retry_blocked = self.is_converting() && !self.unwritten.is_empty();
-        self.in_log == 0
-            && !is_retry_blocked
-            && (self.overflow.is_empty() || self.replacing.is_some())
+        self.in_log == 0 && (self.overflow.is_empty() || self.replacing.is_some())
     }
 
-    /// Returns whether there are tasks for the log.
-    pub(super) fn has_work(&self) -> bool {
-        !self.overflow.is_empty() || self.retry && !self.unwritten.is_empty()
-    }
-
-    /// Acknowledges a write that the log has just accepted, before it is written. This requires that all
-    /// earlier writes are acknowledged, and that none of those has failed.
-    pub(super) fn acknowledge_early(&mut self, number: u64) {
-        if self.unwritten.is_empty()
-            && self.retrying.is_empty()
-            && self.completions.is_settled_before(number)
-        {
-            self.acknowledge(number);
-        }
-    }
-
-    fn acknowledge(&mut self, number: u64) {
-        if self.completions.settle(number, Ok(())) {
-            debug_assert!(
-                number >= self.acknowledged,
-                "writes are acknowledged in their order"
-            );
-            self.acknowledged = number + 1;
-        }
-    }
-
-    /// Handles the result of a write. `end` is the size of the file after it.
+    /// Handles the result of a write of about `size` bytes. `end` is the size of the file after it.
     pub(super) fn reported(
         &mut self,
         number: u64,
-        record: Arc<Record>,
+        size: usize,
         result: Result<(), Arc<LogError>>,
         end: u64,
     ) {
         self.in_log -= 1;
         match result {
             Ok(()) => {
-                debug_assert!(
-                    self.unwritten.is_empty() && self.retrying.is_empty(),
-                    "the file has no gap before this record"
-                );
                 self.disk.write_succeeded(end);
-                self.acknowledge(number);
+                self.completions.settle(number, Ok(()));
             }
             Err(error) => {
-                self.disk.failed(&error, end, record.size_hint());
-                if number < self.acknowledged {
-                    self.unwritten.push(record);
-                } else {
-                    self.fail(number, io_error(&error));
-                }
-                self.note_failure(error);
+                self.disk.failed(&error, end, size);
+                self.fail(number, io_error(&error));
+                self.log_failed = true;
             }
         }
-    }
-
-    /// Handles the result of writing acknowledged transactions again.
-    pub(super) fn retried(&mut self, result: Result<(), Arc<LogError>>, end: u64) {
-        self.in_log -= 1;
-        debug_assert!(
-            self.unwritten.is_empty(),
-            "nothing is acknowledged during a retry"
-        );
-        let records = std::mem::take(&mut self.retrying);
-        match result {
-            Ok(()) => {
-                self.disk.write_succeeded(end);
-                tracing::info!(
-                    parent: &self.span,
-                    "{} acknowledged transactions written after a disk failure",
-                    records.len()
-                );
-            }
-            Err(error) => {
-                let bytes = records.iter().map(|record| record.size_hint()).sum();
-                self.disk.failed(&error, end, bytes);
-                self.unwritten = records;
-                // All waiting writes follow these and must fail too, including those that the log has not
-                // accepted. Otherwise they would be retried forever.
-                match self.completions.first_unsettled() {
-                    Some(first) => self.fail(first, io_error(&error)),
-                    None => self.drop_overflow(&io_error(&error)),
-                }
-                self.note_failure(error);
-            }
-        }
-    }
-
-    fn note_failure(&mut self, error: Arc<LogError>) {
-        self.log_failed = true;
-        self.last_failure = Some(error);
     }
 
     /// Handles the result of a compaction or conversion.
@@ -233,7 +139,7 @@ impl State {
             Some(Replacing::Conversion(number, schema)) => match result {
                 Ok(()) => {
                     self.schema_in_file = schema;
-                    self.acknowledge(number);
+                    self.completions.settle(number, Ok(()));
                 }
                 Err(error) => self.conversion_failed(number, error),
             },
@@ -259,33 +165,15 @@ impl State {
         }
     }
 
-    /// Fails all tasks that the log has not accepted.
-    pub(super) fn fail_overflow(&mut self, error: Error) {
-        let first = self.overflow.iter().find_map(|item| match item {
-            LogTask::Write(write) => Some(write.number),
-            LogTask::Convert(_, number) => Some(*number),
-            LogTask::Compact(..) => None,
-        });
-        match first {
-            Some(first) => self.fail(first, error),
-            None => self.drop_overflow(&error),
-        }
-    }
-
-    /// Drops all waiting tasks, as they depend on a failed one.
-    fn give_up(&mut self, error: Error) {
-        self.drop_overflow(&error);
-        self.schema = self.schema_in_file.clone();
-        self.failed = Some(error);
-    }
-
-    /// Drops the tasks that the log has not accepted. Only compactions need their callback here: the others
+    /// Drops all waiting tasks, as they depend on a failed one. Only compactions need their callback here: the others
     /// have their outcome in the completion queue.
-    fn drop_overflow(&mut self, error: &Error) {
+    fn give_up(&mut self, error: Error) {
         for item in self.overflow.drain(..) {
             if let LogTask::Compact(_, done) = item {
                 self.unordered.push((done, Err(error.clone())));
             }
         }
+        self.schema = self.schema_in_file.clone();
+        self.failed = Some(error);
     }
 }

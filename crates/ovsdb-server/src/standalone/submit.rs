@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ovsdb_file::{Batch, CommitPermit, LogError, SubmitError, SyncPolicy};
+use ovsdb_file::{Batch, CommitPermit, LogError, SubmitError};
 
 use super::record::io_error;
 use super::standalone_log::StandaloneLog;
@@ -16,7 +16,7 @@ impl StandaloneLog {
         state: &mut State,
     ) -> Option<CommitPermit> {
         let mut permit = None;
-        if !state.has_work() || state.no_space || state.is_converting() {
+        if state.overflow.is_empty() || state.no_space || state.is_converting() {
             return permit;
         }
         if state.log_failed {
@@ -27,10 +27,6 @@ impl StandaloneLog {
             self.log.resume();
             state.log_failed = false;
         }
-        if !state.unwritten.is_empty() && !self.submit_unwritten(state) {
-            return permit;
-        }
-        state.retry = false;
         while let Some(item) = state.overflow.pop_front() {
             let rejected = match item {
                 LogTask::Write(write) => self.submit_write(caller, state, write, &mut permit),
@@ -47,40 +43,6 @@ impl StandaloneLog {
         permit
     }
 
-    /// Submits the unwritten transactions in one batch, so that the file gets all of them or none. Returns
-    /// whether the log has accepted it.
-    fn submit_unwritten(self: &Arc<Self>, state: &mut State) -> bool {
-        debug_assert!(state.retrying.is_empty(), "one retry at a time");
-        let records = state.unwritten.clone();
-        let itself = self.clone();
-        let batch = Batch {
-            encode: Box::new(move |buffer| {
-                records.iter().for_each(|record| record.encode(buffer));
-            }),
-            // Their size was already limited by the queue when they were first submitted.
-            size_hint: 0,
-            durable: false,
-            done: Box::new(move |result| {
-                let end = itself.log.status().size;
-                itself.change(|state| state.retried(result, end));
-            }),
-        };
-        match self.log.try_submit(batch) {
-            Ok(()) => {
-                state.in_log += 1;
-                state.retrying = std::mem::take(&mut state.unwritten);
-                return true;
-            }
-            Err(SubmitError::Full(_)) => wait_for_space(state, 0),
-            Err(SubmitError::Failed(..)) => state.log_failed = true,
-            Err(SubmitError::Closed(_)) => {
-                state.retry = false;
-                state.fail_overflow(io_error(&self.closed()));
-            }
-        }
-        false
-    }
-
     /// Submits a write. Returns it if the log does not accept it yet.
     fn submit_write(
         self: &Arc<Self>,
@@ -90,23 +52,18 @@ impl StandaloneLog {
         permit: &mut Option<CommitPermit>,
     ) -> Option<LogTask> {
         debug_assert!(
-            state.unwritten.is_empty(),
-            "acknowledged records are written first"
-        );
-        debug_assert!(
             !state.is_converting(),
             "a record of the new schema is not for the old file"
         );
-        let (number, durable) = (write.number, write.durable);
-        let (itself, to_encode, record) =
-            (self.clone(), write.record.clone(), write.record.clone());
+        let (number, size) = (write.number, write.size);
+        let (itself, record) = (self.clone(), write.record.clone());
         let batch = Batch {
-            encode: Box::new(move |buffer| to_encode.encode(buffer)),
-            size_hint: write.size,
-            durable,
+            encode: Box::new(move |buffer| record.encode(buffer)),
+            size_hint: size,
+            durable: write.durable,
             done: Box::new(move |result| {
                 let end = itself.log.status().size;
-                itself.change(|state| state.reported(number, record, result, end));
+                itself.change(|state| state.reported(number, size, result, end));
             }),
         };
         let submitted = match caller {
@@ -119,13 +76,11 @@ impl StandaloneLog {
                 if own_permit.is_some() {
                     *permit = own_permit;
                 }
-                if self.sync == SyncPolicy::OnRequest && !durable {
-                    state.acknowledge_early(number);
-                }
                 None
             }
             Err(SubmitError::Full(_)) => {
-                wait_for_space(state, write.size);
+                state.no_space = true;
+                state.space_wanted = Some(size);
                 Some(LogTask::Write(write))
             }
             Err(SubmitError::Failed(..)) => {
@@ -191,9 +146,4 @@ impl StandaloneLog {
             file: self.log.path().to_path_buf(),
         }
     }
-}
-
-fn wait_for_space(state: &mut State, size: usize) {
-    state.no_space = true;
-    state.space_wanted = Some(size);
 }

@@ -194,13 +194,7 @@ impl Follower {
 
 #[test]
 fn idl_resumes_after_restart() -> Result<()> {
-    // By default, this mode replies before it writes, so the kill could take the first rows with it.
-    let options = Options {
-        arguments: vec!["--durable=always".into()],
-        ..Options::default()
-    };
-    let source = Source::SchemaText(SCHEMA.to_owned());
-    let mut server = Server::start(Program::OvnIcDb, &source, &options)?;
+    let mut server = start(Program::OvnIcDb)?;
     let schema = server.folder().join("schema");
     std::fs::write(&schema, SCHEMA)?;
     let remote = remote(&server);

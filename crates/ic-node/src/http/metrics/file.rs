@@ -12,17 +12,16 @@ use super::exposition::Exposition;
 
 /// Adds the metrics of a standalone or clustered database's file.
 pub fn add(exposition: &mut Exposition, name: &str, handle: &DatabaseHandle) {
-    let (status, unwritten, failures, last_compaction) = match handle {
+    let (status, failures, last_compaction) = match handle {
         DatabaseHandle::Standalone(database) => {
             let file = &database.log;
-            let unwritten = u64::try_from(file.unwritten()).unwrap_or(u64::MAX);
-            exposition.number(&FILE_UNWRITTEN, &[name], unwritten);
-            (Some(file.status()), unwritten, 0, file.last_compaction())
+            exposition.number(&FILE_UNWRITTEN, &[name], 0);
+            (Some(file.status()), 0, file.last_compaction())
         }
         DatabaseHandle::Member(member) => {
             let Some(node) = member.node() else { return };
             let failures = node.counters().file_failures.get();
-            (node.file_status(), 0, failures, node.last_compaction())
+            (node.file_status(), failures, node.last_compaction())
         }
     };
     // `None` while the file cannot be opened.
@@ -39,7 +38,7 @@ pub fn add(exposition: &mut Exposition, name: &str, handle: &DatabaseHandle) {
         let failed = counters.failed_rewritings.get();
         exposition.number(&COMPACTION_FAILURES, &[name], failed);
     }
-    let writable = unwritten == 0 && status.is_some_and(|status| status.failed.is_none());
+    let writable = status.is_some_and(|status| status.failed.is_none());
     exposition.flag(&FILE_WRITABLE, &[name], writable);
     let at = last_compaction.and_then(|ago| SystemTime::now().checked_sub(ago));
     if let Some(at) = at.and_then(|at| at.duration_since(UNIX_EPOCH).ok()) {

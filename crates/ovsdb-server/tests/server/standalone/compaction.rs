@@ -60,14 +60,17 @@ fn compacted_file_has_each_transaction_exactly_once() {
 }
 
 #[test]
-fn compaction_includes_acknowledged_transactions_that_were_not_written() {
+fn compaction_fails_on_a_full_disk_and_succeeds_afterwards() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     let disk = FailingDisk::default();
     let mut writer = Writer::create(&disk, &path, options(SyncPolicy::OnRequest));
-    Switches::set(&disk.0.full, true);
     writer.insert(0);
-    wait_until("failed", || writer.log.unwritten() == 1);
+    writer.wait_for(1);
+    Switches::set(&disk.0.full, true);
+    writer.insert(1);
+    assert_eq!(writer.wait_for(2), [(0, true), (1, false)]);
+    writer.roll_back();
     let error = replace(&writer)
         .recv_timeout(DEADLINE)
         .unwrap()
@@ -75,8 +78,7 @@ fn compaction_includes_acknowledged_transactions_that_were_not_written() {
     assert_eq!(error.io_error.as_deref(), Some("No space left on device"));
     Switches::set(&disk.0.full, false);
     replace(&writer).recv_timeout(DEADLINE).unwrap().unwrap();
-    assert_eq!(writer.log.unwritten(), 0);
-    writer.insert(1);
+    writer.insert(2);
     let expected = persistent_data(&writer.head);
     writer.log.close().unwrap();
     drop(writer);
@@ -219,7 +221,7 @@ fn conversion_completes_when_rename_is_durable() {
 }
 
 #[test]
-fn conversion_fails_while_a_transaction_is_unwritten() {
+fn conversion_fails_while_a_compaction_blocks_writes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     let disk = SimulatedDisk::new(1, Writeback::InOrder);
@@ -233,21 +235,19 @@ fn conversion_fails_while_a_transaction_is_unwritten() {
     let old = disk.read(&path);
     let compacted = replace(&writer);
     wait_until("renamed", || disk.read(&path) != old);
-    writer.insert(0);
-    wait_until("failed", || writer.log.unwritten() == 1);
     let before = writer.head.clone();
-    writer.head = convert(&before, newer_schema(), &mut Uuid::new_v4).unwrap();
+    writer.insert(0);
+    writer.head = convert(&writer.head, newer_schema(), &mut Uuid::new_v4).unwrap();
     let converted = replace(&writer);
     assert!(converted.recv_timeout(DEADLINE).unwrap().is_err());
     writer.insert(1);
-    assert_eq!(writer.wait_for(2), [(0, true), (1, false)]);
+    assert_eq!(writer.wait_for(2), [(0, false), (1, false)]);
     writer.roll_back();
     assert_eq!(persistent_data(&writer.head), persistent_data(&before));
     disk.set_faults(Faults::default());
     writer.insert(2);
     assert_eq!(writer.wait_for(3)[2..], [(2, true)]);
     compacted.recv_timeout(DEADLINE).unwrap().unwrap();
-    assert_eq!(writer.log.unwritten(), 0);
     writer.log.close().unwrap();
     let expected = persistent_data(&writer.head);
     drop(writer);

@@ -2,8 +2,11 @@
 
 use ovsdb_file::testing::FailingDisk;
 use ovsdb_file::{Options, SyncPolicy};
-use ovsdb_fixtures::standalone::{Writer, data_in_file, insert, options, persistent_data};
+use ovsdb_fixtures::standalone::{
+    POLICIES, Writer, data_in_file, insert, options, persistent_data,
+};
 use ovsdb_server::commit_log::CommitLog;
+use ovsdb_testkit::wait::wait_until;
 
 /// Returns successful outcomes for these proposals.
 fn successes(range: std::ops::Range<u32>) -> Vec<(u32, bool)> {
@@ -11,53 +14,46 @@ fn successes(range: std::ops::Range<u32>) -> Vec<(u32, bool)> {
 }
 
 #[test]
-fn always_completes_in_order_after_sync() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("a.db");
-    let disk = FailingDisk::default();
-    let mut writer = Writer::create(&disk, &path, options(SyncPolicy::Always));
-    writer.read();
-    assert_eq!(
-        writer.outcomes(),
-        successes(0..1),
-        "a read has nothing to wait for"
-    );
-    disk.0.hold();
-    writer.insert(1);
-    writer.insert_durable(2);
-    writer.read();
-    std::thread::sleep(std::time::Duration::from_millis(20));
-    assert_eq!(writer.outcomes(), successes(0..1));
-    disk.0.release();
-    assert_eq!(writer.wait_for(4), successes(0..4));
+fn nothing_completes_before_the_earlier_writes() {
+    for policy in POLICIES {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.db");
+        let disk = FailingDisk::default();
+        let mut writer = Writer::create(&disk, &path, options(policy));
+        writer.read();
+        assert_eq!(
+            writer.outcomes(),
+            successes(0..1),
+            "a read has nothing to wait for"
+        );
+        disk.0.hold();
+        writer.insert(1);
+        writer.insert_durable(2);
+        writer.read();
+        wait_until("the write", || disk.0.is_holding());
+        assert_eq!(writer.outcomes(), successes(0..1));
+        disk.0.release();
+        assert_eq!(writer.wait_for(4), successes(0..4));
+    }
 }
 
 #[test]
-fn on_request_waits_only_for_durable_commits_and_later_proposals() {
+fn on_request_waits_for_the_sync_only_from_a_durable_commit_on() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     let disk = FailingDisk::default();
     let mut writer = Writer::create(&disk, &path, options(SyncPolicy::OnRequest));
-    disk.0.hold();
+    disk.0.hold_syncs();
     writer.insert(0);
     writer.read();
-    writer.insert(2);
-    assert_eq!(writer.outcomes(), successes(0..3), "immediately");
-    writer.insert_durable(3);
-    writer.insert(4);
+    assert_eq!(writer.wait_for(2), successes(0..2));
+    writer.insert_durable(2);
+    writer.insert(3);
     writer.read();
-    std::thread::sleep(std::time::Duration::from_millis(20));
-    assert_eq!(writer.outcomes(), successes(0..3));
+    wait_until("the sync", || disk.0.is_holding());
+    assert_eq!(writer.outcomes(), successes(0..2));
     disk.0.release();
-    assert_eq!(writer.wait_for(6), successes(0..6));
-    disk.0.hold();
-    writer.insert(6);
-    assert_eq!(writer.wait_for(7), successes(0..7), "before the write");
-    disk.0.release();
-    let expected = persistent_data(&writer.head);
-    writer.log.close().unwrap();
-    drop(writer);
-    assert_eq!(data_in_file(&path), expected);
+    assert_eq!(writer.wait_for(5), successes(0..5));
 }
 
 #[test]
@@ -138,11 +134,7 @@ fn proposals_wait_while_log_queue_is_full() {
         r#"{{"op":"insert","table":"t","row":{{"set":"{large}"}}}}"#
     ));
     writer.insert(51);
-    let early = writer.outcomes().len();
-    assert!(
-        (4..=8).contains(&early),
-        "{early} completed although the queue is full"
-    );
+    assert_eq!(writer.outcomes(), []);
     let close = std::thread::spawn({
         let log = writer.log.clone();
         move || log.close()

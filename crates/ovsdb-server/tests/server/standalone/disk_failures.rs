@@ -1,16 +1,12 @@
 //! Disks that are full or fail temporarily.
 
-use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::sync::Arc;
 
-use ovsdb::{Schema, Tag};
-use ovsdb_engine::Version;
-use ovsdb_file::SyncPolicy;
+use ovsdb::Tag;
 use ovsdb_file::testing::{FailingDisk, Switches};
 use ovsdb_fixtures::standalone::{
-    POLICIES, SCHEMA, Writer, data_in_file, insert, options, persistent_data, schema,
+    POLICIES, Writer, data_in_file, insert, options, persistent_data, schema,
 };
-use ovsdb_server::commit_log::CommitLog;
 use ovsdb_server::database::Database;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_testkit::wait::wait_until;
@@ -33,17 +29,10 @@ fn full_disk_fails_writes_but_loses_no_acknowledged_transaction() {
         writer.insert(3);
         writer.read();
         disk.0.release();
-        let acknowledged_early = policy == SyncPolicy::OnRequest;
         let outcomes = writer.wait_for(5);
         assert_eq!(
             outcomes,
-            [
-                (0, true),
-                (1, acknowledged_early),
-                (2, false),
-                (3, false),
-                (4, false)
-            ]
+            [(0, true), (1, false), (2, false), (3, false), (4, false)]
         );
         let error = writer.outcomes.lock()[2].1.clone().unwrap_err();
         assert_eq!(error.tag, Tag::IoError);
@@ -60,144 +49,37 @@ fn full_disk_fails_writes_but_loses_no_acknowledged_transaction() {
         writer.insert(8);
         assert_eq!(writer.wait_for(9)[8], (8, false));
         writer.roll_back();
-        assert_eq!(writer.log.unwritten(), usize::from(acknowledged_early));
         Switches::set(&disk.0.full, false);
         writer.insert(9);
         writer.read();
         assert_eq!(writer.wait_for(11)[9..], [(9, true), (10, true)]);
-        assert_eq!(writer.log.unwritten(), 0);
-        if acknowledged_early {
-            disk.0.hold();
-            writer.insert(11);
-            assert_eq!(
-                writer.wait_for(12)[11],
-                (11, true),
-                "before the write again"
-            );
-            disk.0.release();
-        }
         let expected = persistent_data(&writer.written.lock());
         assert_eq!(persistent_data(&writer.head), expected);
-        assert_eq!(
-            writer.head.row_count(),
-            2 + 2 * usize::from(acknowledged_early)
-        );
+        assert_eq!(writer.head.row_count(), 2);
         writer.log.close().unwrap();
         drop(writer);
         assert_eq!(data_in_file(&path), expected);
     }
 }
 
-/// Returns a writer with 20 acknowledged transactions that could not be written, as the disk is full.
-fn writer_with_unwritten(path: &std::path::Path, disk: &FailingDisk) -> Writer {
-    let mut writer = Writer::create(disk, path, options(SyncPolicy::OnRequest));
-    Switches::set(&disk.0.full, true);
-    disk.0.hold();
-    for n in 0..20 {
-        writer.insert(n);
+#[test]
+fn close_on_a_full_disk_keeps_exactly_the_acknowledged_transactions() {
+    for policy in POLICIES {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.db");
+        let disk = FailingDisk::default();
+        let mut writer = Writer::create(&disk, &path, options(policy));
+        writer.insert(0);
+        writer.wait_for(1);
+        let expected = persistent_data(&writer.head);
+        Switches::set(&disk.0.full, true);
+        writer.insert(1);
+        writer.insert(2);
+        writer.log.close().unwrap();
+        assert_eq!(writer.wait_for(3), [(0, true), (1, false), (2, false)]);
+        drop(writer);
+        assert_eq!(data_in_file(&path), expected);
     }
-    assert_eq!(writer.outcomes().len(), 20, "acknowledged");
-    disk.0.release();
-    wait_until("failed", || writer.log.unwritten() == 20);
-    writer
-}
-
-#[test]
-fn tick_writes_acknowledged_transactions() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("a.db");
-    let disk = FailingDisk::default();
-    let writer = writer_with_unwritten(&path, &disk);
-    for _ in 0..3 {
-        writer.log.tick();
-    }
-    wait_until("failed", || writer.log.status().failed.is_some());
-    Switches::set(&disk.0.full, false);
-    wait_until("written", || {
-        writer.log.tick();
-        writer.log.unwritten() == 0
-    });
-    // The copy is the file as it would be after a crash.
-    std::fs::copy(&path, dir.path().join("b.db")).unwrap();
-    assert_eq!(
-        data_in_file(&dir.path().join("b.db")),
-        persistent_data(&writer.head)
-    );
-}
-
-#[test]
-fn close_writes_acknowledged_transactions_or_fails() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("a.db");
-    let disk = FailingDisk::default();
-    let writer = writer_with_unwritten(&path, &disk);
-    Switches::set(&disk.0.full, false);
-    let expected = persistent_data(&writer.head);
-    writer.log.close().unwrap();
-    drop(writer);
-    assert_eq!(data_in_file(&path), expected);
-
-    let path = dir.path().join("c.db");
-    let disk = FailingDisk::default();
-    let writer = writer_with_unwritten(&path, &disk);
-    let error = writer.log.close().unwrap_err().to_string();
-    assert!(
-        error.contains("cannot write 20 acknowledged transactions: No space left"),
-        "{error}"
-    );
-}
-
-#[test]
-fn close_during_failing_conversion_writes_acknowledged_transactions() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("a.db");
-    let disk = FailingDisk::default();
-    let writer = writer_with_unwritten(&path, &disk);
-    let newer = Schema::from_text(SCHEMA.replace("1.0.0", "2.0.0").as_bytes()).unwrap();
-    let (report, reported) = mpsc::channel();
-    // The callback runs on the log's thread, between the reports of the failed retry and of the conversion. The pause
-    // lets `close` run in that gap; the result must be the same if it comes later.
-    let done = move |result| {
-        report.send(result).unwrap();
-        std::thread::sleep(Duration::from_millis(200));
-    };
-    disk.0.hold();
-    writer
-        .log
-        .replace(0, Version::empty(Arc::new(newer)), Box::new(done));
-    disk.0.release();
-    assert!(matches!(reported.recv(), Ok(Err(_))));
-    Switches::set(&disk.0.full, false);
-    let expected = persistent_data(&writer.head);
-    writer.log.close().unwrap();
-    drop(writer);
-    assert_eq!(data_in_file(&path), expected);
-}
-
-#[test]
-fn writes_wait_for_unwritten_acknowledged_transactions() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("a.db");
-    let disk = FailingDisk::default();
-    let mut writer = writer_with_unwritten(&path, &disk);
-    disk.0.hold();
-    writer.insert(20);
-    writer.insert(21);
-    assert_eq!(writer.outcomes().len(), 20, "not immediately");
-    disk.0.release();
-    assert_eq!(writer.wait_for(22)[20..], [(20, false), (21, false)]);
-    writer.roll_back();
-    Switches::set(&disk.0.full, false);
-    disk.0.hold();
-    writer.insert(22);
-    assert_eq!(writer.outcomes().len(), 22, "not immediately");
-    disk.0.release();
-    assert_eq!(writer.wait_for(23)[22..], [(22, true)]);
-    assert_eq!(writer.head.row_count(), 21);
-    let expected = persistent_data(&writer.head);
-    writer.log.close().unwrap();
-    drop(writer);
-    assert_eq!(data_in_file(&path), expected);
 }
 
 #[test]

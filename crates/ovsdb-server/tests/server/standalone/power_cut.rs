@@ -1,6 +1,7 @@
 //! Random transactions, compactions and conversions on a disk that fails and loses power.
 //!
 //! Afterwards, the file must have the data after one of the transactions, and no durable transaction may be missing.
+//! If only the process is killed, no acknowledged transaction may be missing.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -69,6 +70,8 @@ fn step() -> impl Strategy<Value = Step> {
 struct Attempt {
     /// The data after the proposal.
     data: String,
+    changes: bool,
+    /// Whether the proposal is synced before it is acknowledged.
     durable: bool,
 }
 
@@ -123,10 +126,11 @@ impl PowerCutTest {
         }
     }
 
-    fn add_attempt(&mut self, number: u32, durable: bool) {
+    fn add_attempt(&mut self, number: u32, changes: bool, durable: bool) {
         assert_eq!(self.attempts.len(), number as usize);
         self.attempts.push(Attempt {
             data: persistent_data(&self.writer.head),
+            changes,
             durable,
         });
     }
@@ -145,12 +149,13 @@ impl PowerCutTest {
                 let changes = self.writer.head.sequence() > before;
                 self.add_attempt(
                     number,
-                    changes && (*durable || self.policy == SyncPolicy::Always),
+                    changes,
+                    *durable || self.policy == SyncPolicy::Always,
                 );
             }
             Step::Read => {
                 let number = self.writer.read();
-                self.add_attempt(number, false);
+                self.add_attempt(number, false, false);
             }
             Step::Wait => self.wait_for_outcomes(),
             Step::Tick => self.writer.log.tick(),
@@ -168,11 +173,11 @@ impl PowerCutTest {
             // the running process knows this, so the test cuts the power instead.
             Step::Kill if !self.sync_has_failed => {
                 self.disk.kill();
-                self.restart();
+                self.restart(|_| true);
             }
             Step::CutPower | Step::Kill => {
                 self.disk.cut_power();
-                self.restart();
+                self.restart(|attempt| attempt.durable);
             }
             Step::Close => {
                 self.disk.set_faults(Faults::default());
@@ -180,7 +185,7 @@ impl PowerCutTest {
                 self.writer.log.close().unwrap();
                 self.disk.cut_power();
                 let expected = persistent_data(&self.writer.written.lock());
-                self.restart();
+                self.restart(|_| true);
                 assert_eq!(self.initial_data, expected, "a closed file has all data");
             }
         }
@@ -192,7 +197,7 @@ impl PowerCutTest {
         let schema = self.schemas[other].clone();
         self.writer.head = convert(&self.writer.head, schema, &mut Uuid::new_v4).unwrap();
         let number = replace(&mut self.writer);
-        self.add_attempt(number, true);
+        self.add_attempt(number, true, true);
         // Every other time, a write follows without waiting for the conversion.
         if number.is_multiple_of(2) {
             self.run(&Step::Propose(OPERATIONS[0], number, false));
@@ -212,8 +217,8 @@ impl PowerCutTest {
         self.checked = outcomes.len();
     }
 
-    /// Opens the file again and checks its data.
-    fn restart(&mut self) {
+    /// Opens the file again and checks its data. `must_survive` selects among the acknowledged changes.
+    fn restart(&mut self, must_survive: fn(&Attempt) -> bool) {
         self.disk.set_faults(Faults::default());
         // Fails if the old mount is invalid, but gives every proposal an outcome.
         let _ = self.writer.log.close();
@@ -242,12 +247,12 @@ impl PowerCutTest {
         self.sync_has_failed = false;
         let found = persistent_data(file.version());
 
-        let last_durable = outcomes
+        let last_kept = outcomes
             .iter()
             .zip(&self.attempts)
-            .rposition(|((_, good), attempt)| *good && attempt.durable);
+            .rposition(|((_, good), attempt)| *good && attempt.changes && must_survive(attempt));
         let mut candidates: Vec<&str> = Vec::new();
-        match last_durable {
+        match last_kept {
             Some(last) => candidates.extend(self.attempts[last..].iter().map(|a| &*a.data)),
             None => {
                 candidates.push(&self.initial_data);

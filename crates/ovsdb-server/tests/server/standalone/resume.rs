@@ -8,25 +8,18 @@ use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 
 use ovsdb::{Schema, Uuid};
-use ovsdb_engine::Version;
 use ovsdb_file::SyncPolicy;
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_fixtures::standalone::{POLICIES, SCHEMA, Writer, options, schema};
 use ovsdb_server::commit_log::{CommitCallback, CommitLog};
-use ovsdb_server::database::Database;
-use ovsdb_server::listener::Listener;
-use ovsdb_server::own_transaction;
-use ovsdb_server::remote::Remote;
-use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
-use ovsdb_server::service::Service;
-use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, StandaloneLog, TransactionIds};
+use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 use ovsdb_testkit::environment::short_temp_dir;
 use ovsdb_testkit::wait::wait_until;
 use proptest::prelude::*;
-use tokio::runtime::Runtime;
 
 use super::resume_steps::{CLIENTS, Meanwhile, Step, Stop, step};
 use super::resuming_client::ResumingClient;
+use super::served_file::ServedFile;
 
 const DURABLE: &str = r#"{"op":"insert","table":"t","row":{}},{"op":"commit","durable":true}"#;
 
@@ -57,43 +50,6 @@ impl Lineage {
 
     fn position(&self, id: Uuid) -> Option<usize> {
         self.ids.iter().position(|it| *it == id)
-    }
-}
-
-struct ServedFile {
-    runtime: Runtime,
-    database: Arc<Database>,
-    log: Arc<StandaloneLog>,
-}
-
-impl ServedFile {
-    fn start(file: DatabaseFile, policy: SyncPolicy, socket: PathBuf) -> ServedFile {
-        let mut builder = tokio::runtime::Builder::new_multi_thread();
-        let runtime = builder.worker_threads(1).enable_all().build().unwrap();
-        let _entered = runtime.enter();
-        let (version, log) = file.start(policy).unwrap();
-        let service = Service::new().unwrap();
-        let database = service.add(version, Box::new(log.clone())).unwrap();
-        let listener = Listener::open(&Remote::Unix(socket)).unwrap();
-        let context = RemoteContext::new("test", SessionOptions::default());
-        runtime.spawn(service.accept(Arc::new(listener), context));
-        ServedFile {
-            runtime,
-            database,
-            log,
-        }
-    }
-
-    fn version(&self) -> Version {
-        self.database.committed().version.clone()
-    }
-
-    /// Returns whether the transaction has succeeded.
-    fn transact(&self, operations: &str) -> bool {
-        let (params, version) = (format!(r#"["d",{operations}]"#), self.version());
-        let results = own_transaction::execute(&self.database, &version, params);
-        let results = self.runtime.block_on(results).unwrap();
-        own_transaction::first_error(&results).unwrap().is_none()
     }
 }
 
@@ -231,10 +187,10 @@ impl ResumeTest {
 
     fn restart(&mut self, stop: Stop, meanwhile: &Meanwhile) {
         self.stop(stop);
-        let mut may_lose = stop != Stop::Close && self.policy == SyncPolicy::OnRequest;
+        let mut may_lose = stop == Stop::CutPower && self.policy == SyncPolicy::OnRequest;
         if let (Meanwhile::SavedFileReturns, Some((bytes, lineage))) = (meanwhile, &self.saved) {
             self.disk.put(&self.path, bytes);
-            (self.lineage, may_lose) = (lineage.clone(), self.policy == SyncPolicy::OnRequest);
+            (self.lineage, may_lose) = (lineage.clone(), false);
         }
         let id = self.open(TransactionIds::Derived).version().id();
         let count = self.lineage.position(id).expect("a known ID") + 1;

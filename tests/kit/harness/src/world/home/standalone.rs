@@ -29,7 +29,7 @@ impl SingleServer {
             ..Options::default()
         };
         if program == Program::OvnIcDb {
-            // By default, this mode replies before it writes, so what survives the kill would depend on the disk's speed.
+            // This is the default of `run`, which operators use.
             options.arguments.insert(0, "--durable=always".into());
         }
         let southbound = Source::Schema(debian_schema(Bound::South.schema())?);
