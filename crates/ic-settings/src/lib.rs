@@ -63,7 +63,7 @@ pub struct Settings {
     /// The host names in `OVN_IC_DB_LISTEN`. `run` moves those that resolve at startup into `listen`.
     pub listen_hosts: Vec<Host>,
     /// The host name on whose addresses clients are accepted instead, until `run` has resolved it into `listen`.
-    pub listen_name: Option<Host>,
+    pub own_name_to_bind: Option<Host>,
     /// The name of the flag or variable that sets `listen`.
     listen_source: &'static str,
     /// The cluster settings, or `None` for a standalone server.
@@ -140,7 +140,7 @@ impl Settings {
         }
         let listen = sources.either("--listen", &flags.listen, "OVN_IC_DB_LISTEN")?;
         let mut listen_hosts = Vec::new();
-        let (listen_source, listen, listen_name) = match (listen, only_address.flatten()) {
+        let (listen_source, listen, own_name_to_bind) = match (listen, only_address.flatten()) {
             (Some(given), _) if given.word() == "localhost" => {
                 (given.source, vec![Ipv4Addr::LOCALHOST.into()], None)
             }
@@ -190,7 +190,7 @@ impl Settings {
             sb_port,
             listen,
             listen_hosts,
-            listen_name,
+            own_name_to_bind,
             listen_source,
             cluster,
             protects_zones: protect.map_or(Ok(true), |given| given.boolean())?,
@@ -253,7 +253,12 @@ impl Settings {
             cluster.check_local_address()?;
         }
         for address in &self.listen {
-            own_address(self.listen_source, *address)?;
+            own_address(self.listen_source, *address).map_err(|error| match self.listen_source {
+                "--listen" | "OVN_IC_DB_LISTEN" => error.with_advice(
+                    "if it moves between hosts, leave it out, and let a row Connection of each database serve it instead",
+                ),
+                _ => error,
+            })?;
         }
         // The flag `--http` can also set it, but the error only names the variable.
         let http = self

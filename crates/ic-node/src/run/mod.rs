@@ -1,8 +1,8 @@
 //! `ovn-ic-db run`: serves both interconnection databases in one process.
 
 mod listen_hosts;
-mod listen_name;
 mod loading;
+mod own_name_to_bind;
 mod row_addresses;
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -76,13 +76,14 @@ pub async fn run(
         // The other nodes' guards recognize this node by that source address.
         source::share(cluster.nodes.own.clone());
     }
-    if let Some(name) = settings.listen_name.clone() {
-        let waiting = listen_name::resolve(&name, &settings, &directories, &logging, &stop, &tls);
+    if let Some(name) = settings.own_name_to_bind.clone() {
+        let waiting =
+            own_name_to_bind::resolve(&name, &settings, &directories, &logging, &stop, &tls);
         let Some(addresses) = waiting.await? else {
             tracing::info!("stopped");
             return Ok(());
         };
-        (settings.listen, settings.listen_name) = (addresses, None);
+        (settings.listen, settings.own_name_to_bind) = (addresses, None);
     }
     listen_hosts::take_resolved(&mut settings).await;
     let mut running = RunningServers {
@@ -196,8 +197,8 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
         })
     });
     *labels = start_pod_labels(servers, settings);
-    if let Some(name) = &settings.listen_name {
-        listen_name::report(name, settings, servers).await;
+    if let Some(name) = &settings.own_name_to_bind {
+        own_name_to_bind::report(name, settings, servers).await;
         return Ok(());
     }
 
@@ -400,7 +401,7 @@ fn open_resources(
         addresses => addresses,
     };
     let port = settings.port(database);
-    let listeners = match settings.listen_name {
+    let listeners = match settings.own_name_to_bind {
         Some(_) => Ok(Vec::new()),
         None => Listener::open_all(addresses, port),
     };
@@ -420,7 +421,7 @@ fn open_resources(
         renew_files: true,
         remotes: remotes.collect(),
         listeners,
-        port: settings.listen_name.is_none().then_some(port),
+        port: settings.own_name_to_bind.is_none().then_some(port),
         run_dir: directories.run.clone(),
         keys,
         tcp: match &settings.tls {

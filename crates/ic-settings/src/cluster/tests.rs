@@ -73,7 +73,7 @@ fn host_names_are_taken_in_any_spelling() {
         cluster.local_address(IcDatabase::Northbound),
         "tcp:db1.test:6647"
     );
-    assert_eq!(settings.listen_name, Some(ip("db1.test")));
+    assert_eq!(settings.own_name_to_bind, Some(ip("db1.test")));
     assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
 }
 
