@@ -32,7 +32,7 @@ pub fn check(records: &[Record<'_>]) -> Result<String> {
              {disable}That can also stop this server, so repeat this command at once. Nothing was stopped"
         );
         ensure!(
-            container.is_own() || container.get("/Config/Labels/ovn-ic-db.image").is_string(),
+            container.is_own() || container.is_managed(),
             "a unit has the ID of the old container, so it would start that container again, or stop the new one. \
              Run:{disable}and repeat this command. Disabling stops the old server, and `systemctl enable --now \
              {units}` brings it back. Nothing was stopped"
