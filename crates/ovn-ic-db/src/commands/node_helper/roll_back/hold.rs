@@ -28,7 +28,7 @@ pub fn examine(
     let file = contents(IcDatabase::Northbound)?;
     let northbound: &Version = file.version.as_ref()?;
     let has_mark = hold_mark::value(northbound).is_some();
-    // The next start would replace an incomplete last record by the key.
+    // The next start would replace an incomplete last record by the mark.
     if !has_mark && file.torn.is_none() {
         return None;
     }
