@@ -153,15 +153,20 @@ pub fn local_addresses(host: &Host) -> io::Result<Vec<IpAddr>> {
 }
 
 /// Returns the address that a listener for clients binds for a host name, without waiting. As in `ovsdb-server`, that is
-/// a single address, and one of IPv4 if possible. It is the lowest one, because name servers rotate their answers.
+/// a single address, and one of IPv4 if possible.
 ///
 /// # Errors
 /// If this machine has none of its addresses.
 pub fn listen_address(name: &Host) -> io::Result<IpAddr> {
+    preferred(local_addresses(name)?).ok_or_else(|| unresolved(name))
+}
+
+/// Within a family, loopback comes last, because Debian's `/etc/hosts` gives the host's own name such an address. The
+/// lowest of the others is taken, because name servers rotate their answers.
+fn preferred(addresses: Vec<IpAddr>) -> Option<IpAddr> {
     // Some name servers answer with `0.0.0.0` for a blocked name, which must not open all addresses.
-    let local = local_addresses(name)?.into_iter();
-    let lowest = local.filter(|ip| !ip.is_unspecified()).min();
-    lowest.ok_or_else(|| unresolved(name))
+    let specific = addresses.into_iter().filter(|ip| !ip.is_unspecified());
+    specific.min_by_key(|ip| (ip.is_ipv6(), ip.is_loopback(), *ip))
 }
 
 /// Returns whether an IP address is one of the [`addresses`] of a host.
@@ -221,6 +226,24 @@ mod tests {
         ] {
             finish(&entry, Vec::from_iter(found.map(ip)));
             assert_eq!(entry.borrow().addresses, Vec::from_iter(known.map(ip)));
+        }
+    }
+
+    #[test]
+    fn listener_prefers_ipv4_and_then_an_address_that_is_not_loopback() {
+        for (all, expected) in [
+            ("127.0.1.1 192.168.0.9 192.168.0.3", "192.168.0.3"),
+            ("fd00::3 127.0.1.1", "127.0.1.1"),
+            ("::1 fd00::3", "fd00::3"),
+            ("0.0.0.0 ::1", "::1"),
+            ("0.0.0.0 ::", ""),
+        ] {
+            let addresses = all.split(' ').map(|it| it.parse().expect("an address"));
+            assert_eq!(
+                preferred(addresses.collect()),
+                expected.parse().ok(),
+                "{all}"
+            );
         }
     }
 
