@@ -146,6 +146,8 @@ pub struct KeySet {
     pub(crate) trust: Arc<TrustStore>,
     pub(crate) hints: Arc<[DistinguishedName]>,
     pub(crate) provider: Arc<CryptoProvider>,
+    /// Whether the configured ciphers are [ignored](TlsParameters::fallback).
+    pub(crate) has_fallback_ciphers: bool,
     /// The issuers of the own certificate, from the direct one to the root.
     pub(crate) issuers: Vec<Certificate>,
     certificate: Certificate,
@@ -190,10 +192,6 @@ impl KeySet {
         now: i64,
     ) -> Result<KeySet, LoadError> {
         let mut provider = aws_lc_rs::default_provider();
-        provider
-            .cipher_suites
-            .retain(|suite| parameters.allows(suite));
-        let provider = Arc::new(provider);
         let key = private_key(&files.key)?;
         // The library seeds its random generator on first use, which takes seconds on a busy host. During a handshake,
         // that time would make a healthy peer look silent.
@@ -210,6 +208,9 @@ impl KeySet {
                 &format!("it is damaged, or of an unsupported type (supported: {SUPPORTED_KEYS})"),
             )
         })?;
+        let fallback = parameters.fallback(key.algorithm());
+        let parameters = fallback.as_ref().unwrap_or(parameters);
+        provider.cipher_suites.retain(|it| parameters.allows(it));
         let Some(certificate) = chain.first().cloned() else {
             return Err(invalid_content(
                 &files.certificate,
@@ -245,7 +246,8 @@ impl KeySet {
             certified: Arc::new(CertifiedKey::new(chain.collect(), key)),
             hints,
             trust: Arc::new(trust),
-            provider,
+            provider: Arc::new(provider),
+            has_fallback_ciphers: fallback.is_some(),
             issuers,
             certificate,
         })

@@ -13,6 +13,7 @@ mod bootstrap;
 pub mod certificate;
 pub mod chain;
 mod chain_warnings;
+pub mod cipher_list;
 pub mod endpoint;
 pub mod error_words;
 mod expiry;

@@ -1,7 +1,13 @@
 //! Parses the selection of protocol versions and ciphers of ovsdb-server(1): `--ssl-protocols`,
 //! `--ssl-ciphers` (ciphers(1) of OpenSSL) and `--ssl-ciphersuites`.
 
-use rustls::{CipherSuite, ProtocolVersion, SupportedCipherSuite};
+use rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;
+use rustls::{CipherSuite, ProtocolVersion, SignatureAlgorithm, SupportedCipherSuite};
+
+use crate::tls::cipher_list;
+
+/// The warning that a [fallback](TlsParameters::fallback) is in use.
+pub(crate) const FALLBACK_WARNING: &str = "the list of ciphers selects no supported cipher that this server's key can use; using the default ciphers";
 
 /// The selected protocol versions and ciphers. `None` selects all that are supported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,40 +26,6 @@ enum Version {
     V12,
     V13,
 }
-
-/// The supported ciphers of TLS 1.2, with their names in OpenSSL and in the standard.
-const CIPHERS: [(&str, &str, CipherSuite); 6] = [
-    (
-        "ECDHE-ECDSA-AES256-GCM-SHA384",
-        "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
-    ),
-    (
-        "ECDHE-ECDSA-AES128-GCM-SHA256",
-        "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-    ),
-    (
-        "ECDHE-ECDSA-CHACHA20-POLY1305",
-        "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
-    (
-        "ECDHE-RSA-AES256-GCM-SHA384",
-        "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
-        CipherSuite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
-    ),
-    (
-        "ECDHE-RSA-AES128-GCM-SHA256",
-        "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
-        CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-    ),
-    (
-        "ECDHE-RSA-CHACHA20-POLY1305",
-        "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
-        CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
-];
 
 /// The supported cipher suites of TLS 1.3.
 const SUITES: [(&str, CipherSuite); 3] = [
@@ -85,7 +57,7 @@ impl TlsParameters {
             }
         }
         if !ciphers.is_empty() {
-            parameters.ciphers = Some(parse_ciphers(ciphers));
+            parameters.ciphers = Some(cipher_list::select(ciphers));
         }
         if !suites.is_empty() {
             let named = |name: &str| SUITES.iter().find(|(known, _)| *known == name);
@@ -95,14 +67,17 @@ impl TlsParameters {
         parameters
     }
 
-    /// Drops the lists of ciphers if they leave none that is supported. Returns whether it has done so.
-    pub(crate) fn drop_unusable_ciphers(&mut self) -> bool {
-        let supported = rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;
-        let is_unusable = !supported.iter().any(|suite| self.allows(suite));
-        if is_unusable {
-            (self.ciphers, self.suites) = (None, None);
-        }
-        is_unusable
+    /// Returns the same versions with all ciphers if no handshake could succeed with this kind of key, and otherwise
+    /// `None`. OpenSSL has more ciphers, and a list that was written for it must not lock all clients out.
+    pub(crate) fn fallback(&self, key: SignatureAlgorithm) -> Option<TlsParameters> {
+        let mut supported = DEFAULT_CIPHER_SUITES.iter();
+        let is_usable =
+            supported.any(|it| self.allows(it) && it.usable_for_signature_algorithm(key));
+        (!is_usable).then(|| TlsParameters {
+            ciphers: None,
+            suites: None,
+            ..self.clone()
+        })
     }
 
     /// Returns whether a cipher may be used.
@@ -146,71 +121,6 @@ fn versions(text: &str) -> Option<(Version, Version)> {
     let names = text.split([',', ' ', '\t']).filter(|name| !name.is_empty());
     let all: Vec<Version> = names.map(version).collect::<Option<_>>()?;
     Some((*all.iter().min()?, *all.iter().max()?))
-}
-
-/// Parses an OpenSSL cipher list: names and groups, which `!` and `-` exclude.
-fn parse_ciphers(text: &str) -> Vec<CipherSuite> {
-    let mut selected: Vec<CipherSuite> = Vec::new();
-    let mut excluded: Vec<CipherSuite> = Vec::new();
-    for word in text.split([':', ',', ' ']).filter(|word| !word.is_empty()) {
-        let (sign, name) = match word.as_bytes()[0] {
-            sign @ (b'!' | b'-' | b'+' | b'@') => (Some(sign), &word[1..]),
-            _ => (None, word),
-        };
-        match sign {
-            // These set the order and the security level. They have no effect, as all supported
-            // ciphers meet every level.
-            Some(b'+' | b'@') => {}
-            Some(sign) => {
-                let matching = matching_ciphers(name);
-                selected.retain(|suite| !matching.contains(suite));
-                if sign == b'!' {
-                    excluded.extend(matching);
-                }
-            }
-            None => {
-                for suite in matching_ciphers(name) {
-                    if !selected.contains(&suite) && !excluded.contains(&suite) {
-                        selected.push(suite);
-                    }
-                }
-            }
-        }
-    }
-    selected
-}
-
-/// Returns the ciphers with a name, in a group, or in all of several groups (`ECDHE+AESGCM`).
-fn matching_ciphers(name: &str) -> Vec<CipherSuite> {
-    let all = CIPHERS.iter();
-    let fits = |(openssl, standard, _): &&(&str, &str, CipherSuite)| {
-        name.split('+')
-            .all(|part| part == *openssl || part == *standard || in_group(part, openssl))
-    };
-    all.filter(fits).map(|(_, _, suite)| *suite).collect()
-}
-
-fn in_group(group: &str, openssl: &str) -> bool {
-    match group {
-        "DEFAULT"
-        | "ALL"
-        | "HIGH"
-        | "COMPLEMENTOFDEFAULT"
-        | "TLSv1.2"
-        | "kEECDH"
-        | "kECDHE"
-        | "ECDHE"
-        | "EECDH" => true,
-        "aRSA" | "RSA" => openssl.contains("-RSA-"),
-        "aECDSA" | "ECDSA" => openssl.contains("-ECDSA-"),
-        "AES" | "AESGCM" => openssl.contains("-AES"),
-        "AES128" => openssl.contains("-AES128-"),
-        "AES256" => openssl.contains("-AES256-"),
-        "CHACHA20" => openssl.contains("-CHACHA20-"),
-        "SHA256" => openssl.ends_with("-SHA256"),
-        "SHA384" => openssl.ends_with("-SHA384"),
-        _ => false,
-    }
 }
 
 #[cfg(test)]
@@ -265,10 +175,23 @@ mod tests {
     }
 
     #[test]
-    fn ciphers_are_dropped_only_if_none_is_left() {
-        let mut parameters = TlsParameters::parse("TLSv1.2", "DHE-RSA-AES256-SHA", "");
-        assert!(parameters.drop_unusable_ciphers());
-        assert_eq!(parameters, TlsParameters::parse("TLSv1.2", "", ""));
-        assert!(!TlsParameters::parse("", "DHE-RSA-AES256-SHA", "").drop_unusable_ciphers());
+    fn ciphers_are_dropped_only_if_none_is_left_for_the_key() {
+        use SignatureAlgorithm::{ECDSA, ED25519, RSA};
+        for (protocols, ciphers, suites, key, is_dropped) in [
+            ("TLSv1.2", "DHE-RSA-AES256-SHA", "", RSA, true),
+            ("TLSv1.2", "aECDSA", "", RSA, true),
+            ("TLSv1.2", "aRSA", "", RSA, false),
+            ("TLSv1.2", "aRSA", "", ECDSA, true),
+            ("TLSv1.2", "aECDSA", "", ECDSA, false),
+            ("TLSv1.2", "aRSA", "", ED25519, true),
+            ("TLSv1.2", "aECDSA", "", ED25519, false),
+            ("TLSv1.3", "", "TLS_AES_128_CCM_SHA256", RSA, true),
+            ("", "aECDSA", "TLS_AES_128_CCM_SHA256", RSA, true),
+            ("", "DHE-RSA-AES256-SHA", "", RSA, false),
+        ] {
+            let found = TlsParameters::parse(protocols, ciphers, suites).fallback(key);
+            let expected = is_dropped.then(|| TlsParameters::parse(protocols, "", ""));
+            assert_eq!(found, expected, "{protocols} {ciphers} {suites} {key:?}");
+        }
     }
 }

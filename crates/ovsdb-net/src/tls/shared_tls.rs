@@ -1,17 +1,20 @@
 //! The TLS keys of a service, which can be set, replaced and removed while it runs.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
 use crate::tls::endpoint::Tls;
-use crate::tls::parameters::TlsParameters;
+use crate::tls::parameters::{FALLBACK_WARNING, TlsParameters};
 
 /// TLS keys that several parts of the program share.
 #[derive(Debug, Clone, Default)]
 pub struct SharedTls {
     keys: Arc<ArcSwapOption<Tls>>,
     restriction: Arc<ArcSwap<TlsParameters>>,
+    /// Whether the log says that the ciphers of the restriction are ignored.
+    has_warned: Arc<AtomicBool>,
 }
 
 impl SharedTls {
@@ -31,18 +34,27 @@ impl SharedTls {
     }
 
     /// Limits the protocol versions and ciphers of new clients, but not those of other services with the same keys.
-    pub fn restrict(&self, mut parameters: TlsParameters) {
-        // A list that was written for OpenSSL must not lock all clients out.
-        if parameters.drop_unusable_ciphers() {
-            tracing::warn!(
-                "TLS: the SSL row selects no supported cipher; using the default ciphers"
-            );
+    pub fn restrict(&self, parameters: TlsParameters) {
+        if **self.restriction.load() != parameters {
+            self.restriction.store(Arc::new(parameters));
+            self.has_warned.store(false, Ordering::Relaxed);
         }
-        self.restriction.store(Arc::new(parameters));
+        // Any warning should follow the change, and not wait for the next client.
+        self.restriction();
     }
 
+    /// Returns the limits for a new client. They depend on the kind of the key, which any reload can change.
     pub fn restriction(&self) -> Arc<TlsParameters> {
-        self.restriction.load_full()
+        let configured = self.restriction.load_full();
+        let key = self
+            .current()
+            .map(|it| it.current().certified.key.algorithm());
+        let fallback = key.and_then(|it| configured.fallback(it));
+        let has_warned = self.has_warned.swap(fallback.is_some(), Ordering::Relaxed);
+        if fallback.is_some() && !has_warned {
+            tracing::warn!("TLS: {FALLBACK_WARNING}");
+        }
+        fallback.map_or(configured, Arc::new)
     }
 }
 
@@ -50,7 +62,7 @@ impl From<Arc<Tls>> for SharedTls {
     fn from(tls: Arc<Tls>) -> SharedTls {
         SharedTls {
             keys: Arc::new(ArcSwapOption::from(Some(tls))),
-            restriction: Arc::default(),
+            ..SharedTls::default()
         }
     }
 }

@@ -10,6 +10,7 @@ use ovsdb_util::ticks;
 use crate::tls::endpoint::Tls;
 use crate::tls::expiry::ExpiryWarning;
 use crate::tls::key_set::{Files, KeySet, current_time};
+use crate::tls::parameters::FALLBACK_WARNING;
 
 /// The interval at which the files are checked for changes. Changed files are loaded once they stay
 /// the same for one interval, as they are usually replaced one after the other.
@@ -51,7 +52,7 @@ impl Tls {
     /// Watches the files until it is cancelled. A valid new set is used for new connections. If a
     /// new set is invalid, the log says why, and the old one stays in use.
     pub async fn watch(self: Arc<Self>) {
-        log_chain_warnings(&self.current());
+        log_warnings(&self.current());
         let mut state = State {
             // The files may have changed since they were loaded, so they are loaded again.
             loaded: None,
@@ -135,7 +136,7 @@ impl Tls {
                 let new = Arc::new(new);
                 self.current.store(Arc::clone(&new));
                 tracing::info!("TLS: certificates reloaded: {new}");
-                log_chain_warnings(&new);
+                log_warnings(&new);
                 Ok(())
             }
             Err(error) => Err(format!(
@@ -158,7 +159,10 @@ impl Tls {
     }
 }
 
-fn log_chain_warnings(keys: &KeySet) {
+fn log_warnings(keys: &KeySet) {
+    if keys.has_fallback_ciphers {
+        tracing::warn!("TLS: {FALLBACK_WARNING}");
+    }
     for warning in keys.chain_warnings(current_time()) {
         tracing::warn!("TLS: {warning}");
     }

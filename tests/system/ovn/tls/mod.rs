@@ -3,5 +3,6 @@
 //! Two CAs that `ovs-pki` creates in the same second have the same name. The expected errors here therefore match both
 //! "not trusted" and "another key".
 
+mod ciphers;
 mod clients;
 mod members;
