@@ -24,6 +24,7 @@ root=$work/root
 
 "$here/make-tree.sh" "$program" "$root"
 install -D -m 644 "$here/default" "$root/etc/default/ovn-ic-db"
+install -D -m 644 "$here/ovn-ic-db.service" "$root/usr/share/ovn-ic-db/unit"
 install -D -m 644 "$here/deb/lintian-overrides" "$root/usr/share/lintian/overrides/ovn-ic-db-server"
 documents=$root/usr/share/doc/ovn-ic-db-server
 install -D -m 644 "$here/deb/copyright" "$documents/copyright"

@@ -11,7 +11,7 @@ use test_harness::programs::{Program, executable, require};
 
 use crate::docker::package::neighbours::shared_machine;
 use crate::docker::package::takeover::takeover_from_debian;
-use crate::docker::package::{TIMER, check_files_are_written, check_served, create_switch};
+use crate::docker::package::{SWITCH, TIMER, check_files_are_written, check_served, create_switch};
 
 #[test]
 #[ignore = "too slow for make test: make package-test"]
@@ -35,6 +35,32 @@ fn debian_13_shares_the_machine() -> Result<()> {
 #[ignore = "too slow for make test: make package-test"]
 fn debian_13_replaces_ovn_ic_db() -> Result<()> {
     DebianHost::test("trixie-ovn", takeover_from_debian)
+}
+
+/// Unlike `apt`, `dpkg` removes Debian's package only after it has unpacked ours.
+fn takeover_with_dpkg(host: &DebianHost) -> Result<()> {
+    host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
+    host.wait_for(&format!(
+        "ovn-ic-nbctl set-connection ptcp:6645 -- ts-add {SWITCH}"
+    ))?;
+    host.wait_for("ovn-ic-sbctl set-connection ptcp:6646")?;
+
+    host.run("DEBIAN_FRONTEND=noninteractive dpkg --install /mnt/0.0.1.deb")?;
+    check_served(host)?;
+    host.run("! dpkg --verify ovn-ic-db-server | grep /systemd/")?;
+    host.apt("purge ovn-ic-db")?;
+    host.reboot()?;
+    check_served(host)?;
+    host.apt("remove ovn-ic-db-server")?;
+    host.run("! ls /usr/lib/systemd/system | grep ovn-ic-db")?;
+    Ok(())
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn dpkg_replaces_ovn_ic_db_on_debian_12_and_13() -> Result<()> {
+    DebianHost::test("bookworm-ovn", takeover_with_dpkg)?;
+    DebianHost::test("trixie-ovn", takeover_with_dpkg)
 }
 
 /// Connects the distribution's service `ovn-ic` as the manual says, first without TLS and then with it.

@@ -10,7 +10,7 @@ use test_harness::container::debian_host::DebianHost;
 use test_harness::world::interconnect::Side;
 
 /// The transit switch that shows whether the data is still there.
-const SWITCH: &str = "kept";
+pub const SWITCH: &str = "kept";
 /// The unit of the nightly backups.
 pub const TIMER: &str = "ovn-ic-db-backup.timer";
 
