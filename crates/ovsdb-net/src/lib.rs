@@ -8,6 +8,7 @@ pub mod connect;
 pub mod failed_hosts;
 #[cfg(feature = "in-memory")]
 pub mod in_memory_stream;
+pub mod interfaces;
 pub mod names;
 pub mod peer;
 pub mod probe;

@@ -4,8 +4,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ic_addresses::is_link_local;
-use nix::ifaddrs::getifaddrs;
-use nix::net::if_::InterfaceFlags;
+use ovsdb_net::interfaces;
 
 /// Returns an address for the clients of a socket that listens on `listen`.
 pub fn for_clients(listen: IpAddr) -> IpAddr {
@@ -31,17 +30,9 @@ fn is_routable(address: IpAddr) -> bool {
 
 /// Returns the addresses of all running interfaces with their names, or none if the system does not list them.
 fn interface_addresses() -> Vec<(String, IpAddr)> {
-    let entries = getifaddrs().into_iter().flatten();
-    entries
-        .filter(|entry| entry.flags.contains(InterfaceFlags::IFF_RUNNING))
-        .filter_map(|entry| {
-            let socket = entry.address?;
-            let address = match socket.as_sockaddr_in() {
-                Some(socket) => socket.ip().into(),
-                None => socket.as_sockaddr_in6()?.ip().into(),
-            };
-            Some((entry.interface_name, address))
-        })
+    let all = interfaces::addresses().into_iter().flatten();
+    all.filter(|it| it.is_running)
+        .map(|it| (it.interface, it.ip))
         .collect()
 }
 

@@ -24,7 +24,7 @@ pub struct ClusterSettings {
     /// The addresses of all nodes and of this one.
     pub nodes: ClusterNodes,
     /// The name of the variable that contains the address of this node.
-    local_source: &'static str,
+    pub local_source: &'static str,
     /// The Raft ports of the northbound and of the southbound database.
     raft_ports: [u16; 2],
     /// The election timer of a cluster that this node creates.

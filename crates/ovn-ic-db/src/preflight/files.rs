@@ -86,15 +86,14 @@ impl ExistingFile {
     }
 }
 
-/// Adds what the files in `directory` have against the settings. Blocks.
-pub fn check(settings: &Settings, directory: &Path, found: &mut Objections) {
-    let files = ExistingFile::all(directory);
+/// Adds what the files have against the settings. Blocks.
+pub fn check(settings: &Settings, files: &[ExistingFile], found: &mut Objections) {
     let is_member = files.iter().any(|it| it.member().is_some());
     let has_others = settings
         .cluster
         .as_ref()
         .is_some_and(|it| !it.nodes.others().is_empty());
-    for file in &files {
+    for file in files {
         let path = shell_word(&file.path);
         match &file.contents {
             Ok(contents) => found.errors.extend(
@@ -112,7 +111,7 @@ pub fn check(settings: &Settings, directory: &Path, found: &mut Objections) {
         }
     }
     found.warnings.extend(files.iter().filter_map(former_ids));
-    found.warnings.extend(late_creator(settings, &files));
+    found.warnings.extend(late_creator(settings, files));
     if is_member && settings.cluster.is_none() {
         found.warnings.push(
             "the databases are those of a cluster's member, but NODE_IPS is not set".to_owned(),

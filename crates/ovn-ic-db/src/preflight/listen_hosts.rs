@@ -6,13 +6,19 @@ use ic_settings::Settings;
 use ovsdb_daemon::program;
 use ovsdb_net::names;
 
-use super::{Objections, Predecessor};
+use super::files::ExistingFile;
+use super::{Objections, Predecessor, own_address};
 
 /// Time after which a name counts as unresolved.
-const LOOKUP_TIME: Duration = Duration::from_secs(2);
+pub(super) const LOOKUP_TIME: Duration = Duration::from_secs(2);
 
 /// Looks the names up, also those of the running server, and objects to those that are not this machine's. Blocks.
-pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>, found: &mut Objections) {
+pub(super) fn check(
+    settings: &Settings,
+    files: &[ExistingFile],
+    predecessor: Predecessor<'_>,
+    found: &mut Objections,
+) {
     let running = match predecessor {
         Predecessor::Known(running) => Some(running.listen_hosts.as_slice()),
         Predecessor::None | Predecessor::Unknown => None,
@@ -32,7 +38,9 @@ pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>, found: &m
         && errors.len() == hosts.len()
         && running.is_some_and(|it| it != hosts);
     if errors.is_empty() {
-        found.warnings.extend(without_own_address(settings));
+        found
+            .warnings
+            .extend(own_address::without_listener(settings, files));
     }
     for error in errors {
         if closes_port {
@@ -43,15 +51,4 @@ pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>, found: &m
             ));
         }
     }
-}
-
-/// Returns a warning if the other members would find no client port at this node's address.
-fn without_own_address(settings: &Settings) -> Option<String> {
-    let own = settings.cluster.as_ref()?.nodes.own.ip()?;
-    let named = settings.listen_hosts.iter().flat_map(names::listen_address);
-    let mut addresses = settings.listen.iter().copied().chain(named);
-    let is_included = addresses.any(|it| ovsdb_server::listener::includes(it, own));
-    (settings.is_listen_set() && !is_included).then(|| {
-        format!("OVN_IC_DB_LISTEN lacks {own}, at which the other members query this node; add it")
-    })
 }

@@ -3,6 +3,7 @@
 pub mod files;
 mod keys;
 mod listen_hosts;
+mod own_address;
 mod ports;
 
 use ic_settings::config::has_databases;
@@ -56,7 +57,8 @@ pub fn check(
         Directories::look_for_databases(it.directories.databases.clone(), environment)
     };
     let directory = directory_of(settings);
-    files::check(settings, &directory, &mut found);
+    let files = files::ExistingFile::all(&directory);
+    files::check(settings, &files, &mut found);
     let is_served = !matches!(predecessor, Predecessor::None);
     match Host::read(settings, &directory, is_served).decide(Starter::Server) {
         Decision::Start => {}
@@ -73,7 +75,10 @@ pub fn check(
             directory_of(running).display()
         ));
     }
-    listen_hosts::check(settings, predecessor, &mut found);
+    found
+        .warnings
+        .extend(own_address::without_interface(settings));
+    listen_hosts::check(settings, &files, predecessor, &mut found);
     found.errors.extend(ports::check(settings, predecessor));
     found
 }

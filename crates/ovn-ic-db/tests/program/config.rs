@@ -5,6 +5,7 @@ use std::net::TcpListener;
 
 use anyhow::{Result, ensure};
 use test_harness::cli::Cli;
+use test_harness::fixtures::tls_rows::with_tls_rows;
 use test_harness::node::Node;
 use test_harness::wait::wait_for;
 
@@ -53,6 +54,23 @@ fn check_predicts_the_next_start_while_a_server_runs() -> Result<()> {
     }
     fs::remove_file(node.path("my settings"))?;
     ensure!(node.run_to_end()?.0 == 2);
+    Ok(())
+}
+
+#[test]
+fn own_address_is_not_advised_for_plaintext_if_a_row_serves_it() -> Result<()> {
+    for (row, is_advised) in [("127.0.0.2", false), ("127.0.0.3", true)] {
+        let (node, nb, sb) = with_tls_rows(&format!(r#"{{"target":"pssl:PORT:{row}"}}"#))?;
+        let settings = "NODE_IPS=127.0.0.2\nLOCAL_IP=127.0.0.2\nOVN_IC_DB_PLAINTEXT=allow";
+        let (_node, cli) = with_file(node, settings)?;
+        let (_, said) = cli.run(&format!(
+            "config check --listen=127.0.0.1 --nb-port={nb} --sb-port={sb}"
+        ))?;
+        ensure!(
+            said.contains("OVN_IC_DB_LISTEN lacks 127.0.0.2") == is_advised,
+            "{said}"
+        );
+    }
     Ok(())
 }
 

@@ -4,4 +4,5 @@ mod client_hosts;
 mod cluster_names;
 mod disks;
 mod listeners;
+mod nonlocal_bind;
 mod orphans;

@@ -10,7 +10,7 @@ use ic_settings::variables;
 use ovsdb_daemon::program;
 use ovsdb_file::parent_dir;
 use ovsdb_net::address::Host;
-use ovsdb_net::names;
+use ovsdb_net::{interfaces, names};
 use serde::{Deserialize, Serialize};
 
 use super::edit::{is_name, resolve};
@@ -57,7 +57,8 @@ fn cluster_ids(files: &[ExistingFile]) -> BTreeSet<String> {
     ids.map(|it| it.to_string()).collect()
 }
 
-fn is_local(host: &Host) -> bool {
+/// A standby host can also listen at a virtual address that it does not have at present.
+fn can_listen_at(host: &Host) -> bool {
     names::local_addresses(host).is_ok()
 }
 
@@ -174,7 +175,7 @@ impl Destination<'_> {
         );
 
         running::resolve_names(localize::hosts_in(sent, "OVN_IC_DB_LISTEN").iter());
-        let mut values = localize::translate(sent, present, (&from, &own), is_local);
+        let mut values = localize::translate(sent, present, (&from, &own), can_listen_at);
         if !files.is_empty() && database_directory(&values)? != directory {
             // The node would start without its databases.
             for name in ["OVN_IC_DB_DB_DIR", "OVN_DBDIR"] {
@@ -182,7 +183,7 @@ impl Destination<'_> {
                 values.extend(present.get(name).map(|it| (name.to_owned(), it.clone())));
             }
         }
-        match self.check(&values, &directory, keys) {
+        match self.check(&values, &files, keys) {
             Ok(()) => {}
             // A new node may get its list of nodes, or keys in another directory, with the next command.
             Err(error) if self.is_forced || files.is_empty() => {
@@ -216,17 +217,17 @@ impl Destination<'_> {
         running::resolve_names(known.iter().chain(nodes).chain([from]));
         let mut nodes = nodes.to_vec();
         if self.name.is_some() {
-            let is_sender =
-                named.as_ref() == Some(from) || configured.as_ref() == Some(from) && is_local(from);
+            let is_sender = named.as_ref() == Some(from)
+                || configured.as_ref() == Some(from) && interfaces::has_host(from);
             ensure!(!is_sender, "{from} is this node");
             known.retain(|it| it != from);
             nodes.retain(|it| it != from);
         }
-        localize::select_address(&known, &nodes, is_local)
+        localize::select_address(&known, &nodes, interfaces::has_host)
             .context("the host has no address of NODE_IPS: name it by its IP address")
     }
 
-    fn check(&self, values: &Values, directory: &Path, keys: &Keys) -> Result<()> {
+    fn check(&self, values: &Values, files: &[ExistingFile], keys: &Keys) -> Result<()> {
         let settings = resolve(values)?;
         if let Some(tls) = &settings.tls {
             keys.try_out(self.keys, tls)?;
@@ -235,12 +236,12 @@ impl Destination<'_> {
         if settings
             .cluster
             .as_ref()
-            .is_some_and(|it| is_local(&it.nodes.own))
+            .is_some_and(|it| can_listen_at(&it.nodes.own))
         {
             settings.check_addresses()?;
         }
         let mut found = Objections::default();
-        preflight::files::check(&settings, directory, &mut found);
+        preflight::files::check(&settings, files, &mut found);
         found
             .errors
             .into_iter()

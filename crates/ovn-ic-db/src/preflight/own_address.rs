@@ -1,0 +1,130 @@
+//! Checks whether the other members would find this node at its address.
+
+use std::net::IpAddr;
+
+use ic_schemas::IcDatabase;
+use ic_settings::Settings;
+use ic_settings::tls_rows::TlsConfig;
+use ovsdb_daemon::program;
+use ovsdb_net::{interfaces, names};
+use ovsdb_server::listener::includes;
+use ovsdb_server::remote::NetworkTarget;
+
+use super::files::ExistingFile;
+use super::listen_hosts::LOOKUP_TIME;
+
+/// Returns a warning if no interface has this node's address. With `ip_nonlocal_bind=1`, the server starts all the same.
+pub(super) fn without_interface(settings: &Settings) -> Option<String> {
+    let cluster = settings.cluster.as_ref()?;
+    let own = &cluster.nodes.own;
+    let is_resolved = !names::addresses(own).is_empty();
+    (is_resolved && !interfaces::has_host(own)).then(|| {
+        format!(
+            "{}: no interface of this machine has the address of {own} (`ip address` shows theirs), so the other \
+             members may not reach this node",
+            cluster.local_source
+        )
+    })
+}
+
+/// Returns a warning if the other members would find no client port at this node's address. Blocks.
+pub(super) fn without_listener(settings: &Settings, files: &[ExistingFile]) -> Option<String> {
+    let own = settings.cluster.as_ref()?.nodes.own.ip()?;
+    let named = settings.listen_hosts.iter().flat_map(names::listen_address);
+    let mut addresses = settings.listen.iter().copied().chain(named);
+    if !settings.is_listen_set() || addresses.any(|it| includes(it, own)) {
+        return None;
+    }
+    let rows = files.iter().filter_map(|file| {
+        let version = file.contents.as_ref().ok()?.version.clone()?;
+        let rows = TlsConfig::read(file.database, version);
+        let port = settings.port(file.database);
+        Some((file.database, row_at(rows.targets(), own, port)))
+    });
+    advice(own, &Vec::from_iter(rows))
+}
+
+/// The way in which a `Connection` row serves this node's address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Row {
+    TlsOnAnotherPort,
+    OnClientPort,
+}
+
+/// Returns the best row for an address, or `None` if no row serves it. Blocks.
+fn row_at<'a>(targets: impl Iterator<Item = &'a str>, own: IpAddr, port: u16) -> Option<Row> {
+    let targets = Vec::from_iter(targets.filter_map(NetworkTarget::parse));
+    let hosts = targets.iter().filter_map(NetworkTarget::name);
+    // A failure leaves the names unresolved.
+    let _ = program::block_on(names::resolve_all(hosts.collect(), LOOKUP_TIME));
+    let rows = targets.iter().filter_map(|target| {
+        let ip = target
+            .ip()
+            .or_else(|| names::listen_address(target.name()?).ok())?;
+        if target.port? == port {
+            // A row for all addresses opens no listener on a client port.
+            (ip.to_canonical() == own.to_canonical()).then_some(Row::OnClientPort)
+        } else {
+            (target.is_tls && includes(ip, own)).then_some(Row::TlsOnAnotherPort)
+        }
+    });
+    rows.max()
+}
+
+/// `rows` has each database whose rows are known. A row may admit only TLS, whereas the same address in the setting
+/// could admit plaintext to both databases.
+fn advice(own: IpAddr, rows: &[(IcDatabase, Option<Row>)]) -> Option<String> {
+    let place = format!("{own}, at which the other members query this node");
+    if rows.iter().all(|(_, row)| row.is_none()) {
+        return Some(format!("OVN_IC_DB_LISTEN lacks {place}; add it"));
+    }
+    let (database, _) = rows
+        .iter()
+        .find(|(_, row)| *row != Some(Row::OnClientPort))?;
+    Some(format!(
+        "the client port of {} does not listen at {place}; add a Connection row with that port and address",
+        database.database()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_schemas::IcDatabase::{Northbound, Southbound};
+
+    use super::Row::{OnClientPort, TlsOnAnotherPort};
+    use super::*;
+
+    #[test]
+    fn row_counts_by_its_address_and_port() {
+        for (targets, expected) in [
+            ("pssl:6645:127.0.0.1", Some(OnClientPort)),
+            ("pssl:7645 ptcp:6645:127.0.0.1", Some(OnClientPort)),
+            ("pssl:7645:127.0.0.1", Some(TlsOnAnotherPort)),
+            ("pssl:7645", Some(TlsOnAnotherPort)),
+            ("pssl:6645:127.0.0.2 pssl:7645:127.0.0.2", None),
+            ("pssl:6645 ptcp:7645 ssl:127.0.0.1:6645", None),
+        ] {
+            let found = row_at(targets.split(' '), [127, 0, 0, 1].into(), 6645);
+            assert_eq!(found, expected, "{targets}");
+        }
+    }
+
+    #[test]
+    fn setting_is_advised_only_if_no_row_serves_the_address() {
+        let advice = |rows: &[_]| advice([10, 0, 0, 1].into(), rows).unwrap_or_default();
+        assert!(advice(&[]).starts_with("OVN_IC_DB_LISTEN lacks 10.0.0.1"));
+        assert_eq!(
+            advice(&[(Northbound, None), (Southbound, None)]),
+            advice(&[])
+        );
+        let served = (Northbound, Some(OnClientPort));
+        assert_eq!(advice(&[served, (Southbound, Some(OnClientPort))]), "");
+        assert_eq!(advice(&[served]), "");
+        for row in [None, Some(TlsOnAnotherPort)] {
+            let text = advice(&[served, (Southbound, row)]);
+            assert!(text.contains("Southbound does not listen at"), "{text}");
+        }
+        let text = advice(&[(Northbound, Some(TlsOnAnotherPort))]);
+        assert!(text.contains("add a Connection row"), "{text}");
+    }
+}
