@@ -10,8 +10,11 @@ use ic_settings::directories::host_data::{
 use ovsdb_util::text::shell_word;
 
 use super::node::{Hold, Installation, Node, OldContainer, distribution_path};
+use crate::commands::node_helper::migration::options::{ADDRESS, INSECURE_REMOTE, name_for};
 
 const BY_HAND: &str = "follow docs/user/upgrade.md#without-a-service";
+/// The file from which Debian's service takes the options of `ovn-ctl`.
+const DEBIAN_OPTIONS: &str = "/etc/default/ovn-ic";
 /// The lock file that `ovsdb-server` leaves beside its northbound database.
 const LOCK_NAME: &str = ".ovn_ic_nb_db.db.~lock~";
 
@@ -102,6 +105,48 @@ impl Node {
              another directory.\n{recreate}.\nOtherwise {BY_HAND}"
         );
         Ok(())
+    }
+
+    /// Returns a warning if Debian's service would be healthy, but only on its Unix sockets.
+    pub fn port_warning(&self) -> Option<String> {
+        let is_debian =
+            self.services.is_debian || self.services.installation == Installation::Package;
+        // A service that has run with options that cannot be read probably has its ports from there.
+        if !is_debian
+            || self.without_port.is_empty()
+            || self.has_unread_options && self.has_had_service()
+        {
+            return None;
+        }
+        let for_each = |text: fn(IcDatabase) -> String, separator| {
+            Vec::from_iter(self.without_port.iter().copied().map(text)).join(separator)
+        };
+        let advice = if self.databases.refuses_plaintext {
+            format!(
+                "The options in {DEBIAN_OPTIONS} can only open ports for plaintext, which this server refuses. For \
+                 TLS, name the keys with `set-ssl`, and run {}",
+                for_each(
+                    |it| format!(
+                        "`ovn-ic-{}ctl set-connection pssl:{}`",
+                        it.short(),
+                        it.default_port()
+                    ),
+                    " and "
+                )
+            )
+        } else {
+            format!(
+                "To accept plaintext, add `{}` to OVN_CTL_OPTS in {DEBIAN_OPTIONS}, and restart the service if it \
+                 runs. It then listens at all IPv4 addresses, unless you also add `{}`",
+                for_each(|it| format!("--{}=yes", name_for(it, INSECURE_REMOTE)), " "),
+                for_each(|it| format!("--{}=ADDRESS", name_for(it, ADDRESS)), " ")
+            )
+        };
+        Some(format!(
+            "Debian's service opens no TCP port by default, and no option or Connection row was found that opens one \
+             for {}, so the zones of other hosts could not connect. {advice}",
+            for_each(|it| it.database().to_owned(), " or ")
+        ))
     }
 
     fn has_had_service(&self) -> bool {

@@ -18,10 +18,12 @@ use ic_settings::tls_rows::demand::{self, PlainClients};
 use ic_settings::{RowAuthority, Settings};
 use ovsdb_engine::Version;
 use ovsdb_server::admission::Plaintext;
+use ovsdb_server::remote::NetworkTarget;
 
 use self::node::{Databases, Node, Services};
 use super::container::Container;
-use super::migration::{self, options::Options};
+use super::migration;
+use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
 use super::{edit, host_data, read, start};
 use crate::preflight::files::ExistingFile;
 
@@ -57,6 +59,8 @@ pub fn steps(
             ..examine(&databases, edit::resolve(&values).ok().as_ref())
         },
         old_files: IcDatabase::BOTH.map(old_file),
+        without_port: without_port(&databases, &options),
+        has_unread_options: options.is_guess,
         old_directory: options.directory,
         files,
     };
@@ -88,6 +92,27 @@ fn examine(files: &[ExistingFile], settings: Option<&Settings>) -> Databases {
         }
     }
     found
+}
+
+/// Returns those databases with readable rows for which `ovn-ctl` would open no TCP port.
+fn without_port(files: &[ExistingFile], options: &Options) -> Vec<IcDatabase> {
+    let closed = files.iter().filter_map(|file| {
+        let version = file.contents.as_ref().ok()?.version.clone()?;
+        let rows = TlsConfig::read(file.database, version);
+        (!may_open_port(file.database, options, rows.targets())).then_some(file.database)
+    });
+    closed.collect()
+}
+
+fn may_open_port<'a>(
+    database: IcDatabase,
+    options: &Options,
+    mut targets: impl Iterator<Item = &'a str>,
+) -> bool {
+    let option = |name| options.get(database, name);
+    option(INSECURE_REMOTE) == Some("yes")
+        || option(CONFIG_FILE).is_some()
+        || option(USE_ROWS) != Some("no") && targets.any(|it| NetworkTarget::parse(it).is_some())
 }
 
 fn rows_refuse_plaintext(database: IcDatabase, settings: &Settings, version: &Version) -> bool {

@@ -90,6 +90,10 @@ pub struct Node {
     pub old_files: [Option<PathBuf>; 2],
     /// The directory that the variables of the old service name, or `None` for the default.
     pub old_directory: Option<PathBuf>,
+    /// The databases for which neither the options that were found nor the rows make the old service open a TCP port.
+    pub without_port: Vec<IcDatabase>,
+    /// Whether the old service may have other options than those that were found.
+    pub has_unread_options: bool,
 }
 
 impl Services {

@@ -144,8 +144,8 @@ impl Node {
                 .then_some(Step::UnblockOperatorsUnits),
         );
         if !has_policy {
-            let text = "The container's restart policy is \"no\", so nothing starts it at boot until its unit is \
-                        enabled. If the migration has disabled that unit, enable it again.";
+            let text = "The container's restart policy is \"no\", so nothing starts it at boot. If a unit did \
+                        that before the migration, enable that unit again.";
             steps.push(Step::Say(text.to_owned()));
         }
         steps.push(Step::Wait);
@@ -168,6 +168,7 @@ impl Node {
         let mut steps: Vec<Step> = Vec::new();
         if !is_old_running || services.is_running {
             steps.extend(self.objections()?);
+            steps.extend(self.port_warning().map(Step::Warn));
             steps.push(Step::Confirm);
         }
         // Until the copies are complete, a reboot must not start the old servers.

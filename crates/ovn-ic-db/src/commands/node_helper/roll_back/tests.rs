@@ -45,6 +45,11 @@ fn plan(line: Line<'_>) -> Result<Vec<String>> {
         files: HostFiles::new(directory, files.collect()),
         old_files: [None, value("option=").map(PathBuf::from)],
         old_directory: value("OVN_DBDIR=").map(PathBuf::from),
+        without_port: IcDatabase::BOTH
+            .into_iter()
+            .filter(|it| value("no-port=").is_some_and(|names| names.contains(it.short())))
+            .collect(),
+        has_unread_options: line.has("unread-options"),
     };
     Ok(node.plan()?.iter().map(ToString::to_string).collect())
 }
@@ -59,4 +64,22 @@ fn scripts() {
                 .collect()
         })
     });
+}
+
+#[test]
+fn port_comes_from_an_option_or_a_row() {
+    for (words, target, expected) in [
+        ("", "punix:a", false),
+        ("", "tcp:10.0.0.1:6645", false),
+        ("", "pssl:6645", true),
+        ("--db-ic-nb-use-remote-in-db=no", "ptcp:6645", false),
+        ("--db-ic-nb-create-insecure-remote=yes", "", true),
+        ("--db-ic-sb-create-insecure-remote=yes", "", false),
+        ("--db-ic-nb-addr=10.0.0.1", "", false),
+        ("--db-ic-nb-config-file=/etc/a", "", true),
+    ] {
+        let options = Options::parse(&format!("OVN_CTL_OPTS=\"{words}\"\n"));
+        let found = may_open_port(IcDatabase::Northbound, &options, [target].into_iter());
+        assert_eq!(found, expected, "{words} {target}");
+    }
 }
