@@ -117,6 +117,8 @@ fn drop_in(kind: UnitKind, directory: &Path) -> String {
          # outdated ones, and the zones would delete all newer transit switches with their ports.\n\
          # To go back, run \"ovn-ic-db-node roll-back\". Without that command, stop ovn-ic-db, copy its databases\n\
          # to the old servers' directory, and move the files that are named below to another place.\n\
+         # If you write a unit of this name that runs the container of ovn-ic-db, run\n\
+         # \"ovn-ic-db-node start --if-changed\", which removes this file.\n\
          [Unit]\n{settings}"
     )
 }
