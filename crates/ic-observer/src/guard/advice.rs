@@ -311,7 +311,7 @@ impl Adviser<'_> {
         let (listed, is_gateway) = (&rule.hosts.certificates, has_gateway(zone, &refusal.host));
         match refusal.certificate.as_deref().map(without_id) {
             Some(shown) if !listed.is_empty() => {
-                let is_named = shown == self.rules.present_name(name)
+                let is_named = [name, self.rules.present_name(name)].contains(&shown)
                     || listed.iter().any(|it| without_id(it) == shown);
                 let has_written = known_writers(zone).iter().any(|it| it.host == refusal.host);
                 is_named && (is_gateway || has_written)

@@ -248,6 +248,11 @@ fn suggestion_brings_back_no_address_and_no_key() {
             "a 10.0.0.1",
             "from=10.0.0.2",
         ),
+        (
+            &enforced("zone.a from=10.0.0.2; operator.o certificate=admin"),
+            "a 10.0.0.1/admin",
+            "from=10.0.0.2",
+        ),
         (&enforced(""), "a 10.0.0.1", "max-prefixes=100"),
     ] {
         assert_eq!(suggested(present, "", &[line], &[""]), [expected]);

@@ -218,13 +218,18 @@ impl<'a> ZoneHosts<'a> {
         }
         // A script that is piped into a shell must not bring back an address or a key that was taken out of a rule.
         let is_shut_out = is_enforced && !clients.iter().any(|it| it.is_operator(rules));
+        let unverified = format!(
+            "its rule does not admit the client at {host}: verify whose it is before you extend the rule"
+        );
         if is_shut_out || !hosts.certificates.is_empty() {
-            return notes.push(format!(
-                "its rule does not admit the client at {host}: verify whose it is before you extend the rule"
-            ));
+            return notes.push(unverified);
         }
         if let Some(name) = self.own_certificate(&zone.name, host, clients) {
             return hosts.certificates.push(self.lasting_name(name));
+        }
+        // If only a certificate admits the operator, the other clients at its address are refused.
+        if is_enforced && rules.identify(Some(address), None).is_none() {
+            return notes.push(unverified);
         }
         let is_alone = |zones: Option<&BTreeSet<&str>>| zones.is_some_and(|it| it.len() == 1);
         // With only one zone, there is no evidence that each zone has its own network. While the guard is enforcing,
