@@ -21,6 +21,7 @@ pub mod replication;
 pub mod roles;
 pub mod schemas;
 pub mod server_command;
+pub mod switch_order;
 pub mod tls;
 pub mod whole_ovn;
 pub mod world;
