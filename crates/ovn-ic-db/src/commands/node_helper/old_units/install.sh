@@ -35,7 +35,7 @@ print_unit() {
 # The operator may start this server with a unit of an old name. Our own condition names a directory, and no program.
 # The expression is also in `old_service_state` of ovn-ic-db-node.
 runs_this_server() {
-    grep -v ^ExecCondition= | grep -qE '^\s*Exec.*(docker|podman|[/=]ovn-ic-db(-node)?(\s|$))'
+    grep -v ^ExecCondition= | grep -E '^\s*Exec.*(docker|podman|[/=]ovn-ic-db(-node)?(\s|$))' >/dev/null
 }
 
 has_dpkg() {
@@ -61,7 +61,7 @@ block() {
         ! systemctl --quiet is-active "$1.service" 2>/dev/null ||
             warn "the old unit $1 is active, and stopping it can end ovn-ic-db too: run \"systemctl stop $1\" only if" \
                 "ovn-ic-db is stopped already"
-    elif [ "$1" = ovn-ic-db ] && printf '%s\n' "$unit" | grep -q '^ExecStart=/usr/bin/ovn-ic-db\b'; then
+    elif [ "$1" = ovn-ic-db ] && printf '%s\n' "$unit" | grep '^ExecStart=/usr/bin/ovn-ic-db\b' >/dev/null; then
         # The drop-in lets our own unit start. It is for the unit that has this name once ours is uninstalled.
         $3 || [ -e "$drop_in" ] || print_unit_file "$1" /usr/lib >/dev/null || return 0
     else

@@ -21,7 +21,7 @@ describe_old_units() {
     done)
     for name; do
         describe_unit "$name" "$(systemctl cat "$name.service")" \
-            "$(printf '%s\n' "$groups" | grep -q "/$name\.service\$" && echo has-server)"
+            "$(printf '%s\n' "$groups" | grep "/$name\.service\$" >/dev/null && echo has-server)"
     done
 }
 

@@ -177,6 +177,6 @@ fn condition_fails_with_each_auxiliary_file_in_any_directory() -> Result<()> {
 /// The script cannot ask the helper for this rule, as it also works with the helpers of older versions.
 #[test]
 fn node_script_spares_the_same_units() {
-    let rule = FUNCTIONS.lines().find_map(|it| it.split_once("grep -qE "));
+    let rule = FUNCTIONS.lines().find_map(|it| it.split_once("grep -E "));
     assert!(NODE_SCRIPT.contains(rule.expect("a pattern").1));
 }

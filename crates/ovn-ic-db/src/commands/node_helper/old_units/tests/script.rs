@@ -67,3 +67,18 @@ fn moved_files_are_synced_by_old_coreutils() -> Result<()> {
     assert_eq!(run("", commands)?, "synced\nstatus 0\n");
     Ok(())
 }
+
+/// The script ignores `SIGPIPE`, and so do its children. A writer then prints an error if its reader ends early.
+#[test]
+fn no_pipe_has_a_reader_that_ends_early() {
+    let scripts = [NODE_SCRIPT, FUNCTIONS, include_str!("../survey.sh")].concat();
+    for reader in scripts.replace("||", ";").split('|').map(str::trim_start) {
+        let words = Vec::from_iter(reader.split_whitespace().take(2));
+        let ends_early = match words[..] {
+            ["grep", flags] => flags.starts_with('-') && flags.contains(['q', 'm']),
+            [program, ..] => program == "head",
+            [] => false,
+        };
+        assert!(!ends_early, "{reader}");
+    }
+}
