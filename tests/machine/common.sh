@@ -6,8 +6,7 @@ GUEST=192.0.2.1
 MOUNTS='-v /etc/ovn:/etc/ovn -v /var/run/ovn:/var/run/ovn -v /var/log/ovn:/var/log/ovn'
 # The arguments that create a stand-in for Kube-OVN's container.
 # shellcheck disable=SC2034 # The scenarios use it.
-OLD_CONTAINER="--name=ovn-ic-db --network=host --privileged $MOUNTS -v /root/old.sh:/start-ic-db.sh:ro \
--e OVN_DBDIR=/etc/ovn old:latest bash start-ic-db.sh"
+OLD_CONTAINER="--name=ovn-ic-db --network=host --privileged $MOUNTS old:latest bash start-ic-db.sh"
 # Only a hung test reaches this limit.
 HANG_SECONDS=1200
 # A path below WORK may be too long for a socket.

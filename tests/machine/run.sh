@@ -29,7 +29,7 @@ base=$(tests/kit/setup/make-bases.sh product)
 BASE=$base "$source/docker/make-image.sh" "$program" $IMAGE >/dev/null
 trap 'docker image rm --force $IMAGE-next $IMAGE >/dev/null' EXIT
 printf 'FROM %s\nLABEL next=yes\n' $IMAGE | docker build --quiet --tag $IMAGE-next - >/dev/null
-OLD_IMAGE=$(tests/kit/setup/make-bases.sh bookworm-ovn)
+OLD_IMAGE=$(tests/kit/setup/make-old-image.sh)
 PACKAGE=$(DPKG_DEB_COMPRESSOR_TYPE=none "$source/packaging/make-deb.sh" "$program" "$directory")
 export BASE_DISK IMAGE OLD_IMAGE PACKAGE
 

@@ -1,30 +1,23 @@
 //! The container that ovn-ic-db replaces: Debian 12's `ovn-ctl` and `ovsdb-server`, with the same directories.
 
 use std::fs;
+use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use super::artifacts::base_image;
 use super::docker::Container;
 use super::node::Place;
 use super::sandbox::Sandbox;
+use crate::process::output_of;
+use crate::repository;
 
-/// Returns the last options of `docker run` and the image, which together stand in for Kube-OVN's image. Also writes
-/// them to the sandbox, for the manual's stand-in for `docker`.
-fn image(sandbox: &Sandbox) -> Result<[String; 3]> {
-    let script = sandbox.folder().join("old.sh");
-    // Other containers may be running the script.
-    if !script.exists() {
-        fs::write(&script, include_str!("old.sh"))?;
-    }
-    let words = [
-        format!("--volume={}:/start-ic-db.sh:ro", script.display()),
-        // The default directory for databases of Debian's package differs from that of Kube-OVN's image.
-        "--env=OVN_DBDIR=/etc/ovn".to_owned(),
-        base_image("bookworm-ovn")?,
-    ];
-    fs::write(sandbox.folder().join("old-image"), words.join("\n"))?;
-    Ok(words)
+/// Returns the image that stands in for Kube-OVN's. Also writes its name to the sandbox, for the manual's stand-in for
+/// `docker`.
+fn image(sandbox: &Sandbox) -> Result<String> {
+    let script = repository().join("tests/kit/setup/make-old-image.sh");
+    let name = output_of(&mut Command::new(script))?.trim().to_owned();
+    fs::write(sandbox.folder().join("old-image"), &name)?;
+    Ok(name)
 }
 
 /// Starts a node with `ovsdb-server`. `cluster` has its number and the addresses of all nodes, or is `None` for a
@@ -44,10 +37,11 @@ pub fn start(
     options.extend(further);
     let variables = cluster.map_or_else(Vec::new, |(number, all)| variables(number, all));
     options.extend(variables.iter().flat_map(|one| ["--env", one]));
-    let image = image(sandbox)?;
-    let mut command: Vec<&str> = image.iter().map(String::as_str).collect();
-    command.extend(["bash", "start-ic-db.sh"]);
-    sandbox.run(name, &options, &command)
+    sandbox.run(
+        name,
+        &options,
+        &[&image(sandbox)?, "bash", "start-ic-db.sh"],
+    )
 }
 
 /// Returns the variables that Kube-OVN's guide sets. The script in Kube-OVN's image derives the options of `ovn-ctl`
