@@ -20,7 +20,8 @@ pub const CONFIG: &str = "OVN_IC_DB_CONFIG";
 pub const PRESET: (&str, &str) = ("OVN_IC_DB_HTTP", "127.0.0.1:6649");
 
 const DOCKER_FILE: &str = "/etc/ovn/ovn-ic-db.env";
-const PACKAGE_FILE: &str = "/etc/default/ovn-ic-db";
+/// The settings file of the service.
+pub const PACKAGE_FILE: &str = "/etc/default/ovn-ic-db";
 /// A file that exists on a host only while the package is installed. Its settings outlast a removal.
 const PACKAGE_MARKER: &str = "/usr/lib/sysusers.d/ovn-ic-db.conf";
 /// Settings that an operator adds to watch a node's server, and that do not make it another server.

@@ -19,6 +19,7 @@ mod roll_back;
 mod service;
 mod start;
 mod transfer;
+mod unmounted_keys;
 
 use std::ffi::OsString;
 use std::io::{Read, Write};

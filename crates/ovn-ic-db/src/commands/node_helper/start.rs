@@ -77,6 +77,7 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
             .push(format!("{expiry}. Until then, only connections without TLS work")),
         None => {}
     }
+    super::unmounted_keys::explain(path, &mut forecast);
     forecast.print();
     Ok(match forecast.changes.as_deref() {
         _ if !forecast.errors.is_empty() => ExitCode::FAILURE,
