@@ -1,8 +1,9 @@
 //! The less common set-ups of `ovn-ctl`, and who can write before and after the migration.
 
 use anyhow::Result;
+use test_harness::programs::unpacked;
 
-use crate::namespaces::daemons::takeover::check_table;
+use crate::namespaces::daemons::takeover::{check_table, check_units};
 
 #[test]
 #[ignore = "too slow for make test: make migration-test"]
@@ -11,6 +12,7 @@ fn known_set_ups_keep_their_clients() -> Result<()> {
         "INSECURE --no-monitor -- -vraft      |                                            |           | 6 |
         INSECURE --db-ic-DB-addr=localhost    |                                            |           | 2 |
         INSECURE --db-ic-DB-addr=127.0.0.1    | pssl:PORT:192.0.2.1                        | a         | 4 |
+        INSECURE --db-ic-DB-addr=192.0.2.1    | ptcp:PORT:192.0.2.2                        |           | 4 |
         INSECURE                              | pssl:1PORT                                 | a         | 6 |
         --ovn-ic-DB-db-ssl-ca-cert=@b/cacert  | pssl:PORT                                  | a         | 6 |
         KEYS                                  | pssl:PORT:192.0.2.1 ptcp:PORT:127.0.0.1    |           | 4 |
@@ -36,4 +38,29 @@ fn other_set_ups_start_after_the_printed_command() -> Result<()> {
                                                   | pssl:PORT                               |   | 0 | keys are unknown
                                                   | ptcp:PORT:192.0.2.1 ptcp:PORT:192.0.2.9 |   | 2 | host lacks",
     )
+}
+
+#[test]
+#[ignore = "too slow for make test: make migration-test"]
+fn containers_of_kube_ovn_keep_their_clients() -> Result<()> {
+    check_table(
+        "RUNNING INSECURE                           |                     |   | 6 |
+        RUNNING INSECURE --db-ic-DB-addr=[::]       |                     |   | 8 |
+        STOPPED INSECURE --db-ic-DB-addr=[::]       |                     |   | 8 |
+        STOPPED INSECURE --db-ic-DB-addr=[::]       | pssl:1PORT          | a | 8 |
+        RUNNING INSECURE                            | ptcp:PORT           |   | 6 |
+        RUNNING INSECURE --db-ic-DB-addr=192.0.2.1  |                     |   | 2 |
+        RUNNING INSECURE --db-ic-DB-addr=192.0.2.1  | ptcp:PORT:192.0.2.2 |   | 4 |
+        RUNNING INSECURE --db-ic-DB-addr=192.0.2.1  | pssl:PORT:192.0.2.2 | a | 4 |
+        RUNNING KEYS                                | pssl:PORT           |   | 6 | rejects plaintext",
+    )
+}
+
+#[test]
+#[ignore = "needs the current OVN: make migration-test"]
+fn units_of_the_current_ovn_are_known() -> Result<()> {
+    ["26.03", "26.09"].iter().try_for_each(|release| {
+        let units = format!("ovn-{release}/root/usr/lib/systemd/system");
+        check_units(&unpacked(&units, "unpack-current-ovn.sh")?)
+    })
 }

@@ -75,7 +75,8 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
     let node = Node::new()?;
     std::fs::write(node.path("file"), "OVN_DBDIR=.\n")?;
     let expect = |script: &str, words: &str, status, part: &str| {
-        let container = json!({"Id": "1", "Path": "sh", "Args": ["-c", script], "HostConfig": {"NetworkMode": "host"}});
+        let container = json!({"Id": "1", "Path": "sh", "Args": ["-c", script], "State": {"Running": false},
+            "HostConfig": {"NetworkMode": "host"}});
         std::fs::write(node.path("container"), container.to_string())?;
         node.cli()
             .expect(
@@ -87,6 +88,12 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
     };
     let with_keys = "ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb; sleep infinity";
     expect("bash start-ic-db.sh", "options local", 0, "--network")?;
+    expect(
+        "bash start-ic-db.sh",
+        "options local",
+        0,
+        "also listens on IPv6",
+    )?;
     expect("./mine", "options local", 1, "set OVN_IC_DB_LISTEN=::")?;
     expect(
         "TS_NUM=3 bash start-ic-db.sh",
@@ -101,6 +108,25 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
         expect(with_keys, &format!("set {decision}"), 0, "")?;
     }
     expect(with_keys, "options local", 0, "--network")
+}
+
+#[test]
+fn refusal_without_a_port_suggests_renaming_a_container() -> Result<()> {
+    let mut node = Node::new()?.set("TS_NAME", "");
+    node.start()?;
+    node.stop()?;
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
+    node.cli().expect(
+        "node-helper file migrate </dev/null",
+        1,
+        "docker rename NAME ovn-ic-db",
+    )?;
+    // A derived setting would outlast the renaming.
+    assert_eq!(
+        std::fs::read_to_string(node.path("file"))?,
+        "OVN_DBDIR=db\n"
+    );
+    Ok(())
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! Compares who can write to the servers of the real `ovn-ctl`, and to the server that takes over from them.
 
+use std::path::Path;
+
 use anyhow::{Context, Result, ensure};
 use test_harness::namespace::{Isolation, Namespace};
 use test_harness::process::output_of;
-use test_harness::programs::{Program, executable, require};
+use test_harness::programs::{Program, executable, require, unpacked};
 use test_harness::wait::eventually;
 
 const FUNCTIONS: &str = include_str!("takeover.sh");
@@ -12,14 +14,24 @@ const KEYS: &str = "--ovn-ic-DB-db-ssl-key=@a/key --ovn-ic-DB-db-ssl-cert=@a/cer
 
 /// Checks each line of a table. Its columns are the options of `ovn-ctl`, the targets, the CA of the row `SSL`, the
 /// number of clients that could write, and a part of the refusal, which is empty if none is expected.
+///
+/// After `RUNNING` or `STOPPED`, the options are those in the script of Kube-OVN's container, which the take-over cannot
+/// read. The word says how it finds the container.
 pub fn check_table(table: &str) -> Result<()> {
-    require("ovn-ic-nbctl", "ovn-common")?;
     table
         .lines()
-        .try_for_each(|line| check(line).context(line.to_owned()))
+        .try_for_each(|line| check(line, None).context(line.to_owned()))
 }
 
-fn check(line: &str) -> Result<()> {
+/// Checks that the units of Debian's package in this directory need no decision.
+pub fn check_units(directory: &Path) -> Result<()> {
+    check("INSECURE | | | 6 |", Some(directory))
+}
+
+fn check(line: &str, units: Option<&Path>) -> Result<()> {
+    require("ovn-ic-nbctl", "ovn-common")?;
+    let (is_running, is_stopped) = (line.contains("RUNNING"), line.contains("STOPPED"));
+    let line = line.replace("RUNNING", "").replace("STOPPED", "");
     let line = line.replace("INSECURE", INSECURE).replace("KEYS", KEYS);
     let [options, targets, ca, count, cause] = Vec::from_iter(line.split('|').map(str::trim))[..]
     else {
@@ -35,6 +47,8 @@ fn check(line: &str) -> Result<()> {
     let run = |script: &str| {
         let mut command = host.command("bash");
         command.args(["-ec", &format!("cd \"$0\"\n{FUNCTIONS}\n{script}")]);
+        command.envs(units.map(|it| ("UNITS", it)));
+        command.envs((is_running || is_stopped).then_some(("IPV6_ADDRESS", "[::1]")));
         output_of(command.arg(directory.path()).env("PROGRAM", &program))
     };
 
@@ -44,9 +58,16 @@ fn check(line: &str) -> Result<()> {
         ensure!(writers.lines().count().to_string() == count, "{writers}");
         Ok(writers)
     })?;
-    run("stop_old")?;
+    if !is_running {
+        run("stop_old")?;
+    }
 
-    let migrate = "ovn-ic-db-node migrate <options 2>&1";
+    let migrate = match units {
+        Some(_) => "migrate_units \"$UNITS\" 2>&1",
+        None if is_running => "migrate_container true 2>&1",
+        None if is_stopped => "migrate_container false 2>&1",
+        None => "ovn-ic-db-node migrate <options 2>&1",
+    };
     if !cause.is_empty() {
         // Repeating the command is no decision.
         let said = run(&format!(
@@ -58,9 +79,12 @@ fn check(line: &str) -> Result<()> {
             said.split('`').nth(1).context("no command")?
         ))?;
     }
-    run(&format!(
-        "{migrate}; \"$PROGRAM\" run --config settings &>new.log &"
-    ))?;
+    run(migrate)?;
+    if is_running {
+        // A start that is repeated after an interruption finds the servers stopped.
+        run("stop_old; migrate_container false 2>&1")?;
+    }
+    run("\"$PROGRAM\" run --config settings &>new.log &")?;
     eventually(|| run("\"$PROGRAM\" health --run-dir . || ! cat new.log"))?;
     eventually(|| {
         let after = run("print_writers")?;
@@ -90,4 +114,22 @@ fn same_clients_can_write_or_the_start_is_refused() -> Result<()> {
         KEYS                                | pssl:PORT                           | b | 6 |
                                             | nb/pssl:6645 sb/ptcp:6646:192.0.2.1 | a | 4 | differ",
     )
+}
+
+#[test]
+fn same_clients_can_write_after_the_container_of_kube_ovn() -> Result<()> {
+    check_table("RUNNING INSECURE | pssl:1PORT | a | 6 |")
+}
+
+#[test]
+fn installed_units_of_debian_are_known() -> Result<()> {
+    check_units(Path::new("/lib/systemd/system"))
+}
+
+#[test]
+fn units_of_debian_13_are_known() -> Result<()> {
+    check_units(&unpacked(
+        "ovsdb-3.5/root/usr/lib/systemd/system",
+        "unpack-newer-ovsdb.sh",
+    )?)
 }

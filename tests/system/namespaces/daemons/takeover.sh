@@ -53,7 +53,7 @@ print_writers() {
     local database name table port address ca remote
     for database in Northbound:NB:6645 Southbound:SB:6646; do
         IFS=: read -r name table port <<<$database
-        for address in 127.0.0.1 192.0.2.1 192.0.2.2; do
+        for address in 127.0.0.1 192.0.2.1 192.0.2.2 ${IPV6_ADDRESS:+"$IPV6_ADDRESS"}; do
             for ca in plaintext a b; do
                 remote=(-p "$ca/key" -c "$ca/cert" -C a/cacert "ssl:$address:$port")
                 [ $ca != plaintext ] || remote=("tcp:$address:$port")
@@ -63,6 +63,22 @@ print_writers() {
             done
         done
     done
+}
+
+# Takes over from a container of Kube-OVN. The argument says whether it runs.
+migrate_container() {
+    ovn-ic-db-node options local <<END
+{"Id": "1", "Path": "bash", "Args": ["start-ic-db.sh"], "State": {"Running": $1}, "HostConfig": {"NetworkMode": "host"}}
+END
+}
+
+# Takes over from the units below a directory, as a package has them.
+migrate_units() {
+    local units=root/usr/lib/systemd/system
+    mkdir -p $units root/etc/default
+    cp "$1"/ovn-{ic-db,ovsdb-server-ic-nb,ovsdb-server-ic-sb}.service $units
+    cp options root/etc/default/ovn-ic
+    sh -c "$(ovn-ic-db-node old-settings)" sh "$PWD/root" | ovn-ic-db-node migrate
 }
 
 # The node script passes these verbs to the helper.

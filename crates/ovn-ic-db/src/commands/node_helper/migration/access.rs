@@ -83,6 +83,43 @@ impl ListenAddress {
             None => self.host == other.host,
         }
     }
+
+    pub fn is_loopback(&self) -> bool {
+        self.ip.is_some_and(|it| it.is_loopback())
+    }
+
+    pub fn is_same(&self, other: &ListenAddress) -> bool {
+        self.covers(other) && other.covers(self)
+    }
+}
+
+/// Returns the addresses for `OVN_IC_DB_LISTEN`, without those that the rows open as well.
+///
+/// The server exits if this host lacks an address of that setting, but a row's listener waits for its address, which may
+/// be a virtual one. All addresses stay unless one of them is known to belong to the host.
+pub fn without_those_of_rows(addresses: Vec<ListenAddress>, old: &[Access]) -> Vec<ListenAddress> {
+    let is_fixed = |address: &ListenAddress| {
+        address.is_loopback()
+            || old.iter().any(|it| {
+                it.raft_address
+                    .as_ref()
+                    .is_some_and(|own| own.is_same(address))
+                    || it
+                        .at_port()
+                        .any(|it| !it.is_row && it.address.covers(address))
+            })
+    };
+    let has_rows = |address: &ListenAddress| {
+        let is_there = |it: &Listener| it.is_row && it.address.is_same(address);
+        !address.is_wildcard() && old.iter().all(|it| it.at_port().any(is_there))
+    };
+    if !addresses.iter().any(is_fixed) {
+        return addresses;
+    }
+    let needed = addresses
+        .into_iter()
+        .filter(|it| is_fixed(it) || !has_rows(it));
+    needed.collect()
 }
 
 /// Returns the addresses that no other one covers, as a port cannot listen at both.
@@ -107,7 +144,7 @@ pub struct Listener {
     pub port: u16,
     pub address: ListenAddress,
     pub is_tls: bool,
-    /// Whether a row has it, rather than an option.
+    /// Whether a row has it, rather than an option or Kube-OVN's script.
     pub is_row: bool,
 }
 
@@ -124,6 +161,8 @@ pub struct Access<'a> {
     pub listeners: Vec<Listener>,
     /// The port that the new server takes over. The rows keep opening any others.
     pub port: u16,
+    /// The address at which the other members reach it, or `None` if it is standalone.
+    raft_address: Option<ListenAddress>,
     /// Whether `listeners` is known to be complete.
     pub are_addresses_known: bool,
     /// The keys, or `None` if one of the files is unknown.
@@ -157,7 +196,17 @@ impl<'a> Access<'a> {
             .chain([&options::CONFIG_FILE]);
         let mut access = Access {
             server,
-            listeners: Vec::new(),
+            listeners: options
+                .script
+                .iter()
+                .flat_map(|it| it.listeners(server.database))
+                .cloned()
+                .collect(),
+            raft_address: server
+                .members
+                .first()
+                .and_then(|it| Host::of_address(it))
+                .map(|it| ListenAddress::new(it, machine)),
             port: server.database.default_port(),
             are_addresses_known: !options.is_guess,
             // Other values are columns, `none`, or relative to a directory that is not known.
@@ -248,11 +297,11 @@ impl<'a> Access<'a> {
                     "{name} ignored its row Connection \"{}\", but the new server follows it until you delete it",
                     text::value(target)
                 ));
-            } else {
+            } else if !self.competes_with_script(target, options, machine) {
                 self.add_target(target, true, machine);
             }
         }
-        if self.listeners.is_empty() && self.are_addresses_known && !options.is_kube_ovn {
+        if self.listeners.is_empty() && self.are_addresses_known {
             self.add_doubt(if server.has_rows { format!(
                     "by the options and rows that were found, {name} had no TCP port on this host, but the \
                      new server opens one"
@@ -260,6 +309,25 @@ impl<'a> Access<'a> {
                     "the addresses of {name} are unknown, as no option names them and its rows cannot be read"
                 ) });
         }
+    }
+
+    /// Returns whether a row asks for plaintext where Kube-OVN's script has the socket. Such a row opens no other.
+    fn competes_with_script(&self, target: &str, options: &Options, machine: &dyn Machine) -> bool {
+        let (
+            Some(script),
+            Some(NetworkTarget {
+                is_tls: false,
+                port: Some(port),
+                host: Some(host),
+            }),
+        ) = (&options.script, NetworkTarget::parse(target))
+        else {
+            return false;
+        };
+        let address = ListenAddress::new(host, machine);
+        script.listeners(self.server.database).iter().any(|it| {
+            it.port == port && (it.address.covers(&address) || address.covers(&it.address))
+        })
     }
 
     fn add_target(&mut self, target: &str, is_row: bool, machine: &dyn Machine) {

@@ -1,5 +1,7 @@
 //! Reads the command of an old container. Kube-OVN's script and `ovn-ctl` are known, and other scripts are not.
 
+use std::path::{Path, PathBuf};
+
 use ovsdb_util::text;
 
 use super::options::{Options, is_listed, program_name};
@@ -11,13 +13,30 @@ const WRAPPERS: &str =
 /// The flags with which a shell takes a script.
 const SCRIPT_FLAGS: &str = "-c -ec -exc -lc -xc";
 
+/// Returns the path of Kube-OVN's script, if the command runs nothing else. It starts in `directory`.
+pub fn kube_ovn_script(words: &[String], directory: &str) -> Option<PathBuf> {
+    let [script] = &without_wrappers(words)[..] else {
+        return None;
+    };
+    let commands = words.iter().flat_map(|it| it.split([';', '\n', '&']));
+    let changes = commands.filter_map(|it| shlex::split(it.trim().strip_prefix("cd ")?)?.pop());
+    let directory = changes.fold(Path::new("/").join(directory), |all, it| all.join(it));
+    (program_name(script) == KUBE_OVN_SCRIPT).then(|| directory.join(script))
+}
+
+/// Returns the mount point that replaces the image's script, if any. The shell may also have found the script in `PATH`.
+pub fn mount_over<'a>(script: &Path, mut mounts: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    mounts.find(|it| {
+        it.starts_with('/') && (script.starts_with(it) || program_name(it) == KUBE_OVN_SCRIPT)
+    })
+}
+
+/// Reads any other command.
 pub fn options(words: &[String]) -> Options {
     let mut options = Options::default();
     let command = without_wrappers(words);
     let program = command.first().map_or("", |it| program_name(it));
-    if program == KUBE_OVN_SCRIPT && command.len() == 1 {
-        options.is_kube_ovn = true;
-    } else if program == "ovn-ctl" {
+    if program == "ovn-ctl" {
         options.add_words(&command[1..]);
     } else {
         let name = words.iter().find(|it| !is_wrapper(it));
@@ -99,13 +118,37 @@ mod tests {
             ("./mine start-ic-db.sh", false, false),
             ("bash", false, false),
         ] {
-            let options = options(&shlex::split(command).expect(command));
+            let words = shlex::split(command).expect(command);
+            let (is_script, options) = (kube_ovn_script(&words, "").is_some(), options(&words));
             assert_eq!(
-                (options.is_kube_ovn, options.unknown.is_empty()),
+                (is_script, is_script || options.unknown.is_empty()),
                 (is_kube_ovn, is_known),
                 "{command}"
             );
             assert!(!format!("{:?}", options.unknown).contains("secret"));
+        }
+    }
+
+    #[test]
+    fn mount_of_the_script_or_of_its_directory_is_found() {
+        for (command, mount, is_over) in [
+            ("bash start-ic-db.sh", "/kube-ovn/start-ic-db.sh", true),
+            ("bash ./start-ic-db.sh", "/kube-ovn/", true),
+            ("start-ic-db.sh", "/usr/bin/start-ic-db.sh", true),
+            ("bash /etc/ovn/start-ic-db.sh", "/etc/ovn", true),
+            (
+                "sh -c 'cd /etc && cd ovn; ./start-ic-db.sh'",
+                "/etc/ovn",
+                true,
+            ),
+            ("bash start-ic-db.sh", "/etc/ovn", false),
+            ("bash start-ic-db.sh", "/kube-ovn/logs", false),
+            ("bash start-ic-db.sh", "/kube", false),
+        ] {
+            let words = shlex::split(command).expect(command);
+            let script = kube_ovn_script(&words, "/kube-ovn").expect(command);
+            let found = mount_over(&script, [mount].into_iter());
+            assert_eq!(found.is_some(), is_over, "{command}, {mount}");
         }
     }
 }

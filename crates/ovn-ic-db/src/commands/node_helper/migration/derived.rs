@@ -9,6 +9,20 @@ use super::settings::{LISTEN, PLAINTEXT};
 /// The deciding settings, each with the key of the note that has its derived value.
 const NOTES: [(&str, &str); 2] = [(LISTEN, "derived-listen"), (PLAINTEXT, "derived-plaintext")];
 
+/// The note with the ID of the container from which they were derived.
+const CONTAINER: &str = "derived-from";
+
+/// Returns the value that a take-over gave `OVN_IC_DB_LISTEN`, if it still has that.
+pub fn listen(file: &SettingsFile) -> Option<String> {
+    let value = file.values().remove(LISTEN);
+    value.filter(|it| is_derived(file, LISTEN, it))
+}
+
+/// Returns whether the last take-over concerned the container with this ID.
+pub fn is_from(file: &SettingsFile, container: &str) -> bool {
+    file.note(CONTAINER) == Some(container)
+}
+
 /// Returns whether a setting has the value that a take-over gave it.
 pub fn is_derived(file: &SettingsFile, name: &str, value: &str) -> bool {
     NOTES
@@ -24,7 +38,11 @@ pub fn confirm(file: &mut SettingsFile, name: &str) {
 }
 
 /// Records the `values` of a take-over that goes ahead, and removes the deciding settings that only an earlier one had.
-pub fn record(file: &mut SettingsFile, values: &Values) {
+pub fn record(file: &mut SettingsFile, values: &Values, container: Option<&str>) {
+    match container.filter(|_| values.contains_key(LISTEN)) {
+        Some(id) => file.set_note(CONTAINER, id),
+        None => file.unset_note(CONTAINER),
+    }
     let present = file.values();
     for (name, key) in NOTES {
         if let Some(value) = values.get(name) {

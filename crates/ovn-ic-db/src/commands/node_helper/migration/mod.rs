@@ -3,16 +3,18 @@
 //! A first start on another server's files goes ahead only if everything that decided who could connect is reproduced
 //! for each database, or is known to be harmless. Otherwise the operator must decide.
 //!
-//! `service` and `command` read the old command line into `Options`. `access` derives each old server's listeners,
-//! `settings` looks for equal ones, and `refusal` explains what remains.
+//! `service` and `command` read the old command line into `Options`, and `kube_ovn` does so for Kube-OVN's script.
+//! `access` derives each old server's listeners, `settings` looks for equal ones, and `refusal` explains what remains.
 
 mod access;
 mod command;
 pub mod derived;
+mod kube_ovn;
 pub mod options;
 mod refusal;
 mod service;
 mod settings;
+mod sockets;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -27,7 +29,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ic_files::backup::copied;
 use ic_schemas::IcDatabase;
-use ic_settings::config::{database_directory, with_values};
+use ic_settings::config::{PACKAGE_FILE, database_directory, with_values};
 use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::{Values, assignment, store};
 use ic_settings::tls_rows::TlsConfig;
@@ -42,6 +44,7 @@ use ovsdb_raft::file::{LogStart, Replayed};
 use ovsdb_util::text;
 
 use self::access::{Keys, Machine, OldServer};
+use self::kube_ovn::OldContainer;
 use self::options::Options;
 use self::settings::Migration;
 pub use self::sources::SCRIPT as OLD_SETTINGS_SCRIPT;
@@ -64,13 +67,11 @@ pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
     if files.is_empty() {
         return Ok(());
     }
-    migrate(
-        path,
-        &present,
-        &files,
-        &Options::parse(&input),
-        &mut std::io::stdout(),
-    )
+    let mut options = Options::parse(&input);
+    options.may_be_other_container = path != Path::new(PACKAGE_FILE);
+    let (servers, machine) = (old_servers(&files), ThisMachine::default());
+    let migration = Migration::of(&servers, &options, &present, &machine);
+    apply(path, &migration, None, &mut std::io::stdout())
 }
 
 /// Takes over from a container that runs another program. Prints nothing to the standard output.
@@ -85,9 +86,15 @@ pub fn from_container(path: &Path, container: &Container) -> Result<()> {
     if has_served && !container.has_unread_settings() {
         return Ok(());
     }
-    let mut options = command::options(&Vec::from_iter(
-        container.command().into_iter().map(str::to_owned),
-    ));
+    let (servers, machine) = (old_servers(&old_files(&directory)), ThisMachine::default());
+    let words = Vec::from_iter(container.command().into_iter().map(str::to_owned));
+    let mut options = match command::kube_ovn_script(&words, container.text("/Config/WorkingDir")) {
+        Some(script) => {
+            let old = examine(path, container, &script)?;
+            kube_ovn::options(&old, &servers, &present, &machine)
+        }
+        None => command::options(&words),
+    };
     let missing = container
         .variables_in_command()
         .filter(|it| !present.contains_key(*it));
@@ -96,35 +103,51 @@ pub fn from_container(path: &Path, container: &Container) -> Result<()> {
     }));
     options.may_hide_tls |=
         options.is_guess && with_values(&container.variables(), tls_enabled) == Ok(true);
-    migrate(
+    let migration = Migration::of(&servers, &options, &present, &machine);
+    apply(
         path,
-        &present,
-        &old_files(&directory),
-        &options,
+        &migration,
+        Some(container.text("/Id")),
         &mut std::io::stderr(),
     )
 }
 
+/// Looks at a container that runs Kube-OVN's script. Blocks.
+fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldContainer> {
+    let (file, variables) = (read(path)?.file, container.variables());
+    // While it is stopped, any sockets at its ports are those of another program.
+    let sockets = if container.get("/State/Running") == false {
+        Default::default()
+    } else {
+        kube_ovn::ports(&variables).map(sockets::at_port)
+    };
+    let mounts = container
+        .list("/Mounts")
+        .filter_map(|it| it["Destination"].as_str());
+    Ok(OldContainer {
+        variables,
+        sockets,
+        mount: command::mount_over(script, mounts).map(str::to_owned),
+        derived: derived::listen(&file),
+        is_derived_from_other: !derived::is_from(&file, container.text("/Id")),
+    })
+}
+
 /// Adds the settings to the file at `path`, and lists them in `output`. A refusal has status 1, because the scripts of
 /// earlier versions continue after status 10.
-fn migrate(
+fn apply(
     path: &Path,
-    present: &Values,
-    files: &[ExistingFile],
-    options: &Options,
+    migration: &Migration,
+    container: Option<&str>,
     output: &mut dyn Write,
 ) -> Result<()> {
-    let servers = IcDatabase::BOTH
-        .map(|database| old_server(database, files.iter().find(|it| it.database == database)));
-    let machine = ThisMachine::default();
-    let migration = Migration::of(&servers, options, present, &machine);
     store::edit(path, |file| {
         migration
             .values
             .iter()
             .for_each(|(name, value)| file.set(name, value));
         if !migration.is_refused() {
-            derived::record(file, &migration.values);
+            derived::record(file, &migration.values, container);
         }
         Ok(())
     })?;
@@ -141,7 +164,7 @@ fn migrate(
             path.display()
         );
     }
-    ensure!(!migration.is_refused(), refusal::text(&migration));
+    ensure!(!migration.is_refused(), refusal::text(migration));
     migration
         .causes
         .iter()
@@ -165,6 +188,11 @@ fn old_files(directory: &Path) -> Vec<ExistingFile> {
     // The rows of a backup describe another host.
     files.retain(|file| !copied::is_unserved(&Disk, &file.path).unwrap_or(false));
     files
+}
+
+fn old_servers(files: &[ExistingFile]) -> [OldServer; 2] {
+    IcDatabase::BOTH
+        .map(|database| old_server(database, files.iter().find(|it| it.database == database)))
 }
 
 fn old_server(database: IcDatabase, file: Option<&ExistingFile>) -> OldServer {

@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use ic_schemas::IcDatabase;
 use ovsdb_util::text;
 
+use super::kube_ovn::Script;
+
 pub const INSECURE_REMOTE: &str = "db-ic-DB-create-insecure-remote";
 pub const USE_ROWS: &str = "db-ic-DB-use-remote-in-db";
 pub const ADDRESS: &str = "db-ic-DB-addr";
@@ -53,8 +55,10 @@ pub struct Options {
     pub is_guess: bool,
     /// Whether an unknown part looks as if it concerned TLS.
     pub may_hide_tls: bool,
-    /// Whether Kube-OVN's script ran them, whose variables this server reads itself.
-    pub is_kube_ovn: bool,
+    /// The effect of Kube-OVN's script, if that ran them.
+    pub script: Option<Script>,
+    /// Whether a container that was not found may have run them.
+    pub may_be_other_container: bool,
     /// The directory of the databases, or `None` if no variable changes it.
     pub directory: Option<PathBuf>,
 }

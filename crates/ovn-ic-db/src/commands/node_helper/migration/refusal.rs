@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use ovsdb_net::address::Host;
 use ovsdb_util::text::{self, shell_word};
 
-use super::access::{Access, Keys, ListenAddress, listen_value, widest};
+use super::access::{Access, Keys, ListenAddress, listen_value, widest, without_those_of_rows};
 use super::settings::{CA_CERT, ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT};
 
 /// Returns where the manual keeps the keys.
@@ -29,6 +29,12 @@ pub fn text(migration: &Migration) -> String {
             .iter()
             .map(|it| format!("  - {}", it.replace('`', "'"))),
     );
+    if migration.suspects_other_container() {
+        lines.push(
+            "If the old servers ran in a container with another name, run \"docker rename NAME ovn-ic-db\" (or podman), \
+             and start again without a decision.".to_owned(),
+        );
+    }
     lines.push(
         "Check that, and decide who may connect. Then run \"ovn-ic-db-node start\".".to_owned(),
     );
@@ -91,8 +97,10 @@ fn choices(migration: &Migration) -> Vec<Vec<ListenAddress>> {
         (is_safe, of_both),
         (!is_safe || !are_known, only(Host::V4(Ipv4Addr::LOCALHOST))),
         (are_known || !has_wildcard(&of_either), of_either),
+        (!are_known, only(Host::V4(Ipv4Addr::UNSPECIFIED))),
         (!are_known, only(Host::V6(Ipv6Addr::UNSPECIFIED, None))),
     ] {
+        let addresses = without_those_of_rows(addresses, old);
         if is_offered && !addresses.is_empty() && !choices.contains(&addresses) {
             choices.push(addresses);
         }
@@ -101,9 +109,7 @@ fn choices(migration: &Migration) -> Vec<Vec<ListenAddress>> {
 }
 
 fn is_loopback(addresses: &[ListenAddress]) -> bool {
-    addresses
-        .iter()
-        .all(|it| it.ip.is_some_and(|ip| ip.is_loopback()))
+    addresses.iter().all(ListenAddress::is_loopback)
 }
 
 fn describe(addresses: &[ListenAddress]) -> String {
@@ -139,7 +145,8 @@ impl Choice {
         }
         let was_plain = |old: &Access| {
             let is_plain_at = |address| old.listener_at(address).is_some_and(|it| !it.is_tls);
-            old.are_addresses_known && addresses.iter().all(is_plain_at)
+            old.are_addresses_known
+                && (addresses.iter().all(is_plain_at) || migration.is_plain_port_of_script(old))
         };
         let has_keys = migration.keys().is_some() || migration.is_tls_enabled();
         if migration.old.iter().all(was_plain) || !has_keys && is_loopback(addresses) {

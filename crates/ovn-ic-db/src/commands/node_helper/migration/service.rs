@@ -18,10 +18,11 @@ const RPM_FILES: &str = "/etc/sysconfig/ovn /etc/sysconfig/ovn-ic-db /etc/syscon
 /// The part of a path that marks the unit whose name ours shares, and its drop-ins.
 const SHARED_UNIT: &str = "/ovn-ic-db.service";
 /// The settings of the section `Service` that do not decide who can connect.
-const HARMLESS_SETTINGS: &str = "AmbientCapabilities CPU* CapabilityBoundingSet ExecCondition ExecReload ExecStop* Group \
-    GuessMainPID IO* InaccessiblePaths Kill* Limit* Log* Memory* Nice NoNewPrivileges OOM* PIDFile PrivateDevices \
-    PrivateTmp Protect* ReadOnlyPaths ReadWritePaths RemainAfterExit Restart* RuntimeDirectory* Standard* StartLimit* \
-    StateDirectory* SuccessExitStatus SupplementaryGroups Syslog* Tasks* Timeout* Type UMask User WorkingDirectory";
+const HARMLESS_SETTINGS: &str = "AmbientCapabilities CPU* CacheDirectory* CapabilityBoundingSet \
+    ConfigurationDirectory* ExecCondition ExecReload ExecStop* Group GuessMainPID IO* InaccessiblePaths Kill* Limit* \
+    Log* Memory* Nice NoNewPrivileges OOM* PIDFile PrivateDevices PrivateTmp Protect* ReadOnlyPaths ReadWritePaths \
+    RemainAfterExit Restart* RuntimeDirectory* Standard* StartLimit* StateDirectory* SuccessExitStatus \
+    SupplementaryGroups Syslog* Tasks* Timeout* Type UMask User WorkingDirectory";
 const HARMLESS_PROGRAMS: &str = "chmod chown find install mkdir rm sleep touch true";
 
 /// An assignment to a variable.

@@ -16,6 +16,7 @@ use ovsdb_util::text;
 
 use super::access::{
     Access, Keys, ListenAddress, Listener, Machine, OldServer, listen_value, widest,
+    without_those_of_rows,
 };
 use super::options::Options;
 
@@ -68,23 +69,26 @@ impl<'a> Migration<'a> {
             machine,
             values: Values::new(),
             causes,
-            warnings: Vec::new(),
+            warnings: Vec::from_iter(options.script.as_ref().and_then(|it| it.warning.clone())),
         };
-        // That script always accepts plaintext, at the addresses that the container's variables select here too.
-        if options.is_kube_ovn {
-            return migration;
-        }
         migration.add_ports();
         migration.add_keys();
         migration.add_addresses();
         if migration.is_refused() {
             // Repeating the command must not count as a decision, and `ENABLE_SSL` alone would admit plaintext.
             migration.values.clear();
+            // The other settings could contradict those of that container.
+            if migration.suspects_other_container() {
+                return migration;
+            }
         } else {
             migration.warn_of_changed_listeners();
         }
         for server in servers {
-            if server.database == IcDatabase::Northbound && server.is_plain_ovn {
+            if server.database == IcDatabase::Northbound
+                && server.is_plain_ovn
+                && options.script.is_none()
+            {
                 migration.set("TS_NAME", "");
             }
             migration.add_cluster(server);
@@ -95,6 +99,16 @@ impl<'a> Migration<'a> {
     pub fn is_refused(&self) -> bool {
         let lacks = |name: &str| !self.present.contains_key(name);
         !self.causes.is_empty() && (lacks(LISTEN) || self.has_tls_sign() && lacks(PLAINTEXT))
+    }
+
+    /// Returns whether the old servers seem to have had no port, as they do if they ran in a container with another name.
+    pub fn suspects_other_container(&self) -> bool {
+        self.options.may_be_other_container && self.old.iter().any(|it| it.listeners.is_empty())
+    }
+
+    /// Returns whether Kube-OVN's script has opened a database's port, and it had no TLS at any address.
+    pub fn is_plain_port_of_script(&self, old: &Access) -> bool {
+        self.options.script.is_some() && old.at_port().all(|it| !it.is_tls)
     }
 
     pub fn has_tls_sign(&self) -> bool {
@@ -280,7 +294,11 @@ impl<'a> Migration<'a> {
         } else {
             Plaintext::Allow
         };
-        let chosen = self.chosen_addresses();
+        let script = self.options.script.as_ref();
+        let by_variables = script
+            .filter(|it| it.is_default_chosen)
+            .map(|it| vec![it.default.clone()]);
+        let chosen = self.chosen_addresses().or(by_variables);
         for policy in [None, Some(other_policy)] {
             let addresses = match &chosen {
                 Some(chosen) => self.keeps_protocols(chosen, policy).then(|| chosen.clone()),
@@ -288,7 +306,11 @@ impl<'a> Migration<'a> {
             };
             let Some(addresses) = addresses else { continue };
             let value = listen_value(&addresses);
-            if value != "::" {
+            let is_default = match script {
+                Some(script) => addresses.iter().all(|it| it.is_same(&script.default)),
+                None => value == "::",
+            };
+            if !is_default {
                 self.set(LISTEN, &value);
             }
             match policy {
@@ -331,11 +353,18 @@ impl<'a> Migration<'a> {
     /// Returns whether both databases require TLS at these addresses exactly where they did, or the operator has decided.
     /// At a new address, a database that had any TLS listener must require it.
     fn keeps_protocols(&self, addresses: &[ListenAddress], policy: Option<Plaintext>) -> bool {
-        let is_kept = |old: &Access, address| {
+        let is_kept = |old: &Access, address: &ListenAddress| {
             let had_tls = old
                 .listener_at(address)
                 .map_or(old.listeners.iter().any(|it| it.is_tls), |it| it.is_tls);
-            had_tls != self.accepts_plaintext(old, address, policy)
+            let accepts = self.accepts_plaintext(old, address, policy);
+            // Kube-OVN's zones cannot use TLS, so only the operator may turn their port into one that requires it.
+            let has_zones = self.is_plain_port_of_script(old)
+                || self.options.script.is_some()
+                    && old
+                        .at_port()
+                        .any(|it| !it.is_row && !it.is_tls && address.covers(&it.address));
+            had_tls != accepts && (accepts || !has_zones)
         };
         self.present.contains_key(PLAINTEXT)
             || self
@@ -358,12 +387,16 @@ impl<'a> Migration<'a> {
                     && (listener.is_tls || policy != Some(Plaintext::Refuse))
         };
         let is_complete = self.old.iter().flat_map(|it| it.at_port()).all(is_kept);
-        (is_complete && !addresses.is_empty()).then_some(addresses)
+        (is_complete && !addresses.is_empty()).then(|| without_those_of_rows(addresses, &self.old))
     }
 
     fn warn_of_changed_listeners(&mut self) {
         let refuses_plaintext = self.refuses_plaintext();
-        let chosen = self.chosen_addresses().unwrap_or_default();
+        let is_assumed = self.options.script.as_ref().is_some_and(|it| it.is_assumed);
+        let chosen = self
+            .chosen_addresses()
+            .filter(|_| !is_assumed)
+            .unwrap_or_default();
         for old in &self.old {
             for address in chosen
                 .iter()

@@ -5,9 +5,11 @@ use ic_settings::file::Values;
 use ovsdb_net::address::Host;
 
 use super::access::{Keys, Machine, OldServer};
+use super::kube_ovn::{self, OldContainer};
 use super::options::{Options, name_for};
 use super::refusal;
 use super::settings::{ENABLE_SSL, LISTEN, Migration, PLAINTEXT};
+use super::sockets::{Reply, Socket};
 use crate::commands::node_helper::edit;
 
 /// A host with all addresses outside 10.9.0.0/16.
@@ -65,6 +67,39 @@ fn server(database: IcDatabase, case: &str) -> OldServer {
     }
 }
 
+/// Returns a container of Kube-OVN with the words of a case that concern it.
+fn container(case: &str) -> OldContainer {
+    let value = |prefix: &str| {
+        case.split(' ')
+            .find_map(|it| it.strip_prefix(prefix))
+            .map(str::to_owned)
+    };
+    let sockets = IcDatabase::BOTH.map(|database| {
+        let own = format!("{}/", database.short());
+        let socket = |word: &str| {
+            let (reply, address) = word.trim_start_matches(&own).split_once('@')?;
+            let reply = match reply {
+                "answers" => Reply::Answer,
+                "rejects" => Reply::Rejection,
+                "silent" => Reply::Silence,
+                _ => return None,
+            };
+            Some(Socket {
+                address: address.parse().ok()?,
+                reply,
+            })
+        };
+        case.split(' ').filter_map(socket).collect()
+    });
+    OldContainer {
+        variables: values(case),
+        sockets,
+        mount: value("mount:"),
+        derived: value("derived:"),
+        is_derived_from_other: value("created-again").is_some(),
+    }
+}
+
 /// Returns the added settings, or the refusal. Checks that each printed command leads to valid settings.
 fn outcome(case: &str) -> String {
     let (case, present) = case.split_once(" with ").unwrap_or((case, ""));
@@ -78,18 +113,26 @@ fn outcome(case: &str) -> String {
     let mut words =
         Vec::from_iter(words.flat_map(|word| IcDatabase::BOTH.map(|it| name_for(it, word))));
     words.dedup();
-    let options = Options::parse(&format!("OVN_CTL_OPTS=\"{}\"", words.join(" ")));
-    let (servers, present) = (
-        IcDatabase::BOTH.map(|it| server(it, &case)),
-        values(present),
-    );
+    let servers = IcDatabase::BOTH.map(|it| server(it, &case));
+    let container = case.strip_prefix("SCRIPT").map(container);
+    let options_with = |present: &Values| match &container {
+        Some(container) => kube_ovn::options(container, &servers, present, &TestMachine),
+        None => Options::parse(&format!("OVN_CTL_OPTS=\"{}\"", words.join(" "))),
+    };
+    let adopted = container.iter().flat_map(|it| it.variables.clone());
+    let present = Values::from_iter(adopted.chain(values(present)));
+    let options = options_with(&present);
     let migration = Migration::of(&servers, &options, &present, &TestMachine);
     if !migration.is_refused() {
         let added = migration
             .values
             .iter()
             .map(|(name, value)| format!("{name}={value}"));
-        return format!("starts: {}.", Vec::from_iter(added).join(" "));
+        let warnings = match migration.warnings.join("; ") {
+            none if none.is_empty() => "No warning".to_owned(),
+            some => some,
+        };
+        return format!("starts: {}. {warnings}", Vec::from_iter(added).join(" "));
     }
     assert!(
         [LISTEN, PLAINTEXT, ENABLE_SSL]
@@ -100,6 +143,7 @@ fn outcome(case: &str) -> String {
     for command in refusal::text(&migration).split('`').skip(1).step_by(2) {
         let mut decided = present.clone();
         decided.extend(values(command));
+        let options = options_with(&decided);
         let again = Migration::of(&servers, &options, &decided, &TestMachine);
         assert!(!again.is_refused(), "{case}: {command}");
         let all = Values::from_iter(again.values.into_iter().chain(decided.clone()));
@@ -150,6 +194,7 @@ fn overrides_of_the_units_are_named() -> anyhow::Result<()> {
         ),
         (service, "EnvironmentFile=/etc/ours", ""),
         (server, "LimitNOFILE=9\nEnvironment=TZ=UTC", ""),
+        (server, "ConfigurationDirectory=ovn\nLogsDirectory=ovn", ""),
         (
             server,
             "ExecStart=\nExecStart=/scripts/ovn-ctl run_ic_nb_ovsdb $OVN_CTL_OPTS",

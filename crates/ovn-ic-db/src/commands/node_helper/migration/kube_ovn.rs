@@ -1,0 +1,285 @@
+//! Works out where Kube-OVN's `start-ic-db.sh` has made the old servers listen.
+//!
+//! The script stands for `ovn-ctl` with the two insecure remotes. Its addresses differ between versions, and operators
+//! edit it, so the sockets of a running server count for more than the container's variables.
+
+use std::net::Ipv6Addr;
+
+use ic_schemas::IcDatabase;
+use ic_settings::file::Values;
+use ic_settings::list_items;
+use ovsdb_net::address::Host;
+use ovsdb_server::remote::NetworkTarget;
+use ovsdb_util::text;
+
+use super::access::{ListenAddress, Listener, Machine, OldServer, listen_value};
+use super::options::Options;
+use super::settings::LISTEN;
+use super::sockets::{Reply, Socket};
+use crate::commands::node_helper::edit;
+
+const PORT_VARIABLES: [&str; 2] = ["OVN_IC_DB_NB_PORT", "OVN_IC_DB_SB_PORT"];
+const ADDRESS_VARIABLES: [&str; 4] = ["NODE_IPS", "LOCAL_IP", "POD_IP", "ENABLE_BIND_LOCAL_IP"];
+
+/// What is known of a container that runs the script.
+#[derive(Debug, Default)]
+pub struct OldContainer {
+    pub variables: Values,
+    /// The sockets at the two client ports. There are none if the container is stopped.
+    pub sockets: [Vec<Socket>; 2],
+    /// The mount point that hides the image's script, if any.
+    pub mount: Option<String>,
+    /// The value of `OVN_IC_DB_LISTEN` that an earlier take-over has derived, if any.
+    pub derived: Option<String>,
+    /// Whether that take-over concerned another container.
+    pub is_derived_from_other: bool,
+}
+
+/// The effect of the script.
+#[derive(Debug)]
+pub struct Script {
+    /// The listeners of the two databases, without those of the rows.
+    listeners: [Vec<Listener>; 2],
+    /// The address at which the new server listens without `OVN_IC_DB_LISTEN`.
+    pub default: ListenAddress,
+    /// Whether the operator has chosen `default`, by changing the container's variables in the settings.
+    pub is_default_chosen: bool,
+    /// Whether only the variables tell the addresses, as the server was never seen running.
+    pub is_assumed: bool,
+    pub warning: Option<String>,
+}
+
+impl Script {
+    pub fn listeners(&self, database: IcDatabase) -> &[Listener] {
+        let [northbound, southbound] = &self.listeners;
+        match database {
+            IcDatabase::Northbound => northbound,
+            IcDatabase::Southbound => southbound,
+        }
+    }
+}
+
+/// Returns the two client ports that a container's variables select.
+pub fn ports(variables: &Values) -> [u16; 2] {
+    let settings = edit::resolve(&only(variables, &PORT_VARIABLES)).ok();
+    IcDatabase::BOTH.map(|database| {
+        settings
+            .as_ref()
+            .map_or(database.default_port(), |it| it.port(database))
+    })
+}
+
+/// Returns the address for clients that the variables select, or `None` if they are invalid.
+fn selected_host(variables: &Values) -> Option<Host> {
+    let settings = edit::resolve(&only(variables, &ADDRESS_VARIABLES)).ok()?;
+    let address = settings.listen.first().copied().map(Host::from);
+    Some(
+        address
+            .or(settings.own_name_to_bind)
+            .unwrap_or(all_addresses()),
+    )
+}
+
+fn all_addresses() -> Host {
+    Host::V6(Ipv6Addr::UNSPECIFIED, None)
+}
+
+fn has_ipv6_address(variables: &Values) -> bool {
+    let values = ["LOCAL_IP", "POD_IP"]
+        .into_iter()
+        .filter_map(|it| variables.get(it));
+    let mut hosts = values.flat_map(|it| list_items(it)).filter_map(Host::parse);
+    hosts.any(|it| it.ip().is_some_and(|ip| ip.is_ipv6()))
+}
+
+fn only(variables: &Values, names: &[&str]) -> Values {
+    let mut values = variables.clone();
+    values.retain(|name, _| names.contains(&name.as_str()));
+    values
+}
+
+/// Returns the options that stand for the script. `present` has the operator's settings.
+pub fn options(
+    container: &OldContainer,
+    servers: &[OldServer; 2],
+    present: &Values,
+    machine: &dyn Machine,
+) -> Options {
+    let default = selected_host(present).unwrap_or(all_addresses());
+    let selected = selected_host(&container.variables).unwrap_or(default.clone());
+    let mut edited = container.variables.clone();
+    edited.extend(present.clone());
+    let mut script = Script {
+        listeners: Default::default(),
+        default: ListenAddress::new(default, machine),
+        is_default_chosen: selected_host(&edited).is_some_and(|it| it != selected),
+        is_assumed: false,
+        warning: None,
+    };
+    let selected = ListenAddress::new(selected, machine);
+    let ports = ports(&container.variables);
+    let seen = [0, 1].map(|at| {
+        let sockets = &container.sockets[at];
+        SeenPort::of(ports[at], sockets, &servers[at], &selected, machine)
+    });
+
+    let mut options = Options::default();
+    if let Some(port) = seen.iter().find(|it| it.rejects_plaintext()) {
+        let cause = format!(
+            "the effect of the container's script is unknown, as port {} rejects plaintext, unlike with Kube-OVN's own",
+            port.number
+        );
+        options.add_unread(cause, "");
+        options.may_hide_tls = true;
+        script.listeners = seen.map(|it| it.of_script);
+    } else if seen.iter().all(SeenPort::is_served) {
+        script.follow(seen);
+    } else {
+        let mut addresses = container.derived_addresses(&selected, machine);
+        if let Some(mount) = &container.mount {
+            let cause = format!(
+                "the effect of the container's script is unknown, as it comes from the mount {}, and its servers do not answer",
+                text::value(mount)
+            );
+            options.add_unread(cause, "");
+        } else if addresses.is_empty() {
+            script.is_assumed = true;
+            let next = if script.is_default_chosen {
+                &script.default
+            } else {
+                &selected
+            };
+            if next.host == all_addresses()
+                && !present.contains_key(LISTEN)
+                && !has_ipv6_address(&edited)
+            {
+                script.warning = Some(format!(
+                    "the old servers do not answer, so their addresses are unknown. The new server also listens on IPv6, \
+                     unlike those of early Kube-OVN releases. If no zone uses IPv6, run \
+                     \"ovn-ic-db-node set {LISTEN}=0.0.0.0\", and start again"
+                ));
+            }
+            addresses.push(selected);
+        }
+        script.listeners = ports.map(|port| plain_listeners(port, &addresses));
+    }
+    options.script = Some(script);
+    options
+}
+
+impl OldContainer {
+    /// Returns the addresses that an earlier start has found, possibly while the server was still running.
+    fn derived_addresses(
+        &self,
+        selected: &ListenAddress,
+        machine: &dyn Machine,
+    ) -> Vec<ListenAddress> {
+        // Since then, the container may have been created again in order to restrict it.
+        let is_outdated = self.is_derived_from_other && !selected.is_wildcard();
+        let value = self.derived.as_deref().filter(|_| !is_outdated);
+        let hosts = list_items(value.unwrap_or_default()).filter_map(Host::parse);
+        hosts.map(|it| ListenAddress::new(it, machine)).collect()
+    }
+}
+
+impl Script {
+    /// Takes the listeners of a running server.
+    ///
+    /// A plaintext row competes with the script for the socket, and may have won in only one database. Zones need both,
+    /// so the other one gets the row's addresses too. The script's own would admit new clients to the first.
+    fn follow(&mut self, seen: [SeenPort; 2]) {
+        for (at, port) in seen.iter().enumerate() {
+            let other = &seen[1 - at];
+            let of_rows = Vec::from_iter(other.of_rows.iter().map(|it| it.address.clone()));
+            let has = |address| port.of_script.iter().any(|it| it.address.covers(address));
+            self.listeners[at] = port.of_script.clone();
+            let is_wider = |own: &Listener| !of_rows.iter().any(|it| it.covers(&own.address));
+            if other.of_script.is_empty()
+                && of_rows.iter().all(has)
+                && port.of_script.iter().any(is_wider)
+            {
+                self.listeners[at] = plain_listeners(port.number, &of_rows);
+                self.warning = Some(format!(
+                    "port {} was open only at {}, because of a row Connection, so that now applies to port {} too",
+                    other.number,
+                    listen_value(&of_rows),
+                    port.number
+                ));
+            }
+        }
+    }
+}
+
+fn plain_listeners(port: u16, addresses: &[ListenAddress]) -> Vec<Listener> {
+    let listener = |address: &ListenAddress| Listener {
+        port,
+        address: address.clone(),
+        is_tls: false,
+        is_row: false,
+    };
+    addresses.iter().map(listener).collect()
+}
+
+/// The sockets of one client port, by what has opened them.
+struct SeenPort {
+    number: u16,
+    of_script: Vec<Listener>,
+    /// The sockets that only a row explains.
+    of_rows: Vec<Listener>,
+    /// Whether one of the script's sockets has not replied, or no socket has.
+    is_silent: bool,
+}
+
+impl SeenPort {
+    fn of(
+        number: u16,
+        sockets: &[Socket],
+        server: &OldServer,
+        selected: &ListenAddress,
+        machine: &dyn Machine,
+    ) -> SeenPort {
+        let rows = server
+            .targets
+            .iter()
+            .filter_map(|it| NetworkTarget::parse(it));
+        let rows = Vec::from_iter(rows.filter(|it| it.port == Some(number)));
+        let mut port = SeenPort {
+            number,
+            of_script: Vec::new(),
+            of_rows: Vec::new(),
+            is_silent: sockets.iter().all(|it| it.reply == Reply::Silence),
+        };
+        for &Socket { address, reply } in sockets {
+            let is_tls = reply == Reply::Rejection;
+            // A row's socket is silent if another host has its virtual address.
+            let row = rows.iter().find(|row| {
+                row.host.as_ref().and_then(|it| machine.resolve(it)) == Some(address)
+                    && (reply == Reply::Silence || row.is_tls == is_tls)
+            });
+            let row = row.filter(|_| selected.ip != Some(address));
+            let listener = Listener {
+                port: number,
+                address: ListenAddress::new(address.into(), machine),
+                is_tls,
+                is_row: row.is_some(),
+            };
+            if listener.is_row {
+                port.of_rows.push(listener);
+            } else {
+                port.is_silent |= reply == Reply::Silence;
+                port.of_script.push(listener);
+            }
+        }
+        port
+    }
+
+    fn is_served(&self) -> bool {
+        !self.is_silent
+    }
+
+    /// A row may add TLS beside the script's socket, but not replace it.
+    fn rejects_plaintext(&self) -> bool {
+        let has_tls = |all: &[Listener]| all.iter().any(|it| it.is_tls);
+        has_tls(&self.of_script) || self.of_script.is_empty() && has_tls(&self.of_rows)
+    }
+}
