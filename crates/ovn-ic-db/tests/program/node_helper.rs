@@ -43,9 +43,10 @@ fn rollback_warns_only_if_zones_depend_on_the_hold() -> Result<()> {
     node.lose_disk()?;
     node.cli().expect("restore --to db saved", 0, "")?;
     node.start()?;
-    let warns = |node: &Node, words: &str| {
-        helper(node, "roll-back installed=package ''").map(|it| it.contains(words))
-    };
+    // A service without a TCP port would get a warning of its own.
+    let verb = "roll-back installed=package \
+        'OVN_CTL_OPTS=--db-ic-nb-create-insecure-remote --db-ic-sb-create-insecure-remote'";
+    let warns = |node: &Node, words: &str| helper(node, verb).map(|it| it.contains(words));
     ensure!(!warns(&node, "warn")?);
     eventually(|| {
         ensure!(resume(&node, FOREIGN)?.is_none());
