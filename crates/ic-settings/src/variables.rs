@@ -59,7 +59,7 @@ pub const VARIABLES: &[Variable] = variables! {
         "Comma-separated addresses or host names on which to listen for clients.";
     files: "OVN_IC_DB_DURABLE", Some("--durable"), "always",
         "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
-         `asked`, a power failure can lose the last second of acknowledged writes.";
+         `asked`, a power failure can lose the writes since the last sync.";
     files: "OVN_IC_DB_SCHEMA", Some("--schema"), "unset",
         "Schema version: an OVN release from `22.03` to `26.09`, `latest`, or `compatible` (also named `incus`). If \
          unset, `compatible` is used.";
