@@ -186,7 +186,7 @@ impl Script {
     /// Takes the listeners of a running server.
     ///
     /// A plaintext row competes with the script for the socket, and may have won in only one database. Zones need both,
-    /// so the other one gets the row's addresses too. The script's own would admit new clients to the first.
+    /// so both get the narrower addresses. The wider ones would admit new clients to one of them.
     fn follow(&mut self, seen: [SeenPort; 2]) {
         for (at, port) in seen.iter().enumerate() {
             let other = &seen[1 - at];
@@ -203,6 +203,24 @@ impl Script {
                     "port {} was open only at {}, because of a row Connection, so that now applies to port {} too",
                     other.number,
                     listen_value(&of_rows),
+                    port.number
+                ));
+            }
+            let of_script = Vec::from_iter(other.of_script.iter().map(|it| it.address.clone()));
+            let in_rows = |address| port.of_rows.iter().any(|it| it.address.covers(address));
+            let is_wider = |row: &Listener| {
+                row.address.is_wildcard() && !of_script.iter().any(|it| it.covers(&row.address))
+            };
+            if port.of_script.is_empty()
+                && !of_script.is_empty()
+                && of_script.iter().all(in_rows)
+                && port.of_rows.iter().any(is_wider)
+            {
+                self.listeners[at] = plain_listeners(port.number, &of_script);
+                self.warning = Some(format!(
+                    "port {} was open only at {}, so that now applies to port {} too, despite its row Connection",
+                    other.number,
+                    listen_value(&of_script),
                     port.number
                 ));
             }

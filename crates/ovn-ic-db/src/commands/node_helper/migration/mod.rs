@@ -119,7 +119,10 @@ fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldConta
     let sockets = if container.get("/State/Running") == false {
         Default::default()
     } else {
-        kube_ovn::ports(&variables).map(sockets::at_port)
+        // The container's own mount lists just its processes. A helper that runs in a container cannot see it.
+        let pid = container.get("/State/Pid").as_u64().unwrap_or_default();
+        let own = sockets::inodes_in(Path::new(&format!("/proc/{pid}/root/proc")));
+        kube_ovn::ports(&variables).map(|port| sockets::at_port(port, &own))
     };
     let mounts = container
         .list("/Mounts")

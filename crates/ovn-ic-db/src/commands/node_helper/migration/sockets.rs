@@ -1,9 +1,10 @@
 //! Looks at a port of an old server that runs on this host: where it listens, and whether it answers plaintext.
 
 use std::collections::BTreeSet;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -36,17 +37,37 @@ pub struct Socket {
     pub reply: Reply,
 }
 
-/// Returns the listening sockets of a port. Blocks.
-pub fn at_port(port: u16) -> Vec<Socket> {
+/// Returns the inodes of the sockets that the processes in a mount of `/proc` have, as far as they can be read. Blocks.
+pub fn inodes_in(proc: &Path) -> BTreeSet<u64> {
+    let entries = |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten();
+    let descriptors = entries(proc).flat_map(|it| entries(&it.path().join("fd")));
+    let inodes = descriptors.filter_map(|it| {
+        let target = fs::read_link(it.path()).ok()?;
+        let number = target.to_str()?.strip_prefix("socket:[")?;
+        number.strip_suffix(']')?.parse().ok()
+    });
+    inodes.collect()
+}
+
+/// Returns the addresses at which a port listens.
+///
+/// A proxy may have the same port at another address. So if some of the sockets are known to be the server's `own`, the
+/// others do not count.
+fn addresses(port: u16, own: &BTreeSet<u64>) -> BTreeSet<IpAddr> {
     // A kernel without IPv6 lacks the second list.
     let tables = TABLES.iter().filter_map(|it| File::open(it).ok());
     let lines = tables.flat_map(|it| BufReader::new(it).lines().map_while(Result::ok));
-    let addresses: BTreeSet<IpAddr> = lines
-        .filter_map(|it| listening_address(&it))
-        .filter(|it| it.port() == port)
-        .map(|it| it.ip())
-        .collect();
-    let probes = addresses.into_iter().map(|address| async move {
+    let (known, others): (Vec<_>, Vec<_>) = lines
+        .filter_map(|it| listening_socket(&it))
+        .filter(|(address, _)| address.port() == port)
+        .partition(|(_, inode)| own.contains(inode));
+    let sockets = if known.is_empty() { others } else { known };
+    sockets.iter().map(|(address, _)| address.ip()).collect()
+}
+
+/// Returns the listening sockets of a port. `own` has the inodes that are known to be the server's. Blocks.
+pub fn at_port(port: u16, own: &BTreeSet<u64>) -> Vec<Socket> {
+    let probes = addresses(port, own).into_iter().map(|address| async move {
         let reply = tokio::time::timeout(REPLY_TIMEOUT, probe(address, port)).await;
         Socket {
             address,
@@ -56,8 +77,9 @@ pub fn at_port(port: u16) -> Vec<Socket> {
     program::block_on(join_all(probes)).unwrap_or_default()
 }
 
-/// Reads a line of the kernel's lists, which print an address as 32-bit numbers in this machine's byte order.
-fn listening_address(line: &str) -> Option<SocketAddr> {
+/// Reads the address and the inode in a line of the kernel's lists. They print an address as 32-bit numbers in this
+/// machine's byte order.
+fn listening_socket(line: &str) -> Option<(SocketAddr, u64)> {
     let mut columns = line.split_whitespace();
     let (address, port) = columns.nth(1)?.split_once(':')?;
     if columns.nth(1)? != LISTENING {
@@ -72,7 +94,8 @@ fn listening_address(line: &str) -> Option<SocketAddr> {
         Ok(bytes) => IpAddr::from(bytes),
         Err(_) => IpAddr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?).to_canonical(),
     };
-    Some((address, u16::from_str_radix(port, 16).ok()?).into())
+    let port = u16::from_str_radix(port, 16).ok()?;
+    Some(((address, port).into(), columns.nth(5)?.parse().ok()?))
 }
 
 async fn probe(address: IpAddr, port: u16) -> Reply {
@@ -112,6 +135,7 @@ async fn ask(targets: &[SocketAddr]) -> Reply {
 mod tests {
     use std::io::{Read, Write};
     use std::net::TcpListener;
+    use std::os::fd::AsRawFd;
 
     use super::*;
 
@@ -121,15 +145,35 @@ mod tests {
             let bytes = address.octets();
             let numbers = [0, 4, 8, 12].map(|at| [0, 1, 2, 3].map(|it| bytes[at + it]));
             let text = numbers.map(|it| format!("{:08X}", u32::from_ne_bytes(it)));
-            format!("  1: {}:19F5 00000000:0000 {state} 0:0", text.concat())
+            format!(
+                "  1: {}:19F5 00000000:0000 {state} 0:0 0:0 0 0 0 7",
+                text.concat()
+            )
         };
-        let found = |line: &str| listening_address(line).map(|it| it.to_string());
+        let found = |line: &str| listening_socket(line).map(|it| it.0.to_string());
         let v6 = Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, 1);
         let mapped = Ipv4Addr::new(10, 0, 0, 1).to_ipv6_mapped();
         assert_eq!(found(&line(v6, "0A")).as_deref(), Some("[fd00::1]:6645"));
         assert_eq!(found(&line(mapped, "0A")).as_deref(), Some("10.0.0.1:6645"));
         assert_eq!(found(&line(v6, "01")), None);
         assert_eq!(found("  sl  local_address rem_address   st"), None);
+    }
+
+    #[test]
+    fn socket_of_another_program_counts_only_if_the_servers_own_are_unknown() -> anyhow::Result<()>
+    {
+        let server = TcpListener::bind("127.0.0.1:0")?;
+        let port = server.local_addr()?.port();
+        let proxy = TcpListener::bind(("127.0.0.2", port))?;
+        let [of_server, of_proxy] = [server.local_addr()?.ip(), proxy.local_addr()?.ip()];
+        let proc = tempfile::tempdir()?;
+        let found = || addresses(port, &inodes_in(proc.path()));
+        assert!(found().is_superset(&[of_server, of_proxy].into()));
+        let target = fs::read_link(format!("/proc/self/fd/{}", server.as_raw_fd()))?;
+        fs::create_dir_all(proc.path().join("1/fd"))?;
+        std::os::unix::fs::symlink(target, proc.path().join("1/fd/3"))?;
+        assert_eq!(found(), [of_server].into());
+        Ok(())
     }
 
     #[test]
