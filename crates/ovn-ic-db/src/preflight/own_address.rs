@@ -82,7 +82,8 @@ fn advice(own: IpAddr, rows: &[(IcDatabase, Option<Row>)]) -> Option<String> {
         .iter()
         .find(|(_, row)| *row != Some(Row::OnClientPort))?;
     Some(format!(
-        "the client port of {} does not listen at {place}; add a Connection row with that port and address",
+        "the client port of {} does not listen at {place}; add a Connection row with that port and address, and \
+         with pssl: unless you want to admit plaintext",
         database.database()
     ))
 }
