@@ -1,7 +1,7 @@
 //! Commits on the thread of a caller that waits for the result.
 //!
 //! A single writer that waits for each commit would wake the log's thread every time, and be woken
-//! by it: two thread switches per sync. So a writer that finds the log idle may commit itself. If
+//! by it: two thread switches per commit. So a writer that finds the log idle may commit itself. If
 //! there are several writers, the batches that arrive during one commit are committed together by
 //! the log's thread.
 //!
@@ -36,15 +36,15 @@ impl CommitPermit {
         }
     }
 
-    /// Commits the queued batches with one write and one sync. Blocks, and calls the batches'
-    /// `done` callbacks: the caller must not hold a lock that these acquire.
+    /// Commits the queued batches with one write, and one sync if they wait for it. Blocks, and calls
+    /// the batches' `done` callbacks: the caller must not hold a lock that these acquire.
     pub fn commit(mut self) {
         let mut items = VecDeque::new();
         // Compactions are left to the log's thread.
         if let Some(committer) = &mut self.committer
             && self.queue.take_for_permit(&mut items)
         {
-            committer.run_round(&mut items);
+            committer.run_writers_round(&mut items);
         }
     }
 }

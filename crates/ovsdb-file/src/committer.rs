@@ -113,10 +113,19 @@ impl Committer {
     pub(crate) fn run_round(&mut self, items: &mut VecDeque<QueueItem>) {
         let is_idle = items.is_empty();
         self.commit_items(items);
-        debug_assert!(items.is_empty(), "each item has an outcome");
         if is_idle || self.time_until_sync() == Some(Duration::ZERO) {
             self.sync_in_background();
         }
+        self.end_round();
+    }
+
+    /// Runs a round on a writer's thread. A background sync is left to the log's thread, so that the writer can go on.
+    pub(crate) fn run_writers_round(&mut self, items: &mut VecDeque<QueueItem>) {
+        self.commit_items(items);
+        self.end_round();
+    }
+
+    fn end_round(&mut self) {
         debug_assert!(
             self.queued_at_failure.is_empty(),
             "a failure is reported within its round"

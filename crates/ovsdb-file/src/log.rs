@@ -74,6 +74,9 @@ pub struct Status {
     pub displaced: Option<Arc<LogError>>,
 }
 
+/// How long a batch that nobody waits for is kept back, so that it can share a write.
+const BATCHING_DELAY: Duration = Duration::from_micros(200);
+
 /// A running log. Dropping it commits and syncs the queued batches and releases the lock.
 pub struct Log {
     path: PathBuf,
@@ -136,10 +139,14 @@ impl Log {
         remove_probe(&*fs, &path);
         let counters = appender.counters.clone();
         let scheduler = appender.fs.scheduler();
+        let batching_delay = match options.sync {
+            SyncPolicy::Always | SyncPolicy::OnRequest => Duration::ZERO,
+            SyncPolicy::DurableOnly => BATCHING_DELAY,
+        };
         let queue = Arc::new(Queue::new(
             options.max_bytes,
             options.max_batches,
-            options.sync,
+            batching_delay,
         ));
         let (stats, compacting) = (
             Arc::new(LogStats::default()),

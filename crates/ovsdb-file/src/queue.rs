@@ -5,14 +5,12 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::ThreadId;
 use std::time::Duration;
 
+use crate::LogError;
 use crate::queue_item::{Batch, QueueItem, SubmitError};
 use crate::scheduler::WakeCallback;
-use crate::{LogError, SyncPolicy};
 
 /// After this many consecutive rounds with a single batch, the queue assumes that there is only one writer.
 const LONE_WRITER_ROUNDS: u32 = 4;
-/// How long a batch that nobody waits for is kept back, so that not every small write wakes the log's thread.
-const BATCHING_DELAY: Duration = Duration::from_micros(200);
 
 /// A committer, as the queue sees it. The queue holds the committer while there is nothing to commit.
 pub(crate) trait Committing {
@@ -32,6 +30,8 @@ struct State<C> {
     idle_committer: Option<Box<C>>,
     /// Whether the log's thread waits for the committer to be returned.
     is_committer_wanted: bool,
+    /// Whether the log's thread waits for work with a timeout, and so wakes up by itself.
+    has_timeout: bool,
     /// The thread that is currently committing with a permit, if any.
     permit_thread: Option<ThreadId>,
     /// The number of consecutive rounds with only one batch.
@@ -48,11 +48,14 @@ pub(crate) struct Queue<C> {
     wake_scheduler: OnceLock<WakeCallback>,
     max_bytes: usize,
     max_items: usize,
-    policy: SyncPolicy,
+    batching_delay: Duration,
 }
 
 impl<C: Committing> Queue<C> {
-    pub(crate) fn new(max_bytes: usize, max_items: usize, policy: SyncPolicy) -> Queue<C> {
+    /// Creates a queue with these limits. Batches that no caller waits for are committed together
+    /// with those that arrive within `batching_delay`, so that not every small write wakes the
+    /// log's thread.
+    pub(crate) fn new(max_bytes: usize, max_items: usize, batching_delay: Duration) -> Queue<C> {
         Queue {
             state: Mutex::new(State {
                 items: VecDeque::new(),
@@ -61,6 +64,7 @@ impl<C: Committing> Queue<C> {
                 closed: false,
                 idle_committer: None,
                 is_committer_wanted: false,
+                has_timeout: false,
                 permit_thread: None,
                 lone_rounds: 0,
                 is_delaying: false,
@@ -70,7 +74,7 @@ impl<C: Committing> Queue<C> {
             wake_scheduler: OnceLock::new(),
             max_bytes,
             max_items,
-            policy,
+            batching_delay,
         }
     }
 
@@ -91,18 +95,15 @@ impl<C: Committing> Queue<C> {
         Ok(())
     }
 
-    /// Submits a batch for a caller that can commit. Returns the committer if the batch waits for a sync, the log
-    /// is idle, and there seems to be no other writer.
+    /// Submits a batch for a caller that can commit. Returns the committer if the log is idle, its thread has no work
+    /// that is due, and there seems to be no other writer.
     pub(crate) fn submit_inline(&self, batch: Batch) -> Result<Option<Box<C>>, SubmitError> {
         let mut state = self.state();
         let alone = state.items.is_empty() && state.lone_rounds >= LONE_WRITER_ROUNDS;
-        let commits_inline = alone && (batch.durable || self.policy == SyncPolicy::Always);
         state = self.enqueue(state, batch)?;
-        let committer = if commits_inline {
-            state.idle_committer.take()
-        } else {
-            None
-        };
+        let committer = state
+            .idle_committer
+            .take_if(|committer| alone && committer.idle_timeout() != Some(Duration::ZERO));
         if committer.is_none() {
             self.wake(state);
         }
@@ -217,6 +218,7 @@ impl<C: Committing> Queue<C> {
         while state.items.is_empty() && !state.closed {
             let idle_timeout = committer.idle_timeout();
             state.idle_committer = Some(committer);
+            state.has_timeout = idle_timeout.is_some();
             let timed_out;
             (state, timed_out) = self.wait(state, idle_timeout);
             committer = loop {
@@ -235,13 +237,13 @@ impl<C: Committing> Queue<C> {
             1 => state.lone_rounds = state.lone_rounds.saturating_add(1),
             _ => state.lone_rounds = 0,
         }
-        if self.policy == SyncPolicy::DurableOnly
+        if !self.batching_delay.is_zero()
             && !state.closed
             && !state.items.is_empty()
             && !state.items.iter().any(QueueItem::is_urgent)
         {
             state.is_delaying = true;
-            state = self.wait(state, Some(BATCHING_DELAY)).0;
+            state = self.wait(state, Some(self.batching_delay)).0;
             state.is_delaying = false;
         }
         let is_open = !(state.closed && state.items.is_empty());
@@ -290,8 +292,11 @@ impl<C: Committing> Queue<C> {
             state.lone_rounds = 0;
         }
         let is_committer_wanted = std::mem::take(&mut state.is_committer_wanted);
-        let wake =
-            is_committer_wanted || has_items || state.closed || committer.idle_timeout().is_some();
+        // A timeout that is running ends in time for later writes too. Waking the thread for each would only cost time.
+        let needs_timer = committer
+            .idle_timeout()
+            .is_some_and(|left| left.is_zero() || !state.has_timeout);
+        let wake = is_committer_wanted || has_items || state.closed || needs_timer;
         state.idle_committer = Some(committer);
         drop(state);
         if wake {

@@ -55,7 +55,7 @@ pub trait CommitLog: Send + Sync {
     /// Like [`propose`](Self::propose), for a caller that can do I/O. Returns the I/O if doing it inline is faster than
     /// handing it to another thread. The caller must run it immediately and without holding a lock. The I/O may call
     /// the callbacks of several proposals.
-    fn propose_inline(&self, proposal: Proposal) -> Option<DeferredIo> {
+    fn propose_inline(&self, proposal: Proposal, _session: SessionId) -> Option<DeferredIo> {
         self.propose(proposal);
         None
     }

@@ -67,10 +67,14 @@ impl Submitter {
         self.reports.recv_timeout(DEADLINE).unwrap()
     }
 
-    /// Submits single batches and waits for each, until it gets a permit.
     fn get_permit(&mut self) -> CommitPermit {
+        self.get_permit_for(true)
+    }
+
+    /// Submits single batches and waits for each, until it gets a permit.
+    fn get_permit_for(&mut self, durable: bool) -> CommitPermit {
         let permit = wait_for("a permit for a single writer", || {
-            let batch = self.batch(true);
+            let batch = self.batch(durable);
             let permit = self.log.submit_inline(batch).unwrap();
             if permit.is_none() {
                 assert_eq!(self.report().0, self.next);
@@ -131,11 +135,17 @@ fn permit_holder_also_commits_batches_of_others() {
 }
 
 #[test]
-fn batch_that_is_not_durable_gets_no_permit() {
+fn log_thread_syncs_what_a_permit_holder_has_only_written() {
     let mut submitter = Submitter::new(SyncPolicy::OnRequest);
-    submitter.get_permit().commit();
-    let batch = submitter.batch(false);
-    assert!(submitter.log.submit_inline(batch).unwrap().is_none());
+    submitter.get_permit_for(false).commit();
+    assert_eq!(submitter.report(), (submitter.next, true, this_thread()));
+    let length = submitter.disk.read(&submitter.path).unwrap().len();
+    wait_until("the sync", || {
+        let synced = submitter
+            .disk
+            .read_synced(&submitter.path, |_, it| it.len());
+        synced == Some(length)
+    });
 }
 
 #[test]

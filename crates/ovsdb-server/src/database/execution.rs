@@ -76,9 +76,10 @@ impl Database {
                 break;
             }
             while let Some(job) = self.next_job() {
+                let session = job.key.session;
                 match self.execute(&mut writer, job) {
                     Some(proposal) if can_do_io && deferred_io.is_none() => {
-                        deferred_io = self.commit_log.propose_inline(proposal)
+                        deferred_io = self.commit_log.propose_inline(proposal, session)
                     }
                     Some(proposal) => self.commit_log.propose(proposal),
                     None => {}

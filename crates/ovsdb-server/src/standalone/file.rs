@@ -225,7 +225,12 @@ impl DatabaseFile {
     pub fn start_with(self, options: Options) -> Result<(Version, Arc<StandaloneLog>), OpenError> {
         let appender = Appender::open(self.fs, self.lock, &self.end)?;
         let writer = Log::start(appender, options)?;
-        let log = StandaloneLog::new(writer, self.version.schema().clone(), self.history);
+        let log = StandaloneLog::new(
+            writer,
+            options.sync,
+            self.version.schema().clone(),
+            self.history,
+        );
         Ok((self.version, log))
     }
 }

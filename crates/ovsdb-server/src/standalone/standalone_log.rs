@@ -4,12 +4,13 @@
 //! process or a full disk could undo.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{History, Version};
-use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status};
+use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status, SyncPolicy};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::completion_queue::CompletionKind;
@@ -18,10 +19,14 @@ use super::snapshot::Snapshot;
 use super::state::{CallerKind, LogTask, State, Write};
 use super::transaction_id::has_ids;
 use crate::commit_log::{CommitCallback, CommitLog, DeferredIo, Proposal};
+use crate::locks::{NO_SESSION, SessionId};
 
 /// The log of a database in a file.
 pub struct StandaloneLog {
     pub(super) log: Log,
+    policy: SyncPolicy,
+    /// The last session that has offered to commit on its own thread.
+    last_writer: AtomicU64,
     state: Mutex<State>,
     /// Notified when no write is in flight.
     idle: Condvar,
@@ -45,12 +50,19 @@ impl std::fmt::Debug for StandaloneLog {
 }
 
 impl StandaloneLog {
-    pub(super) fn new(log: Log, schema: Arc<Schema>, history: History) -> Arc<StandaloneLog> {
+    pub(super) fn new(
+        log: Log,
+        policy: SyncPolicy,
+        schema: Arc<Schema>,
+        history: History,
+    ) -> Arc<StandaloneLog> {
         let opened = Instant::now();
         let rules = CompactionSchedule::new(Model::Standalone, opened.elapsed(), random());
         let file = log.path().to_path_buf();
         Arc::new_cyclic(|weak_self| StandaloneLog {
             log,
+            policy,
+            last_writer: AtomicU64::new(NO_SESSION),
             state: Mutex::new(State::new(schema, history, file)),
             idle: Condvar::new(),
             schedule: Mutex::new(Schedule {
@@ -244,8 +256,16 @@ impl CommitLog for Arc<StandaloneLog> {
         self.propose_on(CallerKind::Any, proposal);
     }
 
-    fn propose_inline(&self, proposal: Proposal) -> Option<DeferredIo> {
-        let permit = self.propose_on(CallerKind::CanDoIo, proposal)?;
+    fn propose_inline(&self, proposal: Proposal, session: SessionId) -> Option<DeferredIo> {
+        // A write without a sync ends before the next session gets its turn. So the file's log would take several
+        // writers for a single one, and they would never share a write.
+        let is_alone = self.last_writer.swap(session, Ordering::Relaxed) == session;
+        let caller = if is_alone || proposal.durable || self.policy == SyncPolicy::Always {
+            CallerKind::CanDoIo
+        } else {
+            CallerKind::Any
+        };
+        let permit = self.propose_on(caller, proposal)?;
         Some(Box::new(move || permit.commit()))
     }
 

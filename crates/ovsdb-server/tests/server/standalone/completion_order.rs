@@ -6,6 +6,7 @@ use ovsdb_fixtures::standalone::{
     POLICIES, Writer, data_in_file, insert, options, persistent_data,
 };
 use ovsdb_server::commit_log::CommitLog;
+use ovsdb_server::locks::NO_SESSION;
 use ovsdb_testkit::wait::wait_until;
 
 /// Returns successful outcomes for these proposals.
@@ -66,7 +67,7 @@ fn single_writer_commits_on_its_thread_and_later_proposals_wait() {
     let work = loop {
         let (proposal, _) = writer.proposal(&insert(count));
         count += 1;
-        if let Some(work) = writer.log.propose_inline(proposal) {
+        if let Some(work) = writer.log.propose_inline(proposal, NO_SESSION) {
             break work;
         }
         writer.wait_for(count as usize);
@@ -79,7 +80,7 @@ fn single_writer_commits_on_its_thread_and_later_proposals_wait() {
     assert_eq!(writer.outcomes(), successes(0..count + 2));
     // If the work is dropped, the log does it.
     let (proposal, _) = writer.proposal(&insert(count + 1));
-    drop(writer.log.propose_inline(proposal));
+    drop(writer.log.propose_inline(proposal, NO_SESSION));
     writer.wait_for(count as usize + 3);
 }
 

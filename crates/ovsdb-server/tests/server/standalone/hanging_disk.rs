@@ -95,10 +95,6 @@ fn hanging_write_is_not_shown_and_stops_no_probe_or_read() {
         let id = test.writer.request("transact", insert()).unwrap();
         wait_until("the write", || test.disk.0.is_holding());
         assert_eq!(test.watch(), 0);
-        // A lone writer that waits for a sync commits on its own thread.
-        if policy == SyncPolicy::OnRequest {
-            test.writer.call("echo", json!([])).unwrap();
-        }
         test.disk.0.release();
         test.writer.reply(&id).unwrap();
         assert_eq!(test.watch(), 1);
