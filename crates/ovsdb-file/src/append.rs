@@ -320,13 +320,10 @@ impl Appender {
         );
         self.file = file;
         (self.end, self.synced, self.base) = (end, end, base);
-        (self.tail, self.tail_at) = (Vec::new(), end / BLOCK_SIZE * BLOCK_SIZE);
         self.dir_unsynced = true;
-        match last_block(&*self.file, self.lock.file(), end) {
-            Ok((tail, at)) => (self.tail, self.tail_at) = (tail, at),
-            // Without the block's bytes, repairs start at the end of the file.
-            Err(_) => self.tail_at = end,
-        }
+        // Without the block's bytes, repairs start at the end of the file.
+        (self.tail, self.tail_at) =
+            last_block(&*self.file, self.lock.file(), end).unwrap_or((Vec::new(), end));
         self.debug_check();
         self.try_repair();
     }
