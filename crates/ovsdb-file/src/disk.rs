@@ -259,8 +259,13 @@ mod tests {
         let [one, other] = ["a.db", "b.db"].map(|name| dir.path().join(name));
         let first = Disk.create_new(&one, None).unwrap();
         std::fs::hard_link(&one, &other).unwrap();
+        let began = Instant::now();
         let error = Disk.open(&other, Access::ReadWrite).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::WouldBlock, "{error}");
+        assert!(
+            began.elapsed() >= FILE_LOCK_TIMEOUT,
+            "the other server has time to exit"
+        );
         Disk.open(&other, Access::Read).unwrap();
         drop(first);
         Disk.open(&other, Access::ReadWrite).unwrap();
@@ -282,15 +287,39 @@ mod tests {
         assert_eq!(missing.kind(), io::ErrorKind::NotFound);
     }
 
+    /// No test can cut the power of a real disk. But the kernel refuses these calls for a pipe, which shows that they
+    /// reach it.
     #[test]
-    fn copy_does_not_replace_a_file() -> io::Result<()> {
+    fn syncs_reach_the_kernel() {
+        let (pipe, _) = io::pipe().unwrap();
+        let file = DiskFile(std::os::fd::OwnedFd::from(pipe).into());
+        file.sync_data().unwrap_err();
+        file.sync_all().unwrap_err();
+        file.drop_cache().unwrap_err();
+    }
+
+    #[test]
+    fn file_is_copied_where_it_cannot_be_linked_and_replaces_nothing() -> io::Result<()> {
         let directory = tempfile::tempdir()?;
-        let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
-        std::fs::write(&from, "contents")?;
-        copy(&from, &to)?;
-        assert_eq!(std::fs::read_to_string(&to)?, "contents");
-        let error = copy(&from, &to).expect_err("exists");
-        assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
+        // No hard link leads to another file system.
+        let (from, to) = (Path::new("/proc/version"), directory.path().join("to"));
+        Disk.link(from, &to)?;
+        for error in [
+            Disk.link(from, &to).expect_err("exists"),
+            copy(from, &to).expect_err("exists"),
+            Disk.create_new(&to, None).expect_err("exists"),
+        ] {
+            assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
+        }
+        assert_eq!(std::fs::read(&to)?, std::fs::read(from)?);
         Ok(())
+    }
+
+    #[test]
+    fn name_that_cannot_be_looked_up_does_not_count_as_unused() {
+        let dir = tempfile::tempdir().unwrap();
+        let circle = dir.path().join("circle");
+        std::os::unix::fs::symlink(&circle, &circle).unwrap();
+        Disk.exists(&circle.join("a.db")).unwrap_err();
     }
 }

@@ -212,6 +212,18 @@ mod tests {
         assert_eq!(Lock::acquire(&link).unwrap().file(), path);
     }
 
+    /// The kernel reports no sync, but it reports that a directory is opened, which nothing else here does.
+    #[test]
+    fn new_directory_is_synced_into_its_parent() {
+        use rustix::fs::inotify::{CreateFlags, WatchFlags, add_watch, init};
+
+        let dir = tempfile::tempdir().unwrap();
+        let events = init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).unwrap();
+        add_watch(&events, dir.path(), WatchFlags::OPEN).unwrap();
+        create_directory_of(&dir.path().join("db/a.db")).unwrap();
+        rustix::io::read(&events, &mut [0; 1024]).expect("an event");
+    }
+
     #[test]
     fn missing_directory_is_named_in_the_error() {
         let dir = tempfile::tempdir().unwrap();

@@ -136,16 +136,21 @@ fn permit_holder_also_commits_batches_of_others() {
 
 #[test]
 fn log_thread_syncs_what_a_permit_holder_has_only_written() {
-    let mut submitter = Submitter::new(SyncPolicy::OnRequest);
-    submitter.get_permit_for(false).commit();
-    assert_eq!(submitter.report(), (submitter.next, true, this_thread()));
-    let length = submitter.disk.read(&submitter.path).unwrap().len();
-    wait_until("the sync", || {
-        let synced = submitter
-            .disk
-            .read_synced(&submitter.path, |_, it| it.len());
-        synced == Some(length)
-    });
+    for earlier_are_durable in [false, true] {
+        let mut submitter = Submitter::new(SyncPolicy::OnRequest);
+        // After a durable batch, the log's thread sleeps without a timer.
+        submitter.get_permit_for(earlier_are_durable).commit();
+        assert!(submitter.report().1);
+        submitter.get_permit_for(false).commit();
+        assert_eq!(submitter.report(), (submitter.next, true, this_thread()));
+        let length = submitter.disk.read(&submitter.path).unwrap().len();
+        wait_until("the sync", || {
+            let synced = submitter
+                .disk
+                .read_synced(&submitter.path, |_, it| it.len());
+            synced == Some(length)
+        });
+    }
 }
 
 #[test]
@@ -231,5 +236,18 @@ fn log_can_be_dropped_during_commit_with_permit() {
     assert_eq!(results, [true, true]);
     wait_until("the log's thread releases the lock", || {
         Lock::acquire(&path).is_ok()
+    });
+}
+
+#[test]
+fn log_can_be_closed_by_a_callback_on_its_own_thread() {
+    let mut submitter = Submitter::new(SyncPolicy::Always);
+    let mut batch = submitter.batch(true);
+    let (log, report) = (submitter.log.clone(), batch.done);
+    batch.done = Box::new(move |result| report(result.and(log.close().map_err(Arc::new))));
+    submitter.log.try_submit(batch).unwrap();
+    assert!(submitter.report().1);
+    wait_until("the log's thread releases the lock", || {
+        Lock::acquire(&submitter.path).is_ok()
     });
 }

@@ -1,9 +1,10 @@
 //! Files that are truncated, damaged, or not logs at all.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use ovsdb_file::{Appender, Batch, Disk, Lock, Log, LogError, Magic, Options, Reader, SyncPolicy};
 use ovsdb_fixtures::record_log::{SCHEMA, create, read, transaction};
+use ovsdb_testkit::wait::DEADLINE;
 
 #[test]
 fn truncation_and_bit_flips_are_detected_at_every_byte() {
@@ -66,6 +67,13 @@ fn files_that_are_not_logs_are_rejected() {
     assert!(matches!(open("text"), LogError::NotOvsdb { .. }));
     assert!(matches!(open("none"), LogError::Io { .. }));
     assert!(matches!(open("."), LogError::Io { .. }));
+    // Nobody writes to it, so a plain `open` would never return.
+    rustix::fs::mkfifoat(rustix::fs::CWD, dir.path().join("fifo"), 0o600.into()).unwrap();
+    assert!(matches!(open("fifo"), LogError::Io { .. }));
+    let standalone = dir.path().join("standalone");
+    create(&standalone);
+    let error = Reader::open(&Disk, &standalone, Some(Magic::Cluster));
+    assert!(matches!(error, Err(LogError::OtherKind { .. })));
     let error = Appender::create(
         Arc::new(Disk),
         Lock::acquire(&dir.path().join("text")).unwrap(),
@@ -114,6 +122,33 @@ fn hole_in_the_last_write_is_dropped_unless_it_was_acknowledged_without_a_sync()
             assert_eq!(read(&path).ok(), expected, "{sync:?}, {hole:?}");
         }
     }
+}
+
+#[test]
+fn hole_before_a_later_synced_write_is_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let appender = create(&path);
+    let start = usize::try_from(appender.len()).unwrap();
+    let log = Log::start(appender, Options::default()).unwrap();
+    for _ in 0..2 {
+        let (sender, synced) = mpsc::channel();
+        let write = Batch {
+            size_hint: 0,
+            encode: Box::new(|buffer| {
+                (0..20).for_each(|n| buffer.record(|out| out.extend(transaction(n).bytes())));
+            }),
+            durable: true,
+            done: Box::new(move |result| sender.send(result).unwrap()),
+        };
+        log.try_submit(write).unwrap();
+        synced.recv_timeout(DEADLINE).unwrap().unwrap();
+    }
+    log.close().unwrap();
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[start..512].fill(0);
+    std::fs::write(&path, bytes).unwrap();
+    assert!(matches!(read(&path), Err(LogError::Damaged { .. })));
 }
 
 /// Returns whether a file with a schema and these records is damaged, after `change` has been applied to its bytes.
@@ -169,4 +204,7 @@ fn wrong_hash_is_damage_only_in_a_complete_snapshot() {
         });
         assert_eq!(before_torn_write, is_snapshot, "{comment}");
     }
+    let rows = "x".repeat(600_000);
+    let large = format!(r#"{{"t":"{rows}","_comment":"compacted","_date":7}}"#);
+    assert!(is_damaged_after(&[&large], flip));
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, mpsc};
 use ovsdb_file::testing::{FailingDisk, Switches};
 use ovsdb_file::{Appender, Batch, Disk, Lock, Log, LogError, Magic, Options};
 use ovsdb_file::{Reader, RecordBuffer, SubmitError, SyncPolicy};
-use ovsdb_testkit::wait::DEADLINE;
+use ovsdb_testkit::wait::{DEADLINE, wait_until};
 
 fn put(buffer: &mut RecordBuffer, n: u32) {
     buffer.record(|text| text.extend_from_slice(format!("{{\"n\":{n}}}").as_bytes()));
@@ -70,6 +70,9 @@ fn check_recovery(policy: SyncPolicy, failures: u64, inject: impl Fn(&Switches))
         ),
         "until resumed"
     );
+    // The caller's state may still include the failed batch, so it must not become a snapshot.
+    let refused = log.begin_compaction(|_| Ok(()), |_| {}).unwrap_err();
+    assert!(Arc::ptr_eq(&refused, &log.failure().unwrap()));
     assert_eq!(read(&path).last().map(String::as_str), Some("{\"n\":1}"));
     Switches::set(&fs.0.full, false);
     log.resume();
@@ -78,6 +81,8 @@ fn check_recovery(policy: SyncPolicy, failures: u64, inject: impl Fn(&Switches))
     log.close().unwrap();
     assert_eq!(read(&path), ["{\"n\":0}", "{\"n\":1}", "{\"n\":4}"]);
     assert_eq!(log.counters().failures.get(), failures);
+    let refused = log.begin_compaction(|_| Ok(()), |_| {}).unwrap_err();
+    assert!(matches!(*refused, LogError::Closed { .. }), "{refused}");
 }
 
 #[test]
@@ -133,6 +138,7 @@ fn old_file_stays_in_use_if_compaction_cannot_rename() {
     assert!(!dir.path().join("a.db.tmp").exists());
     assert_eq!(read(&path), ["{\"n\":0}"]);
     Switches::set(&fs.0.rename_fails, false);
+    std::fs::write(dir.path().join("a.db.tmp"), "a leftover").unwrap();
     compact().unwrap();
     assert_eq!(read(&path), ["{}"]);
     let counters = log.counters();
@@ -202,4 +208,50 @@ fn full_queue_is_committed_with_one_sync() {
     }
     assert_eq!(fs.0.syncs.load(Ordering::SeqCst) - before, 1);
     assert_eq!(log.counters().syncs.values().count, 1);
+}
+
+/// The bytes that a repair writes are those that the appender keeps in memory.
+#[test]
+fn repair_writes_only_the_last_block_of_the_synced_bytes() {
+    for is_reopened in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.db");
+        let fs = FailingDisk::default();
+        let mut appender = create(&fs, &path);
+        let mut buffer = RecordBuffer::new(Magic::Json);
+        (1..=200).for_each(|n| put(&mut buffer, n));
+        appender.append(&buffer).unwrap();
+        appender.sync().unwrap();
+        if is_reopened {
+            let (lock, end) = appender.into_parts();
+            appender = Appender::open(Arc::new(fs.clone()), lock, &end).unwrap();
+        }
+        let mut expected = std::fs::read(&path).unwrap();
+        std::fs::write(&path, vec![0; expected.len()]).unwrap();
+        Switches::set(&fs.0.full, true);
+        appender.append(&buffer).unwrap_err();
+        let last_block = expected.len() / 4096 * 4096;
+        expected[..last_block].fill(0);
+        assert!(std::fs::read(&path).unwrap() == expected, "{is_reopened}");
+    }
+}
+
+#[test]
+fn checks_do_not_pile_up_while_the_disk_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let fs = FailingDisk::default();
+    let options = Options {
+        max_batches: 2,
+        ..Options::default()
+    };
+    let log = Log::start(create(&fs, &dir.path().join("a.db")), options).unwrap();
+    let (sender, _receiver) = mpsc::channel();
+    fs.0.hold();
+    log.try_submit(batch(1, &sender)).unwrap();
+    wait_until("the write hangs", || fs.0.is_holding());
+    (0..10).for_each(|_| log.check());
+    let submitted = log.try_submit(batch(2, &sender));
+    fs.0.release();
+    log.close().unwrap();
+    submitted.unwrap();
 }

@@ -5,4 +5,6 @@ mod damage;
 mod faults;
 mod placement;
 mod power_cut;
+mod reading;
 mod scheduler;
+mod writing;

@@ -5,7 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
-use ovsdb_file::{Appender, Batch, Disk, Lock, Log, LogError, Magic, Options, Reader, reclaim};
+use ovsdb_file::{
+    Appender, Batch, CompactionStats, Disk, Lock, Log, LogError, Magic, Options, Reader, reclaim,
+};
 use ovsdb_testkit::wait::DEADLINE;
 
 const FOREIGN: &str = "a file of somebody else";
@@ -65,6 +67,14 @@ impl OpenLog {
 
     /// Compacts the file into the single record `[9]`. Calls `meanwhile` while the new file is being written.
     fn compact(&self, meanwhile: impl FnOnce() + Send + 'static) {
+        let compacted = self.begin_compaction(meanwhile);
+        compacted.recv_timeout(DEADLINE).unwrap().unwrap();
+    }
+
+    fn begin_compaction(
+        &self,
+        meanwhile: impl FnOnce() + Send + 'static,
+    ) -> mpsc::Receiver<Result<CompactionStats, Arc<LogError>>> {
         let (sender, receiver) = mpsc::channel();
         self.log.resume();
         let begun = self.log.begin_compaction(
@@ -75,7 +85,7 @@ impl OpenLog {
             move |result| sender.send(result).unwrap(),
         );
         begun.unwrap();
-        receiver.recv_timeout(DEADLINE).unwrap().unwrap();
+        receiver
     }
 }
 
@@ -186,4 +196,57 @@ fn writes_fail_while_the_file_cannot_be_written_again() {
     open.append(3).unwrap();
     assert_eq!(records(&open.path), "[0][1][3]");
     assert!(open.log.status().failed.is_none());
+}
+
+#[test]
+fn displaced_file_can_be_displaced_again() {
+    let open = OpenLog::new();
+    replace(&open.path);
+    open.check_and_append(2).unwrap();
+    replace(&open.displaced);
+    open.check_and_append(3).unwrap();
+    let second = open.path.with_extension("db.displaced-2");
+    assert_eq!(records(&second), "[0][1][2][3]");
+    for foreign in [&open.path, &open.displaced] {
+        assert_eq!(fs::read_to_string(foreign).unwrap(), FOREIGN);
+    }
+}
+
+#[test]
+fn unused_path_is_left_to_the_server_that_has_taken_the_lock() {
+    let open = OpenLog::new();
+    let dir = open.dir.path().join("db");
+    fs::remove_dir_all(&dir).unwrap();
+    fs::create_dir(&dir).unwrap();
+    let other = Lock::acquire(&open.path).unwrap();
+    open.check_and_append(2).unwrap();
+    assert!(!open.path.exists());
+    assert_eq!(records(&open.displaced), "[0][1][2]");
+    drop(other);
+    open.check_and_append(3).unwrap();
+    assert_eq!(records(&open.path), "[0][1][2][3]");
+}
+
+#[test]
+fn file_stays_in_use_while_its_directory_cannot_be_searched() {
+    let open = OpenLog::new();
+    let [dir, moved] = ["db", "moved"].map(|name| open.dir.path().join(name));
+    fs::rename(&dir, &moved).unwrap();
+    // Unlike a missing permission, a circular link also stops root.
+    std::os::unix::fs::symlink(&dir, &dir).unwrap();
+    open.check_and_append(2).unwrap();
+    assert_eq!(records(&moved.join("a.db")), "[0][1][2]");
+}
+
+#[test]
+fn compaction_copies_no_records_from_an_overwritten_file() {
+    let open = OpenLog::new();
+    let (go, gate) = mpsc::channel();
+    let compacted = open.begin_compaction(move || gate.recv().unwrap());
+    open.append(2).unwrap();
+    fs::write(&open.path, "x".repeat(open.log.status().size as usize)).unwrap();
+    go.send(()).unwrap();
+    let error = compacted.recv_timeout(DEADLINE).unwrap().unwrap_err();
+    assert!(matches!(*error, LogError::Overwritten { .. }), "{error}");
+    assert!(!open.displaced.exists());
 }

@@ -1,13 +1,13 @@
 //! A log that is run by a scheduler.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_file::{
-    Appender, Batch, FileSystem, Log, LogError, LogScheduler, Magic, Options, ScheduledLog,
-    SyncPolicy, WakeCallback,
+    Appender, Batch, CompactionStats, FileSystem, Log, LogError, LogScheduler, Magic, Options,
+    ScheduledLog, SubmitError, SyncPolicy, WakeCallback,
 };
 
 /// A scheduler that keeps all tasks until the test runs them.
@@ -54,6 +54,13 @@ impl SteppedLog {
     }
 
     fn with(sync: SyncPolicy) -> SteppedLog {
+        SteppedLog::with_options(Options {
+            sync,
+            ..Options::default()
+        })
+    }
+
+    fn with_options(options: Options) -> SteppedLog {
         let disk = SimulatedDisk::new(1, Writeback::InOrder);
         let scheduler = Arc::new(ManualScheduler::default());
         disk.set_scheduler(scheduler.clone());
@@ -62,10 +69,6 @@ impl SteppedLog {
         let appender = Appender::create(fs, lock, Magic::Json, |records| {
             records.record(|text| text.extend_from_slice(b"{}"))
         });
-        let options = Options {
-            sync,
-            ..Options::default()
-        };
         let log = Log::start(appender.unwrap(), options).unwrap();
         SteppedLog {
             disk,
@@ -76,6 +79,10 @@ impl SteppedLog {
     }
 
     fn submit(&self, text: &str) {
+        self.try_submit(text).unwrap();
+    }
+
+    fn try_submit(&self, text: &str) -> Result<(), SubmitError> {
         let (done, text) = (self.done.clone(), text.to_owned());
         let batch = Batch {
             size_hint: text.len(),
@@ -85,7 +92,26 @@ impl SteppedLog {
             durable: false,
             done: Box::new(move |result| done.lock().unwrap().push(result.is_ok())),
         };
-        self.log.try_submit(batch).unwrap();
+        self.log.try_submit(batch)
+    }
+
+    /// Begins a compaction into one record, and runs the step that starts its task.
+    fn begin_compaction(&self) -> mpsc::Receiver<Result<CompactionStats, Arc<LogError>>> {
+        let (sender, compacted) = mpsc::channel();
+        let snapshot = |out: &mut ovsdb_file::RecordWriter| {
+            out.record(|text| text.extend_from_slice(br#"{"short":1}"#))
+        };
+        let done = move |result| sender.send(result).unwrap();
+        self.log.begin_compaction(snapshot, done).unwrap();
+        self.step();
+        compacted
+    }
+
+    /// Runs the task of a compaction, and the step that switches to its file.
+    fn finish_compaction(&self) {
+        let Task(work) = self.scheduler.tasks.lock().unwrap().pop().unwrap();
+        work();
+        self.step();
     }
 
     fn step(&self) -> bool {
@@ -166,21 +192,86 @@ fn close_commits_queued_batches_and_releases_the_lock() {
 fn batch_submitted_during_compaction_is_kept() {
     let stepped = SteppedLog::new();
     stepped.submit(r#"{"old":1}"#);
-    let compacted = Arc::new(Mutex::new(None));
-    let result = compacted.clone();
-    let snapshot = |out: &mut ovsdb_file::RecordWriter| {
-        out.record(|text| text.extend_from_slice(br#"{"short":1}"#))
-    };
-    let done = move |ended: Result<_, _>| *result.lock().unwrap() = Some(ended.is_ok());
-    stepped.log.begin_compaction(snapshot, done).unwrap();
-    stepped.step();
+    let compacted = stepped.begin_compaction();
+    let before = stepped.log.status().size;
     stepped.submit(r#"{"new":1}"#);
     stepped.step();
-    let Task(work) = stepped.scheduler.tasks.lock().unwrap().pop().unwrap();
-    work();
-    stepped.step();
-    assert_eq!(*compacted.lock().unwrap(), Some(true));
+    let meanwhile = stepped.log.status().size - before;
+    stepped.finish_compaction();
+    assert_eq!(compacted.try_recv().unwrap().unwrap().copied, meanwhile);
+    // These decide when the next compaction is due.
+    let status = stepped.log.status();
+    assert_eq!((status.base, status.records), (status.size - meanwhile, 3));
     assert!(stepped.has("short") && stepped.has("new") && !stepped.has("old"));
+}
+
+#[test]
+fn compaction_is_done_only_when_its_directory_is_synced() {
+    let stepped = SteppedLog::new();
+    let compacted = stepped.begin_compaction();
+    stepped.disk.set_faults(Faults {
+        dir_sync: 100,
+        ..Faults::default()
+    });
+    stepped.finish_compaction();
+    stepped.step();
+    assert!(compacted.try_recv().is_err() && !stepped.has("short"));
+    assert!(stepped.idle_timeout().is_some(), "an idle log tries again");
+    stepped.disk.set_faults(Faults::default());
+    stepped.step();
+    compacted.try_recv().unwrap().unwrap();
+    assert!(stepped.has("short") && !stepped.log.status().compacting);
+}
+
+/// A later end of the task would remove the temporary file of the next server that has the lock.
+#[test]
+fn close_waits_for_the_task_of_a_compaction() {
+    let stepped = SteppedLog::new();
+    let compacted = stepped.begin_compaction();
+    stepped.log.close().unwrap();
+    let error = compacted.try_recv().unwrap().unwrap_err();
+    assert!(matches!(*error, LogError::CompactionCancelled { .. }));
+    assert_eq!(stepped.disk.read(Path::new("/simulated/a.db.tmp")), None);
+}
+
+#[test]
+fn queue_is_limited_in_bytes_and_reports_space() {
+    let record = r#"{"a":1}"#;
+    let stepped = SteppedLog::with_options(Options {
+        max_bytes: 3 * record.len(),
+        ..Options::default()
+    });
+    let on_space = || {
+        let (sender, has_space) = mpsc::channel();
+        let waker = Box::new(move || sender.send(()).unwrap());
+        stepped.log.on_space(record.len(), waker);
+        has_space
+    };
+    for _ in 0..3 {
+        on_space().try_recv().unwrap();
+        stepped.submit(record);
+    }
+    let rejected = stepped.try_submit(record);
+    assert!(matches!(rejected, Err(SubmitError::Full(_))));
+    let has_space = on_space();
+    has_space.try_recv().unwrap_err();
+    stepped.step();
+    has_space.try_recv().unwrap();
+}
+
+#[test]
+fn probe_succeeds_only_if_all_its_bytes_fit() {
+    for (room, fits) in [(199_999, false), (200_000, true)] {
+        let stepped = SteppedLog::new();
+        let leftover = Path::new("/simulated/a.db.probe");
+        stepped.disk.put(leftover, b"");
+        stepped.disk.set_faults(Faults {
+            space: Some(stepped.log.status().size + room),
+            ..Faults::default()
+        });
+        assert_eq!(stepped.log.probe(1000..200_000).is_ok(), fits);
+        assert_eq!(stepped.disk.read(leftover), None);
+    }
 }
 
 #[test]

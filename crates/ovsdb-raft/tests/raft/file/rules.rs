@@ -69,7 +69,8 @@ fn invalid_record_is_reported_with_its_number() {
             CheckResult::Rejected(why.to_owned())
         );
     }
-    // A later leader has replaced the end of the log, and a committed entry is written a second time.
+    // A later leader has replaced the end of the log, and a committed entry is written a second time. So is the
+    // leader, and that of an earlier term is ignored.
     let bodies = [
         entry(2, 8),
         entry(2, 9),
@@ -80,6 +81,8 @@ fn invalid_record_is_reported_with_its_number() {
         entry(4, 10),
         vote(4, 2),
         leader(4, 2),
+        leader(4, 2),
+        leader(3, 1),
     ];
     let mut replay = Replay::new(header(7, &[1, 2]));
     for body in bodies {
@@ -92,6 +95,20 @@ fn invalid_record_is_reported_with_its_number() {
         (state.term, state.vote, state.leader, state.commit_index),
         (4, Some(uuid(2)), Some(uuid(2)), 9)
     );
+}
+
+#[test]
+fn only_the_next_entry_of_the_same_term_may_follow_lost_records() {
+    let replay = Replay::new(header(7, &[1]));
+    for (term, index, may_follow) in [(2, 8, true), (3, 8, false), (2, 9, false)] {
+        let payload = Payload::Empty;
+        let entry = Entry {
+            term,
+            index,
+            payload,
+        };
+        assert_eq!(replay.continues_with(&entry), may_follow, "{entry:?}");
+    }
 }
 
 #[test]

@@ -1,16 +1,18 @@
 //! New snapshots in a file in use.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 
-use ovsdb_file::Options;
-use ovsdb_fixtures::raft::files::{done, entry, replay, servers, uuid};
+use ovsdb_file::testing::{SimulatedDisk, Writeback};
+use ovsdb_file::{FileSystem, LogScheduler, Options, ScheduledLog, WakeCallback};
+use ovsdb_fixtures::raft::files::{done, entry, header, replay, servers, uuid};
 use ovsdb_fixtures::raft::replay::dump_data;
 use ovsdb_raft::entry::Payload;
-use ovsdb_raft::file::{StoreError, TermRecord};
+use ovsdb_raft::file::{ClusterFile, NewLogFile, StoreError, TermRecord};
 use ovsdb_testkit::wait::DEADLINE;
 
-use super::in_use::{DelayedSnapshot, append, meta, rows, save, start, start_with};
+use super::in_use::{DelayedSnapshot, SNAPSHOT, append, meta, rows, save, start, start_with};
 use super::ovsdb_tool::check_cluster;
 
 #[test]
@@ -139,11 +141,13 @@ fn snapshot_beyond_log_replaces_all_entries() {
 }
 
 #[test]
-fn snapshot_within_log_keeps_later_entries() {
+fn snapshot_within_log_keeps_later_entries_and_the_vote() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     let store = start(&path);
     append(&store, &rows(3, 8..=12));
+    let (term, server) = (4, uuid(2));
+    save(&store, TermRecord::Vote { term, server });
     let (snapshot_write, data, replaced) = DelayedSnapshot::new();
     store.install(meta(10, 3), data, replaced).unwrap();
     append(&store, &rows(3, 13..=13));
@@ -155,6 +159,7 @@ fn snapshot_within_log_keeps_later_entries() {
         [11, 12, 13]
     );
     assert_eq!(state.commit_index, 10);
+    assert_eq!((state.term, state.vote), (term, Some(server)));
     check_cluster(&path);
 }
 
@@ -169,6 +174,9 @@ fn changes_waiting_for_snapshot_are_limited() {
     let store = start_with(&path, options);
     let (snapshot_write, data, replaced) = DelayedSnapshot::new();
     store.install(meta(50, 4), data, replaced).unwrap();
+    let (sender, has_space) = mpsc::channel();
+    store.on_space(400, Box::new(move || sender.send(()).unwrap()));
+    has_space.try_recv().unwrap();
     let mut waiting = Vec::new();
     let mut next = 51;
     let full = loop {
@@ -204,6 +212,73 @@ fn changes_waiting_for_snapshot_are_limited() {
     }
     store.close().unwrap();
     assert_eq!(replay(&path).unwrap().entries.last().index, next - 1);
+}
+
+/// Runs a log, and the task that writes a snapshot, only when the test says so.
+#[derive(Default)]
+struct Steps {
+    log: Mutex<Option<Box<dyn ScheduledLog>>>,
+    task: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+}
+
+impl std::fmt::Debug for Steps {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Steps")
+    }
+}
+
+impl LogScheduler for Steps {
+    fn start(&self, log: Box<dyn ScheduledLog>) -> WakeCallback {
+        *self.log.lock().unwrap() = Some(log);
+        Box::new(|| {})
+    }
+
+    fn spawn(&self, task: Box<dyn FnOnce() + Send>) {
+        *self.task.lock().unwrap() = Some(task);
+    }
+}
+
+#[test]
+fn changes_keep_waiting_if_the_queue_is_full_after_the_snapshot() {
+    let (disk, steps) = (
+        SimulatedDisk::new(1, Writeback::InOrder),
+        Arc::new(Steps::default()),
+    );
+    disk.set_scheduler(steps.clone());
+    let step = || steps.log.lock().unwrap().as_ref().unwrap().step();
+    let lock = || disk.mount().lock(Path::new("/a.db")).unwrap();
+    let new_file = NewLogFile {
+        header: header(7, &[1]),
+        records: Vec::new(),
+    };
+    let options = Options {
+        max_batches: 1,
+        ..Options::default()
+    };
+    let file = ClusterFile::create(disk.mount(), lock(), &new_file).unwrap();
+    let store = Arc::new(file.start(options).unwrap().0);
+    let install = |index| {
+        let data = Box::new(|out: &mut Vec<u8>| out.extend_from_slice(SNAPSHOT));
+        store.install(meta(index, 4), data, Box::new(|_| {}))
+    };
+    install(50).unwrap();
+    step();
+    let (append_done, appended) = done();
+    store.append(&rows(4, 51..=51), append_done).unwrap();
+    // This callback fills the queue in the step that switches to the new file.
+    let same = store.clone();
+    let fill = move |_| same.save(TermRecord::Term(6), done().0).unwrap();
+    store.save(TermRecord::Term(5), Box::new(fill)).unwrap();
+    steps.task.lock().unwrap().take().unwrap()();
+    step();
+    assert!(!store.status().compacting);
+    assert!(matches!(install(60), Err(StoreError::Busy)));
+    step();
+    step();
+    appended.try_recv().unwrap().unwrap();
+    store.close().unwrap();
+    let file = ClusterFile::open(disk.mount(), lock()).unwrap();
+    assert_eq!(file.replayed().entries.last().index, 51);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
 use ovsdb_file::{Disk, Lock, Options};
 use ovsdb_fixtures::raft::files::{done, entry, header, read_all, replay, servers, uuid};
 use ovsdb_raft::entry::{Entry, Payload};
+use ovsdb_raft::file::entries::size;
 use ovsdb_raft::file::record::{LEFT, TRANSFER_LEADERSHIP};
 use ovsdb_raft::file::{
     ClusterFile, FileMembership, Identity, NewLogFile, RecordBody, StoreError, TermRecord,
@@ -255,6 +256,7 @@ fn joining_server_keeps_its_term_and_becomes_member() {
     let rejected = store.append(&rows(1, 1..=1), done().0).unwrap_err();
     assert!(matches!(rejected.reason, StoreError::Invalid(_)));
     save(&store, TermRecord::Term(6));
+    append(&store, &[]);
     drop(store);
 
     let file = ClusterFile::open(Arc::new(Disk), Lock::acquire(&path).unwrap()).unwrap();
@@ -271,9 +273,10 @@ fn joining_server_keeps_its_term_and_becomes_member() {
     );
     assert!(store.set_cluster_id(uuid(99)) && !store.set_cluster_id(uuid(98)));
     let (snapshot_write, data, replaced) = DelayedSnapshot::new();
-    store.install(meta(50, 4), data, replaced).unwrap();
+    store.install_first(7, meta(50, 4), data, replaced).unwrap();
     snapshot_write.finish().unwrap();
-    append(&store, &rows(6, 51..=52));
+    assert_eq!(replay(&path).unwrap().term, 7);
+    append(&store, &rows(7, 51..=52));
     drop(store);
     check_output("db-cid", &path, &uuid(99).to_string());
     check_output("db-sid", &path, &uuid(2).to_string());
@@ -281,7 +284,7 @@ fn joining_server_keeps_its_term_and_becomes_member() {
     let state = replay(&path).unwrap();
     assert_eq!(
         (state.membership(), state.term, state.entries.len()),
-        (FileMembership::Member, 6, 2)
+        (FileMembership::Member, 7, 2)
     );
 }
 
@@ -301,6 +304,47 @@ fn left_server_stays_left() {
         records.last().unwrap().body,
         RecordBody::Note(LEFT.to_owned())
     );
+}
+
+#[test]
+fn dropped_store_writes_its_commit_index_and_a_torn_end_is_saved() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let store = start(&path);
+    append(&store, &rows(3, 8..=9));
+    store.commit(9).unwrap();
+    drop(store);
+    let intact = std::fs::read(&path).unwrap();
+    std::fs::write(&path, [&intact, &b"OVSDB CLU"[..]].concat()).unwrap();
+    let file = ClusterFile::open(Arc::new(Disk), Lock::acquire(&path).unwrap()).unwrap();
+    assert_eq!(file.replayed().commit_index, 9);
+    file.save_torn().unwrap();
+    let copy = dir.path().join(format!("a.db.torn-{}", intact.len()));
+    assert_eq!(std::fs::read(copy).unwrap(), b"OVSDB CLU");
+}
+
+#[test]
+fn check_writes_a_deleted_file_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let store = start(&path);
+    std::fs::remove_file(&path).unwrap();
+    store.check();
+    append(&store, &rows(3, 8..=9));
+    assert_eq!(replay(&path).unwrap().entries.last().index, 9);
+}
+
+/// A follower that is slow must not keep entries in memory without end.
+#[test]
+fn entries_before_the_last_bytes_can_be_retired() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = start(&dir.path().join("a.db"));
+    let entries = rows(3, 10..=12);
+    append(&store, &rows(3, 8..=9));
+    append(&store, &entries);
+    let bytes = entries.iter().map(|entry| size(entry)).sum();
+    store.retire_through(store.start_of_last_bytes(12, bytes));
+    assert!(store.is_retired(9) && !store.is_retired(10));
 }
 
 #[test]
