@@ -13,7 +13,7 @@ endif
 
 .PHONY: run demo build release image dist clean help check test doctests soak soak-round lint advisories packages current-ovn base-images test-runner \
 	simulate catalogue chaos endurance upgrade-test package-test migration-test kubernetes-test arm64-test from-nothing-test \
-	machine-test fuzz bench faults world instructions
+	machine-test fuzz mutants bench faults world instructions
 
 ## Build and run
 
@@ -244,6 +244,19 @@ FUZZERS ?=
 
 fuzz: ## run each fuzzer (FUZZ_MINUTES, FUZZERS)
 	fuzz/run.sh $(FUZZ_MINUTES) $(FUZZERS)
+
+# Changes the code in one place at a time, in a copy, and lists the changes that the crate's own tests do not notice.
+# It has no `--version` of its own, so it is always built.
+MUTANTS = $(TARGET)/tools/cargo-mutants@27.1.0/bin/cargo-mutants
+# Files or patterns, and further flags. With `--iterate`, the mutants that were caught are not tried again.
+MUTANT_FILES ?= crates/ovsdb-file/src/** crates/ovsdb-raft/src/file/**
+MUTANT_FLAGS ?=
+
+# The mutants share one build directory, so they run one at a time. Some always survive, such as those of texts, and
+# some hang, so the exit statuses 2 and 3 are no failure.
+mutants: $(MUTANTS) ## which wrong lines the tests of the storage code do not notice (MUTANT_FILES, MUTANT_FLAGS)
+	CARGO_TARGET_DIR="$(abspath $(TARGET))" $(MUTANTS) mutants --jobs 1 --output $(TARGET) \
+		$(MUTANT_FILES:%=--file '%') $(MUTANT_FLAGS) || { status=$$?; [ $$status = 2 ] || [ $$status = 3 ]; }
 
 ## Measure
 
