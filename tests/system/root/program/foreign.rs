@@ -2,7 +2,7 @@
 //! The start fails with advice and changes nothing.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
@@ -265,6 +265,36 @@ fn files_of_root_that_have_contents_are_not_given_away() -> Result<()> {
         ensure!(fs::metadata(program.path(&new))?.uid() == NOBODY, "{new}");
     }
     program.stop()
+}
+
+/// The owner of a directory can put a link in the place of a file. An empty file of root may be one that root runs.
+#[test]
+fn empty_files_behind_links_or_of_other_users_are_not_given_away() -> Result<()> {
+    let mut program = Node::new()?;
+    for directory in ["db", "log"] {
+        fs::create_dir_all(program.path(directory))?;
+        give(&program.path(directory))?;
+    }
+    let kept = [
+        ("behind-symbolic-link", 0),
+        ("behind-hard-link", 0),
+        ("db/.ovn_ic_nb_db.db.~lock~", 7),
+    ]
+    .map(|(name, owner)| (program.path(name), owner));
+    for (path, owner) in &kept {
+        fs::write(path, "")?;
+        chown(path, Some(*owner), None)?;
+    }
+    symlink(&kept[0].0, program.path("log/ovsdb-server-ic-nb.log"))?;
+    fs::hard_link(&kept[1].0, program.path("log/ovsdb-server-ic-sb.log"))?;
+    program.start()?;
+    program.stop()?;
+    for (path, owner) in &kept {
+        ensure!(fs::metadata(path)?.uid() == *owner, "{}", path.display());
+    }
+    let logged = |number: usize| fs::metadata(&kept[number].0).is_ok_and(|it| it.len() > 0);
+    ensure!(logged(0) && logged(1), "the server has followed both links");
+    Ok(())
 }
 
 #[test]
