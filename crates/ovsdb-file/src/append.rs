@@ -141,13 +141,9 @@ impl Appender {
     }
 
     /// Returns the length of the valid file in bytes.
+    #[expect(clippy::len_without_is_empty, reason = "a valid file is never empty")]
     pub fn len(&self) -> u64 {
         self.end
-    }
-
-    /// Returns whether the file is empty. A valid file never is.
-    pub fn is_empty(&self) -> bool {
-        self.end == 0
     }
 
     /// Returns the length up to which the file is known to be durable, in bytes.

@@ -74,12 +74,9 @@ pub trait FileSystem: Debug + Send + Sync {
 
 /// An open file. All offsets and lengths are in bytes. Methods take `&self`, so that one thread can
 /// sync while another one writes.
+#[expect(clippy::len_without_is_empty, reason = "no caller needs it")]
 pub trait LogFile: Debug + Send + Sync {
     fn len(&self) -> io::Result<u64>;
-
-    fn is_empty(&self) -> io::Result<bool> {
-        Ok(self.len()? == 0)
-    }
 
     /// Reads at most `buf.len()` bytes. Returns 0 at the end of the file.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;

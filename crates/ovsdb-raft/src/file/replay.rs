@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use ovsdb::json::Document;
 use ovsdb_file::{LogError, Reader};
-use uuid::Uuid;
 
 use super::entries::{Entries, Position};
 use super::header::{Header, LogStart, Snapshot, SnapshotMeta};
@@ -72,13 +71,6 @@ impl Replayed {
             .election_timer_at(self.commit_index)
             .or(self.snapshot().and_then(|snapshot| snapshot.election_timer))
             .unwrap_or(DEFAULT_ELECTION_TIMER)
-    }
-
-    /// Returns the ID of the last transaction in the log, committed or not, or `None` if the server is joining.
-    pub fn last_eid(&self) -> Option<Uuid> {
-        self.entries
-            .eid_at(Index::MAX)
-            .or(self.snapshot().map(|snapshot| snapshot.eid))
     }
 
     /// Returns the server's membership in its cluster.

@@ -23,11 +23,7 @@ pub fn run(data: &[u8]) {
         return;
     };
     let replayed = file.replayed();
-    let _ = (
-        replayed.membership(),
-        replayed.last_eid(),
-        replayed.servers(),
-    );
+    let _ = (replayed.membership(), replayed.servers());
     let LogStart::Snapshot(snapshot) = &replayed.header.origin else {
         return;
     };

@@ -217,12 +217,16 @@ fn files_of_ovsdb_server_cluster_can_be_read_and_continued() {
     let names: Vec<&str> = files.iter().map(|file| text(file)).collect();
     ovsdb_tool(&[&["check-cluster"], &names[..]].concat());
     let states: Vec<Replayed> = files.iter().map(|file| check(file)).collect();
+    let last_eid = |state: &Replayed| {
+        let logged = state.entries.eid_at(u64::MAX);
+        logged.unwrap_or(state.snapshot().unwrap().eid)
+    };
     for state in &states {
         assert_eq!(state.membership(), FileMembership::Member);
         assert_eq!(state.servers().unwrap().len(), 3);
         assert_eq!(state.election_timer(), 1500);
         assert_eq!(dump_data(state), dump_data(&states[0]));
-        assert_eq!(state.last_eid(), states[0].last_eid());
+        assert_eq!(last_eid(state), last_eid(&states[0]));
     }
     assert_eq!(dump_data(&states[0]).matches("\"s\":\"row").count(), 30);
     let left = check(fourth.database());
