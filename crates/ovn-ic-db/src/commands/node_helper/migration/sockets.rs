@@ -134,7 +134,7 @@ async fn ask(targets: &[SocketAddr]) -> Reply {
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};
-    use std::net::TcpListener;
+    use std::net::{Shutdown, TcpListener};
     use std::os::fd::AsRawFd;
 
     use super::*;
@@ -198,8 +198,8 @@ mod tests {
                     stream.write_all(reply)?;
                     last = Some(stream);
                 }
-                drop(listener);
-                std::io::Result::Ok(())
+                // Closing it would not suffice: a program that another test is starting has a copy for a moment.
+                socket2::SockRef::from(&listener).shutdown(Shutdown::Read)
             };
             let reply = std::thread::scope(|scope| {
                 scope.spawn(serve);
