@@ -70,6 +70,16 @@ fn of_root() -> Result<Node> {
     program.with_user(NOBODY)
 }
 
+/// Returns a program of root that has not started yet, with empty directories of the image's user.
+fn with_foreign_directories(directories: &[&str]) -> Result<Node> {
+    let program = Node::new()?;
+    for directory in directories {
+        fs::create_dir_all(program.path(directory))?;
+        give(&program.path(directory))?;
+    }
+    Ok(program)
+}
+
 #[test]
 fn database_files_of_root_fail_start_with_advice() -> Result<()> {
     let mut program = of_root()?;
@@ -222,11 +232,7 @@ fn new_files_get_the_owner_of_their_directory() -> Result<()> {
 
 #[test]
 fn server_that_runs_as_root_leaves_no_file_to_root() -> Result<()> {
-    let mut program = Node::new()?;
-    for directory in ["db", "run"] {
-        fs::create_dir_all(program.path(directory))?;
-        give(&program.path(directory))?;
-    }
+    let mut program = with_foreign_directories(&["db", "run"])?;
     // With the set-group-ID bit, new files do not have root's group.
     fs::set_permissions(program.path("db"), fs::Permissions::from_mode(0o2775))?;
     program.start()?;
@@ -244,11 +250,7 @@ fn server_that_runs_as_root_leaves_no_file_to_root() -> Result<()> {
 /// The owner of a directory can rename root's files in it.
 #[test]
 fn files_of_root_that_have_contents_are_not_given_away() -> Result<()> {
-    let mut program = Node::new()?;
-    for directory in ["db", "run", "log", "copies"] {
-        fs::create_dir_all(program.path(directory))?;
-        give(&program.path(directory))?;
-    }
+    let mut program = with_foreign_directories(&["db", "run", "log", "copies"])?;
     let private = [
         "db/.ovn_ic_nb_db.db.~lock~",
         "copies/.ovn_ic_nb_db.db.~lock~",
@@ -270,11 +272,7 @@ fn files_of_root_that_have_contents_are_not_given_away() -> Result<()> {
 /// The owner of a directory can put a link in the place of a file. An empty file of root may be one that root runs.
 #[test]
 fn empty_files_behind_links_or_of_other_users_are_not_given_away() -> Result<()> {
-    let mut program = Node::new()?;
-    for directory in ["db", "log"] {
-        fs::create_dir_all(program.path(directory))?;
-        give(&program.path(directory))?;
-    }
+    let mut program = with_foreign_directories(&["db", "log"])?;
     let kept = [
         ("behind-symbolic-link", 0),
         ("behind-hard-link", 0),
