@@ -15,11 +15,12 @@ install -D -m 644 -t "$root/usr/lib/systemd/system" "$here"/*.service "$here"/*.
 install -D -m 644 "$here/sysusers.conf" "$root/usr/lib/sysusers.d/ovn-ic-db.conf"
 install -D -m 644 "$here/logrotate" "$root/usr/share/ovn-ic-db/logrotate"
 
-mkdir -p "$root/usr/share/doc/ovn-ic-db-server" "$root/usr/share/man/man1"
+mkdir -p "$root/usr/share/doc/ovn-ic-db-server" "$root/usr/share/man/man8"
 "$here/make-notices.sh" >"$root/usr/share/doc/ovn-ic-db-server/NOTICES"
 "$here/install-manual.sh" "$root"
 "$program" man "$root/usr/share/man/man1"
-gzip -9n "$root/usr/share/doc/ovn-ic-db-server/NOTICES" "$root"/usr/share/man/man1/*
+"$here/make-node-page.sh" >"$root/usr/share/man/man8/ovn-ic-db-node.8"
+gzip -9n "$root/usr/share/doc/ovn-ic-db-server/NOTICES" "$root"/usr/share/man/man?/*
 
 completions() {
     mkdir -p "$root/usr/share/$2"

@@ -1,6 +1,6 @@
 //! The list of environment variables that `run` reads.
 //!
-//! The help of the flags and the tables of `docs/user/reference/settings.md` come from this list.
+//! The help of the flags, the man page of `run` and the tables of `docs/user/reference/settings.md` come from this list.
 
 use crate::config::CONFIG;
 
@@ -13,8 +13,8 @@ pub struct Variable {
     pub flag: Option<&'static str>,
     /// The default, as text for the manual, `--help` and `report`.
     pub default: &'static str,
-    /// The text for the manual and `--help`. Its only markup is backticks, which the help omits.
-    description: &'static str,
+    /// The text for the manual, the man page and `--help`. Its only markup is backticks, which the help omits.
+    pub description: &'static str,
     /// The name of the table in the manual that lists the variable.
     #[cfg(test)]
     table: &'static str,

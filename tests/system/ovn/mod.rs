@@ -9,6 +9,7 @@ pub mod differential;
 pub mod files;
 pub mod greedy_clients;
 pub mod helm_chart;
+pub mod help;
 pub mod interconnection;
 pub mod make_test;
 pub mod metrics;

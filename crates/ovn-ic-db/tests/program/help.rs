@@ -1,7 +1,8 @@
-//! Tests of `--help`.
+//! Tests of `--help` and `man`.
 
 use anyhow::{Result, ensure};
 use test_harness::cli::Cli;
+use test_harness::repository;
 use test_harness::text::check_width;
 
 use crate::terminal::on_terminal;
@@ -44,5 +45,39 @@ fn help_has_groups_and_the_width_of_the_terminal() -> Result<()> {
         let widest = shown.lines().map(str::len).max().unwrap_or(0);
         ensure!((columns - 20..=columns).contains(&widest), "{shown}");
     }
+    Ok(())
+}
+
+#[test]
+fn manual_pages_are_written() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let pages = directory.path().join("man1");
+    for _ in 0..2 {
+        Cli::new().expect(&format!("man {}", pages.display()), 0, "")?;
+    }
+    let page = std::fs::read_to_string(pages.join("ovn-ic-db-zone-remove.1"))?;
+    ensure!(page.contains("dry\\-run"), "{page}");
+    let page = std::fs::read_to_string(pages.join("ovn-ic-db-run.1"))?;
+    ensure!(page.matches(".SH ENVIRONMENT").count() == 1, "{page}");
+    for variable in ic_settings::variables::VARIABLES {
+        let heading = format!("\\fB{}\\fR", variable.name);
+        let is_listed = page.split(".TP\n").any(|it| it.starts_with(&heading));
+        ensure!(is_listed, "{} is missing in:\n{page}", variable.name);
+    }
+    // A file is in the way.
+    Cli::new().expect(&format!("man {}/ovn-ic-db.1", pages.display()), 1, "")?;
+    Ok(())
+}
+
+#[test]
+fn settings_file_of_the_package_never_changes() -> Result<()> {
+    let (_, sum) = Cli::new()
+        .at(&repository())
+        .shell("md5sum <packaging/default")?;
+    ensure!(
+        sum.starts_with("e27a4f8e4beb3bcc471640b83377aa1f"),
+        "Do not edit packaging/default. It is a conffile that the installer changes, so dpkg would report a conflict \
+         on each migrated host. Describe settings in variables.rs, from which `man ovn-ic-db-run` is made."
+    );
     Ok(())
 }

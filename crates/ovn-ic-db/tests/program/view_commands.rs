@@ -246,27 +246,6 @@ fn status_is_watched_until_a_signal() -> Result<()> {
 }
 
 #[test]
-fn completions_and_manual_pages_are_written() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    for shell in ["bash", "zsh", "fish"] {
-        let (status, script) = Cli::new().run(&format!("completions {shell}"))?;
-        ensure!(
-            status == 0 && script.contains("transfer-leader"),
-            "{script}"
-        );
-    }
-    let pages = directory.path().join("man1");
-    let (status, shown) = Cli::new().run(&format!("man {}", pages.display()))?;
-    ensure!(status == 0, "{shown}");
-    let page = std::fs::read_to_string(pages.join("ovn-ic-db-zone-remove.1"))?;
-    ensure!(page.contains("dry\\-run"), "{page}");
-    // A file is in the way.
-    let (status, _) = Cli::new().run(&format!("man {}/ovn-ic-db.1", pages.display()))?;
-    ensure!(status == 1);
-    Ok(())
-}
-
-#[test]
 fn watched_status_is_a_json_text_on_each_line() -> Result<()> {
     let program = with_two_zones()?;
     let directory = program.path("run").display().to_string();

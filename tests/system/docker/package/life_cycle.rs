@@ -13,8 +13,9 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
         "{output}"
     );
     host.run(
-        "cd /usr/share && ls man/man1/ovn-ic-db-run.1.gz bash-completion/completions/ovn-ic-db \
-         zsh/vendor-completions/_ovn-ic-db fish/vendor_completions.d/ovn-ic-db.fish",
+        "cd /usr/share && ls man/man1/ovn-ic-db-run.1.gz man/man8/ovn-ic-db-node.8.gz \
+         bash-completion/completions/ovn-ic-db zsh/vendor-completions/_ovn-ic-db \
+         fish/vendor_completions.d/ovn-ic-db.fish",
     )?;
     for work in [
         "jemalloc/COPYING",
