@@ -82,7 +82,9 @@ jobs:
           TOKEN: ${{ github.token }}
       - run: |
           case $RELEASE_TAG in *-*) prerelease=true ;; *) prerelease=false ;; esac
-          gh release create "$RELEASE_TAG" --verify-tag --generate-notes --prerelease="$prerelease" dist-X64/*
+          steps=$GITHUB_SERVER_URL/$GH_REPO/blob/$RELEASE_TAG/UPGRADING.md
+          gh release create "$RELEASE_TAG" --verify-tag --generate-notes --prerelease="$prerelease" \
+            --notes "Before you upgrade, read [UPGRADING.md]($steps)." dist-X64/*
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}
