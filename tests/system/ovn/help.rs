@@ -89,7 +89,7 @@ fn man_page_of_run_has_the_settings() -> Result<()> {
     Cli::new().expect(&format!("man {pages}"), 0, "")?;
     let page = formatted(&format!("cat {pages}/ovn-ic-db-run.1"))?;
     for entry in [
-        "OVN_IC_DB_LOG_FORMAT, --log-format Log format: text or json. Default: text.",
+        "OVN_IC_DB_LOG_FORMAT Log format: text or json. Default: text. Flag: --log-format.",
         "POD_NAMESPACE Namespace of the pod. Default: the service account's.",
     ] {
         ensure!(page.contains(entry), "{entry} is missing in: {page}");

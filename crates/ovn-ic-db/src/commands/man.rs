@@ -36,10 +36,9 @@ fn environment() -> Roff {
     section.control("SH", ["ENVIRONMENT"]);
     section.text(with_bold_code(INTRODUCTION));
     for variable in VARIABLES {
-        let flag = variable.flag.map(|flag| format!(", `{flag}`"));
-        let heading = format!("`{}`{}", variable.name, flag.unwrap_or_default());
-        let text = format!("{} Default: {}.", variable.description, variable.default);
-        section.control("TP", []).text(with_bold_code(&heading));
+        let mut text = format!("{} Default: {}.", variable.description, variable.default);
+        text.extend(variable.flag.map(|flag| format!(" Flag: `{flag}`.")));
+        section.control("TP", []).control("B", [variable.name]);
         section.text(with_bold_code(&text));
     }
     let others = PROCESS_VARIABLES.join("`, `");

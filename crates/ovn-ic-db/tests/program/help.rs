@@ -60,8 +60,7 @@ fn manual_pages_are_written() -> Result<()> {
     let page = std::fs::read_to_string(pages.join("ovn-ic-db-run.1"))?;
     ensure!(page.matches(".SH ENVIRONMENT").count() == 1, "{page}");
     for variable in ic_settings::variables::VARIABLES {
-        let heading = format!("\\fB{}\\fR", variable.name);
-        let is_listed = page.split(".TP\n").any(|it| it.starts_with(&heading));
+        let is_listed = page.contains(&format!(".TP\n.B {}\n", variable.name));
         ensure!(is_listed, "{} is missing in:\n{page}", variable.name);
     }
     // A file is in the way.
