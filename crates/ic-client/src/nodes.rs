@@ -1,4 +1,4 @@
-//! Finds the servers of all nodes of a cluster, from the container's environment and the local member's status.
+//! Finds the servers of all nodes of a cluster, from the node's settings and the local member's status.
 
 use std::time::Duration;
 

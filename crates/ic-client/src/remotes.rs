@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
+use ic_settings::node_file::NodeFile;
 use ic_settings::{Environment, KeyFlags, SettingError, Settings, key_list};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::Sources;
@@ -76,27 +77,31 @@ impl ServerAddresses {
     }
 
     /// Returns the servers that a command for the whole interconnection queries. Without flags, these are the servers of
-    /// all nodes if this machine is a node of a cluster. Without a valid certificate, only the Unix sockets are left.
-    /// Errors are handled as in `from_flags`.
+    /// all nodes if this machine is a node of a cluster. Only the Unix sockets are left without a valid certificate, or
+    /// if the node's file cannot be used. Errors are handled as in `from_flags`.
     pub fn of_cluster(flags: &ServerFlags) -> Result<ServerAddresses, ExitCode> {
         ServerAddresses::from_environment(|environment| {
-            let addresses = ServerAddresses::resolve(flags, environment)?;
+            let mut addresses = ServerAddresses::resolve(flags, environment)?;
             let is_selected = flags.host.is_some() || flags.nb.is_some() || flags.run_dir.is_some();
             if is_selected {
                 return Ok(addresses);
             }
-            match addresses.clone().with_cluster(flags, environment) {
-                Err(RemotesError::InvalidDates(why)) => {
-                    let warning =
-                        format!("warning: asking only this node, through its Unix sockets: {why}");
-                    program::notice(&warning);
-                    Ok(ServerAddresses {
-                        has_invalid_certificate: true,
-                        ..addresses
-                    })
-                }
-                result => result,
-            }
+            let node_file = NodeFile::applied();
+            let why = match node_file.filter(|it| it.mistake.is_some()) {
+                Some(file) => format!("{} has a mistake", file.path.display()),
+                None => match addresses.clone().with_cluster(flags, environment) {
+                    Err(RemotesError::InvalidDates(why)) => {
+                        addresses.has_invalid_certificate = true;
+                        why
+                    }
+                    Err(error) if node_file.is_some() => error.to_string(),
+                    result => return result,
+                },
+            };
+            program::notice(&format!(
+                "warning: asking only this node, through its Unix sockets: {why}"
+            ));
+            Ok(addresses)
         })
     }
 

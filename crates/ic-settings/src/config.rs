@@ -40,17 +40,12 @@ pub struct Config {
     pub file: SettingsFile,
 }
 
-/// When the node's file applies although nothing names it, provided that no setting is given.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fallback {
-    WithDatabases,
-    Always,
-}
-
-/// The file that a server reads, and a warning if that choice may surprise.
+/// The file that a server reads, or a warning if it has the node's databases without the node's file.
 #[derive(Debug, Default)]
 pub struct Selection {
     pub config: Option<Config>,
+    /// Whether the file is the node's, which nothing has named.
+    pub is_implied: bool,
     pub warning: Option<String>,
 }
 
@@ -118,46 +113,34 @@ impl Config {
             .filter(|it| !it.file.is_empty()))
     }
 
-    /// Selects the file of a server. Without its settings, a node would serve its databases to clients that it must refuse.
-    pub fn select(
+    /// Reads the node's file, unless a setting is given: that may be meant for another server on this machine.
+    pub(crate) fn implied(
         flags: &RunFlags,
         variables: &Environment<'_>,
-        fallback: Fallback,
-    ) -> anyhow::Result<Selection> {
-        if let Some(config) = Config::named(flags, variables)? {
-            return Ok(Selection {
-                config: Some(config),
-                warning: None,
-            });
-        }
+    ) -> anyhow::Result<Option<Config>> {
         let counts = |it: &Setting| {
             it.source.is_some()
                 && !OUTPUT_SETTINGS.contains(&&*it.name)
                 && (&*it.name, &*it.value) != PRESET
         };
         if Setting::all(flags, variables).iter().any(counts) {
-            let config = Config::of_node().ok().flatten();
-            let warning = config.and_then(|it| it.warning_if_missed(flags, variables));
-            return Ok(Selection {
-                config: None,
-                warning,
-            });
+            return Ok(None);
         }
-        let is_node = |config: &Config| {
-            let mut directories = [config.file.values(), Values::new()].into_iter();
-            directories.any(|it| database_directory(&it).map_or(true, |it| has_databases(&it)))
-        };
-        let config = Config::of_node()?.filter(|it| fallback == Fallback::Always || is_node(it));
-        let surprise = config
-            .as_ref()
-            .filter(|_| fallback == Fallback::WithDatabases);
-        let warning = surprise.map(|it| {
-            format!(
-                "no setting is given, so those of this node apply: {}",
-                it.path.display()
-            )
-        });
-        Ok(Selection { config, warning })
+        Config::of_node()
+    }
+
+    /// Selects the file of a server. Without its settings, a node would serve clients that it must refuse.
+    pub fn select(flags: &RunFlags, variables: &Environment<'_>) -> anyhow::Result<Selection> {
+        let mut selection = Selection::default();
+        if let Some(config) = Config::named(flags, variables)? {
+            selection.config = Some(config);
+        } else if let Some(config) = Config::implied(flags, variables)? {
+            selection.config = Some(config);
+            selection.is_implied = true;
+        } else if let Ok(Some(config)) = Config::of_node() {
+            selection.warning = config.warning_if_missed(flags, variables);
+        }
+        Ok(selection)
     }
 
     /// Returns a warning if a server has the databases of this file, but lacks some of its settings.

@@ -35,6 +35,7 @@ pub mod key_list;
 #[cfg(test)]
 mod manifest_tests;
 pub mod misspelled;
+pub mod node_file;
 mod pod;
 mod shared;
 pub mod startup;

@@ -3,7 +3,9 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{
+    Arg, ArgAction, ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum,
+};
 use ic_schemas::IcDatabase;
 use ic_settings::RunFlags;
 
@@ -50,6 +52,9 @@ node in NODE_IPS creates the cluster, and the others join it.
 
 Without NODE_IPS and LOCAL_IP, the server runs standalone.";
 
+/// The flags with which a command names its servers, which then need not be those of this node.
+const SERVER_FLAGS: [&str; 4] = ["host", "nb", "sb", "run-dir"];
+
 /// The command line.
 #[derive(Debug, Parser)]
 #[command(
@@ -65,6 +70,9 @@ pub struct CommandLine {
     /// The flags of `run`, which are also accepted without a subcommand.
     #[command(flatten)]
     pub run: RunFlags,
+    /// Whether one of the [`SERVER_FLAGS`] is given.
+    #[arg(skip)]
+    pub selects_servers: bool,
 }
 
 /// Returns the definition of the command line.
@@ -77,7 +85,24 @@ pub fn definition() -> clap::Command {
 pub fn parse(
     words: impl IntoIterator<Item = impl Into<OsString> + Clone>,
 ) -> Result<CommandLine, clap::Error> {
-    CommandLine::from_arg_matches(&definition().try_get_matches_from(words)?)
+    let mut definition = definition();
+    let matches = definition.try_get_matches_from_mut(words)?;
+    Ok(CommandLine {
+        selects_servers: selects_servers(&definition, &matches),
+        ..CommandLine::from_arg_matches(&matches)?
+    })
+}
+
+/// Looks for the [`SERVER_FLAGS`] by their names, so that no command can be forgotten.
+fn selects_servers(command: &clap::Command, matches: &ArgMatches) -> bool {
+    if let Some((name, matches)) = matches.subcommand() {
+        let command = command.find_subcommand(name);
+        return command.is_some_and(|it| selects_servers(it, matches));
+    }
+    command.get_arguments().any(|it| {
+        it.get_long().is_some_and(|it| SERVER_FLAGS.contains(&it))
+            && matches.contains_id(it.get_id().as_str())
+    })
 }
 
 /// Adds `--json` to each command that has `--format`.
@@ -273,6 +298,24 @@ mod tests {
             };
             assert_eq!(parsed(" --json"), parsed(" --format json"));
             assert_ne!(parsed(" --json"), parsed(""));
+        }
+    }
+
+    #[test]
+    fn only_server_flags_select_servers() {
+        for (line, expected) in [
+            ("status", false),
+            ("status --host a", true),
+            ("status -p key --timeout 1", false),
+            ("doctor --zone a", false),
+            ("guard zone a --from 10.0.0.1 --nb unix:n --sb unix:s", true),
+            ("health --run-dir a", true),
+            ("cluster status --run-dir a", true),
+            ("cluster remove a", false),
+            ("cluster recover --db-dir a", false),
+        ] {
+            let parsed = parse(format!("ovn-ic-db {line}").split(' ')).expect(line);
+            assert_eq!(parsed.selects_servers, expected, "{line}");
         }
     }
 

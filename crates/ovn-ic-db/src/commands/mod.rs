@@ -31,18 +31,24 @@ use std::process::ExitCode;
 use ic_client::exit;
 use ic_settings::config::Config;
 use ic_settings::directories::Directories;
+use ic_settings::node_file::NodeFile;
 use ic_settings::{Environment, RunFlags, Settings};
 use ovsdb_daemon::program;
 
 use crate::command_line::{Command, CommandLine};
 use crate::screen_output;
 
-/// Applies the file that `OVN_IC_DB_CONFIG` names, so that commands in a container know its nodes and keys. A mistake
-/// in the file must not fail the probes of a server that runs.
-fn use_settings_file() {
+/// Applies the file that `OVN_IC_DB_CONFIG` names, or else the node's, so that a command knows its nodes, directories
+/// and keys. A mistake in the file must not fail the probes of a server that runs.
+fn use_settings_file(may_use_node_file: bool) {
     let (flags, variables) = (RunFlags::default(), Environment::of_process());
     match Config::named(&flags, &variables) {
         Ok(Some(config)) => Environment::override_process(config.below(&flags, &variables)),
+        Ok(None) if may_use_node_file => {
+            if let Some(mistake) = NodeFile::apply().and_then(|it| it.mistake.as_ref()) {
+                program::notice(&format!("warning: {mistake}"));
+            }
+        }
         Ok(None) => {}
         Err(error) => program::notice(&format!("warning: {error}")),
     }
@@ -60,11 +66,20 @@ fn run_directory(flag: &Option<OsString>) -> Result<PathBuf, ExitCode> {
 /// Runs the command, and returns its exit status. `Err` means that it stopped early and has already printed any error.
 pub fn dispatch(line: CommandLine) -> Result<ExitCode, ExitCode> {
     screen_output::fit_screens();
-    if !matches!(
-        line.command,
-        None | Some(Command::Run(_) | Command::Config(_))
-    ) {
-        use_settings_file();
+    match line.command {
+        // These select their file themselves, as it must be valid.
+        None | Some(Command::Run(_) | Command::Config(_)) => {}
+        // These read no setting, so a mistake in the node's file does not concern them.
+        Some(
+            Command::Check(_)
+            | Command::Repair(_)
+            | Command::Pki(_)
+            | Command::Version
+            | Command::Completions { .. }
+            | Command::Man { .. }
+            | Command::OvsdbServer { .. },
+        ) => use_settings_file(false),
+        Some(_) => use_settings_file(!line.selects_servers),
     }
     match line.command {
         None => run::main(&line.run),

@@ -7,7 +7,7 @@ use ic_client::exit;
 use ic_files::local_file::is_clustered;
 use ic_node::{hints, log_rotation, run, zombie_reaper};
 use ic_schemas::IcDatabase;
-use ic_settings::config::{Config, Fallback, Selection};
+use ic_settings::config::{Config, Selection};
 use ic_settings::directories::Directories;
 use ic_settings::directories::host_data::{Decision, Host, Starter};
 use ic_settings::file::Values;
@@ -33,11 +33,17 @@ pub fn log_names() -> [DatabaseName; 2] {
 /// Applies the settings file to this process, and returns the values that it contributes.
 fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
     let variables = Environment::of_process();
-    let selection = Config::select(flags, &variables, Fallback::WithDatabases)?;
+    let mut selection = Config::select(flags, &variables)?;
     let Some(config) = &selection.config else {
         return Ok((selection, Values::new()));
     };
     config.check_syntax()?;
+    if selection.is_implied {
+        let path = config.path.display();
+        selection.warning = Some(format!(
+            "no setting is given, so those of this node apply: {path}"
+        ));
+    }
     let applied = config.below(flags, &variables);
     // Libraries read the real environment, some of them before `main`.
     let mut missing = applied.clone();
@@ -59,7 +65,12 @@ fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
 }
 
 pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
-    let (Selection { config, warning }, applied) = use_file(flags).map_err(exit::invalid)?;
+    let (
+        Selection {
+            config, warning, ..
+        },
+        applied,
+    ) = use_file(flags).map_err(exit::invalid)?;
     let environment = Environment::of_process();
     let mut unknown = misspelled::warnings(std::env::vars_os());
     unknown.extend(

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use ic_schemas::IcDatabase;
-use ic_settings::config::{Config, Fallback, PRESET, with_values};
+use ic_settings::config::{Config, PRESET, with_values};
 use ic_settings::directories::Directories;
 use ic_settings::file::Values;
 use ic_settings::startup::Setting;
@@ -48,7 +48,7 @@ pub struct NextStart<'a> {
 
 pub fn main(ConfigCommand::Check(flags): &ConfigCommand) -> ExitCode {
     let invalid = ExitCode::from(SettingError::EXIT_STATUS);
-    let selection = match Config::select(flags, &Environment::of_process(), Fallback::Always) {
+    let selection = match Config::select(flags, &Environment::of_process()) {
         Ok(selection) => selection,
         Err(error) => return program::fail(&error.to_string(), invalid),
     };

@@ -33,7 +33,7 @@ pub type Part<T> = Result<T, String>;
 pub struct Facts {
     /// The servers that the flags select, with their settings.
     pub settings: Vec<(Address, Part<StartupSettings>)>,
-    /// The settings in this command's environment.
+    /// The settings in this command's environment and settings file.
     pub own_settings: Vec<Setting>,
     pub view: Part<View>,
     pub events: Part<Vec<Event>>,

@@ -116,7 +116,7 @@ fn settings(facts: &Facts) -> String {
         let own = Some(setting_lines(given)).filter(|lines| !lines.is_empty());
         let own = own.unwrap_or("  none is set\n".to_owned());
         parts.push(format!(
-            "Of this command's environment, which may differ from the server's:\n{own}"
+            "Of this command's environment and settings file, which may differ from the server's:\n{own}"
         ));
     }
     parts.join("\n")
