@@ -39,8 +39,8 @@ pub enum ClusterCommand {
     TransferLeader(TransferLeaderFlags),
     /// Recover from permanent quorum loss by creating a new cluster from one server's files
     ///
-    /// Stop the server first. The command refuses if another member still has a quorum. The old files are renamed to
-    /// FILE.old-cluster-DATE.
+    /// Stop the server first. The command refuses if the other members have a quorum, or may have one. The old files are
+    /// renamed to FILE.old-cluster-DATE.
     #[command(alias = "found-from")]
     Recover(RecoverFlags),
     /// Resolve a conflict between two clusters by replacing the other cluster's data with this server's data

@@ -129,6 +129,49 @@ fn recovery_is_refused_only_while_it_would_stop_a_quorum() -> Result<()> {
 }
 
 #[test]
+fn recovery_without_keys_is_refused_only_while_a_majority_runs() -> Result<()> {
+    const MAY_SERVE: &str = "may still serve with a quorum";
+    let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
+    let own = Target::of(&cluster, 2, Side::Northbound)?;
+    cluster.node_mut(2).stop()?;
+    for number in 0..2 {
+        let node = cluster.node_mut(number);
+        node.kill9();
+        node.set_variable("OVN_IC_DB_PLAINTEXT", "refuse");
+        node.launch()?;
+    }
+    (0..2).try_for_each(|node| cluster.wait(node, "health", 0, "healthy").map(drop))?;
+    // Like a shell on a host of the Helm chart, this one has neither keys nor a settings file.
+    let (shell, line) = (cluster.node(2).cli(), format!("{RECOVER} --db-dir db"));
+    let file = cluster.node(2).file("nb");
+    let before = fs::read(&file)?;
+    let refusal = shell.expect(&line, 1, MAY_SERVE)?;
+    ensure!(refusal.trim_end().ends_with("--force."), "{refusal}");
+    ensure!(fs::read(&file)? == before);
+    let status = refusal.split('`').nth(1).context("no command")?;
+    cluster.wait(0, status.trim_start_matches("ovn-ic-db "), 0, "")?;
+    let copy = cluster.node(2).path("copy.db");
+    fs::write(&copy, &before)?;
+    shell.expect(&format!("{RECOVER} --force copy.db"), 0, "new cluster")?;
+
+    // This member answers without keys that it has no quorum, as the other one is frozen.
+    cluster.node_mut(0).freeze()?;
+    cluster.node_mut(1).kill9();
+    cluster
+        .node_mut(1)
+        .set_variable("OVN_IC_DB_PLAINTEXT", "allow");
+    cluster.node_mut(1).start()?;
+    let refusal = shell.expect(&line, 1, MAY_SERVE)?;
+    ensure!(refusal.contains(&cluster.addressed("@0 (")), "{refusal}");
+
+    // One member that cannot be asked is no majority, not even with a listener at this node's own Raft port.
+    let _listener = TcpListener::bind(own.address)?;
+    cluster.node_mut(1).kill9();
+    shell.expect(&line, 0, &cluster.addressed("@0: could not be asked"))?;
+    Ok(())
+}
+
+#[test]
 fn recovery_is_undone_when_the_new_cluster_is_gone() -> Result<()> {
     let mut cluster = start_three(None)?;
     force_recovery(&mut cluster)?;

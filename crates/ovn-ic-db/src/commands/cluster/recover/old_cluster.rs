@@ -23,7 +23,7 @@ use ovsdb_net::tls::Tls;
 use ovsdb_util::text::{line, shell_word};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Time for a node to reply. A slower one counts as having no quorum.
+/// Time for a node to reply, and then to accept a connection at its Raft port. A slower one counts as lost.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for the members' names to resolve. Otherwise they are compared by their spelling.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,6 +42,8 @@ pub struct OldCluster {
     own: Host,
     /// The Raft addresses of all members, including the file's own.
     members: Vec<Address>,
+    /// The number of members that count toward the quorum. It lacks the file's own if that was removed.
+    voters: usize,
     /// The hosts in `NODE_IPS`.
     listed: Vec<Host>,
     /// The nodes to ask. They include `NODE_IPS`, as an old or damaged file may lack members.
@@ -90,7 +92,9 @@ impl OldCluster {
         source::share(own.clone());
 
         let servers = member.servers().into_iter().flat_map(|it| it.values());
-        let addresses: BTreeSet<&String> = servers.chain([&identity.local_address]).collect();
+        let mut addresses: BTreeSet<&String> = servers.collect();
+        let voters = addresses.len();
+        addresses.insert(&identity.local_address);
         let members: Vec<Address> = addresses.iter().filter_map(|it| it.parse().ok()).collect();
         let listed = sources
             .variable("NODE_IPS")?
@@ -105,6 +109,7 @@ impl OldCluster {
             others: others.filter(|it| *it != own).collect(),
             own,
             members,
+            voters,
             listed,
             client_port,
         }))
@@ -113,7 +118,7 @@ impl OldCluster {
     /// Returns the lines that say what a recovery of `path` at `new_address` does to the other members.
     ///
     /// # Errors
-    /// If one of them has a quorum, unless `force` is set.
+    /// If one of them has a quorum, or may have one, unless `force` is set.
     pub async fn check(
         &self,
         path: &Path,
@@ -127,12 +132,11 @@ impl OldCluster {
                 "  {address} is outside the old cluster, whose members keep serving if they have a quorum.\n"
             ));
         }
-        let answers = if force {
+        if force {
             let skipped = |node| (node, Err("skipped by --force".to_owned()));
-            self.others.iter().map(skipped).collect()
-        } else {
-            self.ask_others().await
-        };
+            return Ok(self.describe(&Vec::from_iter(self.others.iter().map(skipped))));
+        }
+        let answers = self.ask_others().await;
         let serving = answers
             .iter()
             .filter(|(_, it)| self.has_quorum(it) == Some(true));
@@ -150,7 +154,59 @@ impl OldCluster {
                 self.own
             );
         }
+        let unasked = self.unasked_of_running_majority(&answers).await;
+        if !unasked.is_empty() {
+            let lines = unasked
+                .iter()
+                .map(|(node, why)| format!("\n    {node} ({})", line(why)));
+            bail!(
+                "{}: nothing was changed: its cluster may still serve with a quorum, and a recovery would stop it. These \
+                 members accept connections at their Raft port, but could not be asked:{}\n  \
+                 Run `ovn-ic-db status` there. If they have a quorum, start this server, and it catches up. If they have \
+                 none, stop those servers, and repeat this command.\n  \
+                 If only the other database has lost its quorum, select that one with --only. To replace the cluster \
+                 anyway and lose its newer data, add --force.",
+                path.display(),
+                lines.collect::<String>()
+            );
+        }
         Ok(self.describe(&answers))
+    }
+
+    /// Returns the members that run but could not be asked, with the reasons, if a majority runs without this node.
+    /// This shell may lack the keys or the ports that the others require, while their Raft addresses are in the file.
+    async fn unasked_of_running_majority<'a>(
+        &self,
+        answers: &'a [(&'a Host, Answer)],
+    ) -> Vec<(&'a Host, &'a str)> {
+        let (mut replying, mut unasked) = (0, Vec::new());
+        for (node, answer) in answers {
+            if names::is_same_host(node, &self.own) {
+                continue;
+            }
+            for member in self.members.iter().filter(|it| it.host() == Some(node)) {
+                match answer {
+                    Err(why) => unasked.push((member, (*node, why.as_str()))),
+                    Ok(_) => replying += usize::from(self.has_quorum(answer).is_some()),
+                }
+            }
+        }
+        if !self.is_majority(replying + unasked.len()) {
+            return Vec::new();
+        }
+        let probes = unasked
+            .into_iter()
+            .map(async |(member, it)| accepts_connection(member).await.then_some(it));
+        let mut running = Vec::from_iter(join_all(probes).await.into_iter().flatten());
+        if !self.is_majority(replying + running.len()) {
+            return Vec::new();
+        }
+        running.dedup();
+        running
+    }
+
+    fn is_majority(&self, members: usize) -> bool {
+        members * 2 > self.voters
     }
 
     /// Returns whether a server at this address is not taken for a member.
@@ -190,7 +246,7 @@ impl OldCluster {
                 .iter()
                 .filter_map(|it| self.has_quorum(it))
                 .collect();
-            let may_elect = running.len() * 2 > self.members.len() && !running.contains(&true);
+            let may_elect = self.is_majority(running.len()) && !running.contains(&true);
             if !may_elect || deadline <= Instant::now() {
                 return self.others.iter().zip(answers).collect();
             }
@@ -258,4 +314,14 @@ impl OldCluster {
              away.\n{rivals}"
         )
     }
+}
+
+/// Returns whether something listens at a member's Raft address. Sends nothing, so that no keys are needed.
+async fn accepts_connection(member: &Address) -> bool {
+    let mut address = member.clone();
+    if let Address::Network { transport, .. } = &mut address {
+        *transport = Transport::Tcp;
+    }
+    let connected = timeout(REPLY_TIMEOUT, Client::connect(&address)).await;
+    matches!(connected, Ok(Ok(_)))
 }
