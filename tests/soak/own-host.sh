@@ -17,7 +17,7 @@ for directory in etc usr; do
     mkdir $work/$directory $work/$directory.work
     mount -t overlay none -o "lowerdir=/$directory,upperdir=$work/$directory,workdir=$work/$directory.work" /$directory
 done
-rm -rf /etc/ovn /etc/docker
+rm -rf /etc/ovn /etc/docker /etc/default/ovn-ic-db /usr/lib/sysusers.d/ovn-ic-db.conf
 ip link set lo up
 
 eventually() {

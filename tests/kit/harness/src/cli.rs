@@ -7,6 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use crate::namespace::Namespace;
 use crate::process;
 use crate::programs::{Program, executable};
 use crate::text::unwrapped;
@@ -28,6 +29,8 @@ pub struct Cli {
     variables: Vec<(OsString, OsString)>,
     directory: Option<PathBuf>,
     within: Vec<OsString>,
+    /// Whether the default directories and the node's settings file apply.
+    is_bare: bool,
 }
 
 /// The result of a command.
@@ -56,6 +59,16 @@ impl Cli {
     /// Returns an environment without a local server. See also [`Node::cli`](crate::node::Node::cli).
     pub fn new() -> Cli {
         Cli::default()
+    }
+
+    /// Returns an operator's shell, which has no variables. The namespace must hide the machine's settings files and
+    /// default directories.
+    pub fn without_variables(mounts: &Namespace) -> Cli {
+        Cli {
+            within: mounts.enter(),
+            is_bare: true,
+            ..Cli::default()
+        }
     }
 
     /// Sets an environment variable.
@@ -90,8 +103,10 @@ impl Cli {
             .env_clear()
             .env("PATH", path)
             .env("SHELL", "/bin/sh");
-        // The default directories may belong to a real server.
-        command.envs(["OVN_RUNDIR", "OVN_DBDIR", "OVN_LOGDIR"].map(|name| (name, "/nowhere")));
+        if !self.is_bare {
+            // The default directories may belong to a real server. Any setting also keeps that server's file away.
+            command.envs(["OVN_RUNDIR", "OVN_DBDIR", "OVN_LOGDIR"].map(|name| (name, "/nowhere")));
+        }
         command.envs(self.variables.iter().cloned());
         if let Some(directory) = &self.directory {
             command.current_dir(directory);

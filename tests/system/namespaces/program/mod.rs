@@ -4,5 +4,6 @@ mod client_hosts;
 mod cluster_names;
 mod disks;
 mod listeners;
+mod node_file;
 mod nonlocal_bind;
 mod orphans;

@@ -34,6 +34,8 @@ done
 [ ! -d /usr/local/etc/ovn ] || mount -n -t tmpfs tmpfs /usr/local/etc/ovn
 # If the real host has the package, ovn-ic-db-node would control that service.
 [ ! -e /usr/bin/ovn-ic-db ] || mount -n --bind /dev/null /usr/bin/ovn-ic-db
+# Commands would take this file as a sign that the package's settings file is the node's.
+[ ! -e /usr/lib/sysusers.d/ovn-ic-db.conf ] || mount -n -t tmpfs tmpfs /usr/lib/sysusers.d
 "#;
 
 /// One machine. The sandbox removes its containers.
