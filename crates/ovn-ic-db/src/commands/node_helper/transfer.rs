@@ -100,7 +100,7 @@ pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Re
     let lines =
         store::edit(path, |file| destination.apply(message, file)).context(label.to_owned())?;
     changes::print(
-        &format!("{label} has changed; settings apply at its next start:"),
+        &format!("{label} has changed; settings apply at its next \"ovn-ic-db-node start\":"),
         &lines,
     );
     if lines.is_empty() {
