@@ -24,7 +24,8 @@ pub const LISTEN: &str = "OVN_IC_DB_LISTEN";
 pub const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
 pub const ENABLE_SSL: &str = "ENABLE_SSL";
 pub const CA_CERT: &str = "OVN_IC_DB_CA_CERT";
-pub const KEYS: [&str; 3] = ["OVN_IC_DB_PRIVATE_KEY", "OVN_IC_DB_CERTIFICATE", CA_CERT];
+const CERTIFICATE: &str = "OVN_IC_DB_CERTIFICATE";
+pub const KEYS: [&str; 3] = ["OVN_IC_DB_PRIVATE_KEY", CERTIFICATE, CA_CERT];
 /// Settings that belong together. If the operator has set one of a group, the others are left alone too.
 const GROUPS: [[&str; 3]; 2] = [
     ["NODE_IPS", "LOCAL_IP", "POD_IP"],
@@ -245,7 +246,7 @@ impl<'a> Migration<'a> {
         let has_own_keys = self.has_own_keys();
         for old in self.old.iter().filter(|it| it.uses_tls) {
             let name = old.name();
-            match (&old.keys, self.values.get(KEYS[1])) {
+            match (&old.keys, self.values.get(CERTIFICATE)) {
                 _ if self.present.contains_key(ENABLE_SSL) && !has_own_keys => self
                     .causes
                     .push(format!("{name} used TLS, but {ENABLE_SSL} turns it off")),

@@ -80,7 +80,7 @@ pub struct Databases {
     pub hold: Option<Hold>,
 }
 
-/// The input of the decision.
+/// The facts from which a rollback is planned.
 #[derive(Debug)]
 pub struct Node {
     pub services: Services,
