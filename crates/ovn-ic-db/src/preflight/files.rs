@@ -8,8 +8,10 @@ use ic_files::inspection::{Inspected, Problem, inspect};
 use ic_files::local_file::{check_address, check_name};
 use ic_node::member::own_contents::cluster_data;
 use ic_schemas::IcDatabase;
+use ic_settings::Settings;
 use ic_settings::directories::Directories;
-use ic_settings::{Settings, tls_rows};
+use ic_settings::tls_rows::{self, TlsConfig};
+use ovsdb_engine::Version;
 use ovsdb_net::address::Host;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::file::{FileMembership, Replayed};
@@ -46,6 +48,16 @@ impl ExistingFile {
     pub fn member(&self) -> Option<&Replayed> {
         let member = self.contents.as_ref().ok()?.member.as_ref();
         member.filter(|it| it.membership() != FileMembership::Left)
+    }
+
+    /// Returns the rows, or `None` if the file is damaged or its server has yet to join.
+    pub fn version(&self) -> Option<&Version> {
+        self.contents.as_ref().ok()?.version.as_ref()
+    }
+
+    /// Returns what the rows `Connection` and `SSL` ask for, or `None` if the rows are unknown.
+    pub fn tls_rows(&self) -> Option<TlsConfig> {
+        Some(TlsConfig::read(self.database, self.version()?.clone()))
     }
 
     fn check(

@@ -4,7 +4,6 @@ use std::net::IpAddr;
 
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
-use ic_settings::tls_rows::TlsConfig;
 use ovsdb_daemon::program;
 use ovsdb_net::{interfaces, names};
 use ovsdb_server::listener::includes;
@@ -36,8 +35,7 @@ pub(super) fn without_listener(settings: &Settings, files: &[ExistingFile]) -> O
         return None;
     }
     let rows = files.iter().filter_map(|file| {
-        let version = file.contents.as_ref().ok()?.version.clone()?;
-        let rows = TlsConfig::read(file.database, version);
+        let rows = file.tls_rows()?;
         let port = settings.port(file.database);
         Some((file.database, row_at(rows.targets(), own, port)))
     });

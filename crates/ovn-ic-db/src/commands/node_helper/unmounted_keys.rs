@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use ic_settings::config::{PACKAGE_FILE, database_directory};
-use ic_settings::tls_rows::TlsConfig;
 use ovsdb_file::resolve;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text;
@@ -43,16 +42,15 @@ fn key_files(path: &Path) -> Option<(Vec<PathBuf>, bool)> {
     }
     let mut files = Vec::new();
     for file in ExistingFile::all(&database_directory(&values).ok()?) {
-        let Some(version) = file.contents.ok().and_then(|it| it.version) else {
+        let (Some(version), Some(config)) = (file.version(), file.tls_rows()) else {
             continue;
         };
-        let config = TlsConfig::read(file.database, version.clone());
         if config
             .targets()
             .filter_map(NetworkTarget::parse)
             .any(|it| it.is_tls)
         {
-            for row in rows(&version, "SSL") {
+            for row in rows(version, "SSL") {
                 files.extend(
                     ["private_key", "certificate", "ca_cert"].map(|it| PathBuf::from(row.text(it))),
                 );

@@ -32,11 +32,9 @@ use ic_schemas::IcDatabase;
 use ic_settings::config::{PACKAGE_FILE, database_directory, with_values};
 use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::{Values, assignment, store};
-use ic_settings::tls_rows::TlsConfig;
 use ic_settings::{tls_enabled, variables};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::own_address;
-use ovsdb_engine::Version;
 use ovsdb_file::Disk;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
@@ -199,15 +197,15 @@ fn old_servers(files: &[ExistingFile]) -> [OldServer; 2] {
 }
 
 fn old_server(database: IcDatabase, file: Option<&ExistingFile>) -> OldServer {
-    let version: Option<&Version> = file.and_then(|it| it.contents.as_ref().ok()?.version.as_ref());
-    let tls: Option<TlsConfig> = version.map(|it| TlsConfig::read(database, it.clone()));
+    let version = file.and_then(ExistingFile::version);
+    let tls = file.and_then(ExistingFile::tls_rows);
     let table = |name: &'static str| version.into_iter().flat_map(move |it| rows(it, name));
     OldServer {
         database,
         has_rows: version.is_some(),
         targets: tls
             .iter()
-            .flat_map(TlsConfig::targets)
+            .flat_map(|it| it.targets())
             .map(str::to_owned)
             .collect(),
         ssl_row: table("SSL").next().map(|row| Keys {

@@ -97,8 +97,7 @@ fn examine(files: &[ExistingFile], settings: Option<&Settings>) -> Databases {
 /// Returns those databases with readable rows for which `ovn-ctl` would open no TCP port.
 fn without_port(files: &[ExistingFile], options: &Options) -> Vec<IcDatabase> {
     let closed = files.iter().filter_map(|file| {
-        let version = file.contents.as_ref().ok()?.version.clone()?;
-        let rows = TlsConfig::read(file.database, version);
+        let rows = file.tls_rows()?;
         (!may_open_port(file.database, options, rows.targets())).then_some(file.database)
     });
     closed.collect()
