@@ -133,7 +133,7 @@ pub fn options(
         options.may_hide_tls = true;
         script.listeners = seen.map(|it| it.of_script);
     } else if seen.iter().all(SeenPort::is_served) {
-        script.follow(seen);
+        script.follow(&seen);
     } else {
         let mut addresses = container.derived_addresses(&selected, machine);
         if let Some(mount) = &container.mount {
@@ -143,23 +143,7 @@ pub fn options(
             );
             options.add_unread(cause, "");
         } else if addresses.is_empty() {
-            script.is_assumed = true;
-            let next = if script.is_default_chosen {
-                &script.default
-            } else {
-                &selected
-            };
-            if next.host == all_addresses()
-                && !present.contains_key(LISTEN)
-                && !has_ipv6_address(&edited)
-            {
-                script.warning = Some(format!(
-                    "the old servers do not answer, so their addresses are unknown. The new server also listens on IPv6, \
-                     unlike those of early Kube-OVN releases. If no zone uses IPv6, run \
-                     \"ovn-ic-db-node set {LISTEN}=0.0.0.0\", and start again"
-                ));
-            }
-            addresses.push(selected);
+            addresses = script.assume_addresses(selected, &edited);
         }
         script.listeners = ports.map(|port| plain_listeners(port, &addresses));
     }
@@ -187,45 +171,80 @@ impl Script {
     ///
     /// A plaintext row competes with the script for the socket, and may have won in only one database. Zones need both,
     /// so both get the narrower addresses. The wider ones would admit new clients to one of them.
-    fn follow(&mut self, seen: [SeenPort; 2]) {
+    fn follow(&mut self, seen: &[SeenPort; 2]) {
         for (at, port) in seen.iter().enumerate() {
             let other = &seen[1 - at];
-            let of_rows = Vec::from_iter(other.of_rows.iter().map(|it| it.address.clone()));
-            let has = |address| port.of_script.iter().any(|it| it.address.covers(address));
             self.listeners[at] = port.of_script.clone();
-            let is_wider = |own: &Listener| !of_rows.iter().any(|it| it.covers(&own.address));
-            if other.of_script.is_empty()
-                && of_rows.iter().all(has)
-                && port.of_script.iter().any(is_wider)
-            {
-                self.listeners[at] = plain_listeners(port.number, &of_rows);
+            if let Some(addresses) = narrowed_by_other_row(port, other) {
+                self.listeners[at] = plain_listeners(port.number, &addresses);
                 self.warning = Some(format!(
                     "port {} was open only at {}, because of a row Connection, so that now applies to port {} too",
                     other.number,
-                    listen_value(&of_rows),
+                    listen_value(&addresses),
                     port.number
                 ));
-            }
-            let of_script = Vec::from_iter(other.of_script.iter().map(|it| it.address.clone()));
-            let in_rows = |address| port.of_rows.iter().any(|it| it.address.covers(address));
-            let is_wider = |row: &Listener| {
-                row.address.is_wildcard() && !of_script.iter().any(|it| it.covers(&row.address))
-            };
-            if port.of_script.is_empty()
-                && !of_script.is_empty()
-                && of_script.iter().all(in_rows)
-                && port.of_rows.iter().any(is_wider)
-            {
-                self.listeners[at] = plain_listeners(port.number, &of_script);
+            } else if let Some(addresses) = narrowed_by_other_script(port, other) {
+                self.listeners[at] = plain_listeners(port.number, &addresses);
                 self.warning = Some(format!(
                     "port {} was open only at {}, so that now applies to port {} too, despite its row Connection",
                     other.number,
-                    listen_value(&of_script),
+                    listen_value(&addresses),
                     port.number
                 ));
             }
         }
     }
+
+    /// Returns the addresses of a stopped server, which the container's variables have `selected`.
+    fn assume_addresses(
+        &mut self,
+        selected: ListenAddress,
+        variables: &Values,
+    ) -> Vec<ListenAddress> {
+        self.is_assumed = true;
+        let next = if self.is_default_chosen {
+            &self.default
+        } else {
+            &selected
+        };
+        if next.host == all_addresses()
+            && !variables.contains_key(LISTEN)
+            && !has_ipv6_address(variables)
+        {
+            self.warning = Some(format!(
+                "the old servers do not answer, so their addresses are unknown. The new server also listens on IPv6, \
+                 unlike those of early Kube-OVN releases. If no zone uses IPv6, run \
+                 \"ovn-ic-db-node set {LISTEN}=0.0.0.0\", and start again"
+            ));
+        }
+        vec![selected]
+    }
+}
+
+/// Returns the addresses of the other port, if only rows have opened it, and the script has opened `port` more widely.
+fn narrowed_by_other_row(port: &SeenPort, other: &SeenPort) -> Option<Vec<ListenAddress>> {
+    let (own, narrow) = (addresses(&port.of_script), addresses(&other.of_rows));
+    let is_narrowed =
+        other.of_script.is_empty() && covers_all(&own, &narrow) && !covers_all(&narrow, &own);
+    is_narrowed.then_some(narrow)
+}
+
+/// Returns the script's addresses at the other port, if a row for all addresses has opened `port` more widely.
+fn narrowed_by_other_script(port: &SeenPort, other: &SeenPort) -> Option<Vec<ListenAddress>> {
+    let (mut own, narrow) = (addresses(&port.of_rows), addresses(&other.of_script));
+    let is_included = port.of_script.is_empty() && covers_all(&own, &narrow);
+    own.retain(ListenAddress::is_wildcard);
+    (is_included && !narrow.is_empty() && !covers_all(&narrow, &own)).then_some(narrow)
+}
+
+fn addresses(listeners: &[Listener]) -> Vec<ListenAddress> {
+    listeners.iter().map(|it| it.address.clone()).collect()
+}
+
+fn covers_all(wide: &[ListenAddress], narrow: &[ListenAddress]) -> bool {
+    narrow
+        .iter()
+        .all(|address| wide.iter().any(|it| it.covers(address)))
 }
 
 fn plain_listeners(port: u16, addresses: &[ListenAddress]) -> Vec<Listener> {
