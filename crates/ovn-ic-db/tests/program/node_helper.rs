@@ -1,7 +1,7 @@
 //! What the helper of `ovn-ic-db-node` finds out about a server and its files.
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use test_harness::node::Node;
 use test_harness::wait::eventually;
 
@@ -109,6 +109,43 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
         expect(with_keys, &format!("set {decision}"), 0, "")?;
     }
     expect(with_keys, "options local", 0, "--network")
+}
+
+/// Runs the take-over from a container of Kube-OVN, and returns the settings that it leaves.
+fn take_over(node: &Node, container: &Value, part: &str) -> Result<String> {
+    std::fs::write(node.path("container"), container.to_string())?;
+    for (verb, part) in [("adopt", ""), ("options local", part)] {
+        let line = format!("node-helper file {verb} <container");
+        node.cli().expect(&line, 0, part)?;
+    }
+    Ok(std::fs::read_to_string(node.path("file"))?)
+}
+
+/// Describes a container of Kube-OVN that runs, and has the ports of `node`.
+fn container_with_ports_of(node: &Node) -> Result<Value> {
+    let variable = |db: &str| -> Result<String> {
+        Ok(format!(
+            "OVN_IC_DB_{}_PORT={}",
+            db.to_uppercase(),
+            node.port(db)?
+        ))
+    };
+    Ok(
+        json!({"Id": "1", "Path": "bash", "Args": ["start-ic-db.sh"], "State": {"Running": true},
+        "Config": {"Env": [variable("nb")?, variable("sb")?]}, "HostConfig": {"NetworkMode": "host"}}),
+    )
+}
+
+#[test]
+fn sockets_of_the_host_count_only_for_a_container_in_its_network() -> Result<()> {
+    let node = Node::started()?;
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
+    let mut container = container_with_ports_of(&node)?;
+    container["HostConfig"]["NetworkMode"] = json!("container:other");
+    let file = take_over(&node, &container, "also listens on IPv6")?;
+    ensure!(!file.contains("OVN_IC_DB_LISTEN"), "{file}");
+    container["HostConfig"]["NetworkMode"] = json!("host");
+    take_over(&node, &container, "OVN_IC_DB_LISTEN=127.0.0.1").map(drop)
 }
 
 #[test]

@@ -16,7 +16,7 @@ const KEYS: &str = "--ovn-ic-DB-db-ssl-key=@a/key --ovn-ic-DB-db-ssl-cert=@a/cer
 /// number of clients that could write, and a part of the refusal, which is empty if none is expected.
 ///
 /// After `RUNNING` or `STOPPED`, the options are those in the script of Kube-OVN's container, which the take-over cannot
-/// read. The word says how it finds the container.
+/// read. The word says how it finds the container. With `SILENT` as well, its probe reaches no socket.
 pub fn check_table(table: &str) -> Result<()> {
     table
         .lines()
@@ -31,7 +31,11 @@ pub fn check_units(directory: &Path) -> Result<()> {
 fn check(line: &str, units: Option<&Path>) -> Result<()> {
     require("ovn-ic-nbctl", "ovn-common")?;
     let (is_running, is_stopped) = (line.contains("RUNNING"), line.contains("STOPPED"));
-    let line = line.replace("RUNNING", "").replace("STOPPED", "");
+    let is_silent = line.contains("SILENT");
+    let words = ["RUNNING", "STOPPED", "SILENT"];
+    let line = words
+        .iter()
+        .fold(line.to_owned(), |line, it| line.replace(it, ""));
     let line = line.replace("INSECURE", INSECURE).replace("KEYS", KEYS);
     let [options, targets, ca, count, cause] = Vec::from_iter(line.split('|').map(str::trim))[..]
     else {
@@ -64,6 +68,7 @@ fn check(line: &str, units: Option<&Path>) -> Result<()> {
 
     let migrate = match units {
         Some(_) => "migrate_units \"$UNITS\" 2>&1",
+        None if is_silent => "without_loopback migrate_container true 2>&1",
         None if is_running => "migrate_container true 2>&1",
         None if is_stopped => "migrate_container false 2>&1",
         None => "ovn-ic-db-node migrate <options 2>&1",
@@ -118,7 +123,7 @@ fn same_clients_can_write_or_the_start_is_refused() -> Result<()> {
 
 #[test]
 fn same_clients_can_write_after_the_container_of_kube_ovn() -> Result<()> {
-    check_table("RUNNING INSECURE | pssl:1PORT | a | 6 |")
+    check_table("RUNNING SILENT INSECURE | pssl:1PORT | a | 6 |")
 }
 
 #[test]

@@ -72,6 +72,15 @@ migrate_container() {
 END
 }
 
+# Runs a command that cannot connect to this host, as behind a firewall.
+without_loopback() {
+    local status=0
+    ip link set lo down
+    "$@" || status=$?
+    ip link set lo up
+    return $status
+}
+
 # Takes over from the units below a directory, as a package has them.
 migrate_units() {
     local units=root/usr/lib/systemd/system

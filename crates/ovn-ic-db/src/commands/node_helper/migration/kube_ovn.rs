@@ -1,7 +1,8 @@
 //! Works out where Kube-OVN's `start-ic-db.sh` has made the old servers listen.
 //!
 //! The script stands for `ovn-ctl` with the two insecure remotes. Its addresses differ between versions, and operators
-//! edit it, so the sockets of a running server count for more than the container's variables.
+//! edit it, so the sockets of a running server count for more than the container's variables. They count even
+//! if they are silent: a firewall that admits only the zones drops the probe too, and may not cover other addresses.
 
 use std::net::Ipv6Addr;
 
@@ -9,23 +10,25 @@ use ic_schemas::IcDatabase;
 use ic_settings::file::Values;
 use ic_settings::list_items;
 use ovsdb_net::address::Host;
-use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text;
 
 use super::access::{ListenAddress, Listener, Machine, OldServer, listen_value};
 use super::options::Options;
+use super::seen_port::{SeenPort, narrowed_by_other_row, narrowed_by_other_script};
 use super::settings::LISTEN;
-use super::sockets::{Reply, Socket};
+use super::sockets::Socket;
 use crate::commands::node_helper::edit;
 
 const PORT_VARIABLES: [&str; 2] = ["OVN_IC_DB_NB_PORT", "OVN_IC_DB_SB_PORT"];
 const ADDRESS_VARIABLES: [&str; 4] = ["NODE_IPS", "LOCAL_IP", "POD_IP", "ENABLE_BIND_LOCAL_IP"];
+const NO_SOCKETS: &str =
+    "the sockets of the old servers were not found, so their addresses are unknown";
 
 /// What is known of a container that runs the script.
 #[derive(Debug, Default)]
 pub struct OldContainer {
     pub variables: Values,
-    /// The sockets at the two client ports. There are none if the container is stopped.
+    /// The sockets at the two client ports. There are none if the container is stopped or has another network.
     pub sockets: [Vec<Socket>; 2],
     /// The mount point that hides the image's script, if any.
     pub mount: Option<String>,
@@ -124,28 +127,31 @@ pub fn options(
     });
 
     let mut options = Options::default();
-    if let Some(port) = seen.iter().find(|it| it.rejects_plaintext()) {
-        let cause = format!(
-            "the effect of the container's script is unknown, as port {} rejects plaintext, unlike with Kube-OVN's own",
-            port.number
-        );
-        options.add_unread(cause, "");
+    let unknown = "the effect of the container's script is unknown";
+    if let Some(reason) = seen.iter().find_map(SeenPort::sign_of_tls) {
+        options.add_unread(format!("{unknown}, as {reason}"), "");
         options.may_hide_tls = true;
         script.listeners = seen.map(|it| it.of_script);
-    } else if seen.iter().all(SeenPort::is_served) {
-        script.follow(&seen);
     } else {
-        let mut addresses = container.derived_addresses(&selected, machine);
-        if let Some(mount) = &container.mount {
+        let is_running = seen.iter().all(SeenPort::has_socket);
+        if let Some(mount) = &container.mount
+            && (!is_running || seen.iter().any(SeenPort::is_silent))
+        {
             let cause = format!(
-                "the effect of the container's script is unknown, as it comes from the mount {}, and its servers do not answer",
+                "{unknown}, as it comes from the mount {}, and its servers do not answer",
                 text::value(mount)
             );
             options.add_unread(cause, "");
-        } else if addresses.is_empty() {
-            addresses = script.assume_addresses(selected, &edited);
         }
-        script.listeners = ports.map(|port| plain_listeners(port, &addresses));
+        if is_running {
+            script.follow(&seen);
+        } else {
+            let mut addresses = container.derived_addresses(&selected, machine);
+            if addresses.is_empty() && container.mount.is_none() {
+                addresses = script.assume_addresses(selected, &edited);
+            }
+            script.listeners = ports.map(|port| plain_listeners(port, &addresses));
+        }
     }
     options.script = Some(script);
     options
@@ -212,39 +218,12 @@ impl Script {
             && !has_ipv6_address(variables)
         {
             self.warning = Some(format!(
-                "the old servers do not answer, so their addresses are unknown. The new server also listens on IPv6, \
-                 unlike those of early Kube-OVN releases. If no zone uses IPv6, run \
-                 \"ovn-ic-db-node set {LISTEN}=0.0.0.0\", and start again"
+                "{NO_SOCKETS}. The new server also listens on IPv6, unlike those of early Kube-OVN releases. If no zone \
+                 uses IPv6, run \"ovn-ic-db-node set {LISTEN}=0.0.0.0\", and start again"
             ));
         }
         vec![selected]
     }
-}
-
-/// Returns the addresses of the other port, if only rows have opened it, and the script has opened `port` more widely.
-fn narrowed_by_other_row(port: &SeenPort, other: &SeenPort) -> Option<Vec<ListenAddress>> {
-    let (own, narrow) = (addresses(&port.of_script), addresses(&other.of_rows));
-    let is_narrowed =
-        other.of_script.is_empty() && covers_all(&own, &narrow) && !covers_all(&narrow, &own);
-    is_narrowed.then_some(narrow)
-}
-
-/// Returns the script's addresses at the other port, if a row for all addresses has opened `port` more widely.
-fn narrowed_by_other_script(port: &SeenPort, other: &SeenPort) -> Option<Vec<ListenAddress>> {
-    let (mut own, narrow) = (addresses(&port.of_rows), addresses(&other.of_script));
-    let is_included = port.of_script.is_empty() && covers_all(&own, &narrow);
-    own.retain(ListenAddress::is_wildcard);
-    (is_included && !narrow.is_empty() && !covers_all(&narrow, &own)).then_some(narrow)
-}
-
-fn addresses(listeners: &[Listener]) -> Vec<ListenAddress> {
-    listeners.iter().map(|it| it.address.clone()).collect()
-}
-
-fn covers_all(wide: &[ListenAddress], narrow: &[ListenAddress]) -> bool {
-    narrow
-        .iter()
-        .all(|address| wide.iter().any(|it| it.covers(address)))
 }
 
 fn plain_listeners(port: u16, addresses: &[ListenAddress]) -> Vec<Listener> {
@@ -255,68 +234,4 @@ fn plain_listeners(port: u16, addresses: &[ListenAddress]) -> Vec<Listener> {
         is_row: false,
     };
     addresses.iter().map(listener).collect()
-}
-
-/// The sockets of one client port, by what has opened them.
-struct SeenPort {
-    number: u16,
-    of_script: Vec<Listener>,
-    /// The sockets that only a row explains.
-    of_rows: Vec<Listener>,
-    /// Whether one of the script's sockets has not replied, or no socket has.
-    is_silent: bool,
-}
-
-impl SeenPort {
-    fn of(
-        number: u16,
-        sockets: &[Socket],
-        server: &OldServer,
-        selected: &ListenAddress,
-        machine: &dyn Machine,
-    ) -> SeenPort {
-        let rows = server
-            .targets
-            .iter()
-            .filter_map(|it| NetworkTarget::parse(it));
-        let rows = Vec::from_iter(rows.filter(|it| it.port == Some(number)));
-        let mut port = SeenPort {
-            number,
-            of_script: Vec::new(),
-            of_rows: Vec::new(),
-            is_silent: sockets.iter().all(|it| it.reply == Reply::Silence),
-        };
-        for &Socket { address, reply } in sockets {
-            let is_tls = reply == Reply::Rejection;
-            // A row's socket is silent if another host has its virtual address.
-            let row = rows.iter().find(|row| {
-                row.host.as_ref().and_then(|it| machine.resolve(it)) == Some(address)
-                    && (reply == Reply::Silence || row.is_tls == is_tls)
-            });
-            let row = row.filter(|_| selected.ip != Some(address));
-            let listener = Listener {
-                port: number,
-                address: ListenAddress::new(address.into(), machine),
-                is_tls,
-                is_row: row.is_some(),
-            };
-            if listener.is_row {
-                port.of_rows.push(listener);
-            } else {
-                port.is_silent |= reply == Reply::Silence;
-                port.of_script.push(listener);
-            }
-        }
-        port
-    }
-
-    fn is_served(&self) -> bool {
-        !self.is_silent
-    }
-
-    /// A row may add TLS beside the script's socket, but not replace it.
-    fn rejects_plaintext(&self) -> bool {
-        let has_tls = |all: &[Listener]| all.iter().any(|it| it.is_tls);
-        has_tls(&self.of_script) || self.of_script.is_empty() && has_tls(&self.of_rows)
-    }
 }

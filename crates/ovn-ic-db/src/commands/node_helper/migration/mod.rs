@@ -12,6 +12,7 @@ pub mod derived;
 mod kube_ovn;
 pub mod options;
 mod refusal;
+mod seen_port;
 mod service;
 mod settings;
 mod sockets;
@@ -113,8 +114,9 @@ pub fn from_container(path: &Path, container: &Container) -> Result<()> {
 /// Looks at a container that runs Kube-OVN's script. Blocks.
 fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldContainer> {
     let (file, variables) = (read(path)?.file, container.variables());
-    // While it is stopped, any sockets at its ports are those of another program.
-    let sockets = if container.get("/State/Running") == false {
+    // Unless it runs in the host's network, any sockets at its ports are those of another program.
+    let has_other_network = container.text("/HostConfig/NetworkMode") != "host";
+    let sockets = if container.get("/State/Running") == false || has_other_network {
         Default::default()
     } else {
         // The container's own mount lists just its processes. A helper that runs in a container cannot see it.
