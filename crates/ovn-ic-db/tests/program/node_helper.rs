@@ -103,7 +103,7 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
         "sets TS_NUM",
     )?;
     std::fs::write(node.path("ovn_ic_zones.json"), "")?;
-    expect("./mine", "options local", 0, "--network")?;
+    expect("./mine", "options local", 1, "set OVN_IC_DB_LISTEN=::")?;
     for decision in ["OVN_IC_DB_LISTEN=127.0.0.1", "OVN_IC_DB_PLAINTEXT=allow"] {
         expect(with_keys, "options local", 1, decision)?;
         expect(with_keys, &format!("set {decision}"), 0, "")?;
@@ -146,6 +146,37 @@ fn sockets_of_the_host_count_only_for_a_container_in_its_network() -> Result<()>
     ensure!(!file.contains("OVN_IC_DB_LISTEN"), "{file}");
     container["HostConfig"]["NetworkMode"] = json!("host");
     take_over(&node, &container, "OVN_IC_DB_LISTEN=127.0.0.1").map(drop)
+}
+
+#[test]
+fn second_take_over_follows_a_container_that_was_created_again() -> Result<()> {
+    // The server leaves its auxiliary files, as it does at a rollback.
+    let mut node = Node::started()?;
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
+    let mut container = container_with_ports_of(&node)?;
+    take_over(&node, &container, "OVN_IC_DB_LISTEN=127.0.0.1")?;
+    node.stop()?;
+    container["State"]["Running"] = json!(false);
+    let mut create_again = |id: &str, more: &[&str], part: &str| {
+        let member = ["NODE_IPS=127.0.0.2", "LOCAL_IP=127.0.0.2"];
+        container["Id"] = json!(id);
+        container["Config"]["Env"] = json!([&member, more].concat());
+        take_over(&node, &container, part)
+    };
+    let file = create_again("2", &["POD_IP=127.0.0.2"], "")?;
+    ensure!(
+        file.contains("POD_IP=") && !file.contains("OVN_IC_DB_LISTEN"),
+        "{file}"
+    );
+    let file = create_again("3", &[], "also listens on IPv6")?;
+    ensure!(!file.contains("POD_IP"), "{file}");
+
+    create_again("4", &["POD_IP=127.0.0.2"], "")?;
+    let own = "node-helper file set POD_IP=127.0.0.2 </dev/null";
+    node.cli().expect(own, 0, "")?;
+    let file = create_again("5", &[], "")?;
+    ensure!(file.contains("POD_IP=127.0.0.2"), "{file}");
+    Ok(())
 }
 
 #[test]

@@ -10,6 +10,7 @@ use ic_settings::{RunFlags, tls_enabled, variables};
 use ovsdb_util::text::{self, shell_word};
 use serde_json::Value;
 
+use super::migration::derived;
 use super::start::IMAGE;
 use crate::command_line::{self, Command};
 
@@ -101,11 +102,6 @@ impl Container {
         [program].into_iter().chain(arguments).collect()
     }
 
-    /// Returns whether its command has settings that only the operator can take over.
-    pub fn has_unread_settings(&self) -> bool {
-        self.flags().is_err()
-    }
-
     /// Returns the names of the server's variables that its command sets.
     pub fn variables_in_command(&self) -> impl Iterator<Item = &str> {
         self.command()
@@ -118,9 +114,6 @@ impl Container {
         let words = self.command();
         let is_named = |word: &str, name: &str| word.rsplit('/').next() == Some(name);
         match words[..] {
-            _ if !self.is_own() && !words.iter().any(|it| contains_setting(it)) => {
-                return Ok(RunFlags::default());
-            }
             [script] | [_, script] if is_named(script, "start-ic-db.sh") => {
                 return Ok(RunFlags::default());
             }
@@ -189,7 +182,11 @@ impl Container {
         if file.note(ADOPTED) == Some(id) {
             return Ok(());
         }
-        let (present, mut own) = (file.values(), self.settings()?);
+        let mut own = self.settings()?;
+        if !self.is_own() {
+            derived::replace_adopted(file, &own);
+        }
+        let present = file.values();
         if let Some(other) = own.remove(CONFIG).filter(|it| Path::new(it) != path) {
             bail!(
                 "a new container would lose the settings in {other}: copy them to {}, and remove the container",
@@ -227,14 +224,6 @@ impl Container {
         file.set_note(ADOPTED, id);
         Ok(())
     }
-}
-
-/// Returns whether a part of another program's command sets one of the server's variables, or keys for TLS.
-fn contains_setting(command: &str) -> bool {
-    shell_words(command).any(|word| {
-        assigned_variable(word).is_some()
-            || word.starts_with("--") && (word.contains("-ssl-") || word.contains("private-key"))
-    })
 }
 
 fn shell_words(command: &str) -> impl Iterator<Item = &str> {
@@ -334,13 +323,12 @@ mod tests {
             );
         }
         assert!(added(&container("bash start-ic-db.sh", &[]), "", &[]).is_ok());
-        for (script, is_unread) in [
-            ("cd /kube-ovn;ENABLE_SSL=true bash start-ic-db.sh", true),
-            ("ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb", true),
-            ("LANG=C bash start-ic-db.sh", false),
+        for script in [
+            "cd /kube-ovn;ENABLE_SSL=true bash start-ic-db.sh",
+            "ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb",
+            "LANG=C bash start-ic-db.sh",
         ] {
             let other = Container(json!({"Id": "1", "Path": "sh", "Args": ["-c", script]}));
-            assert_eq!(other.has_unread_settings(), is_unread, "{script}");
             assert!(added(&other, "", &[]).is_ok(), "{script}");
         }
     }

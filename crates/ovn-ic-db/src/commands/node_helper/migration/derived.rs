@@ -9,6 +9,12 @@ use super::settings::{LISTEN, PLAINTEXT};
 /// The deciding settings, each with the key of the note that has its derived value.
 const NOTES: [(&str, &str); 2] = [(LISTEN, "derived-listen"), (PLAINTEXT, "derived-plaintext")];
 
+/// The variables by which an old container selects its addresses, each with the key of the note that has its value.
+const ADOPTED: [(&str, &str); 2] = [
+    ("POD_IP", "adopted-pod-ip"),
+    ("ENABLE_BIND_LOCAL_IP", "adopted-bind-local-ip"),
+];
+
 /// The note with the ID of the container from which they were derived.
 const CONTAINER: &str = "derived-from";
 
@@ -32,8 +38,29 @@ pub fn is_derived(file: &SettingsFile, name: &str, value: &str) -> bool {
 
 /// Makes the value of a setting the operator's own.
 pub fn confirm(file: &mut SettingsFile, name: &str) {
-    for (_, key) in NOTES.iter().filter(|(its, _)| *its == name) {
+    for (_, key) in NOTES.iter().chain(&ADOPTED).filter(|(its, _)| *its == name) {
         file.unset_note(key);
+    }
+}
+
+/// Gives the file the address variables of an old container in place of an earlier container's, which would otherwise
+/// count as the operator's choice.
+pub fn replace_adopted(file: &mut SettingsFile, variables: &Values) {
+    let present = file.values();
+    for (name, key) in ADOPTED {
+        if present
+            .get(name)
+            .is_some_and(|it| file.note(key) != Some(it))
+        {
+            continue;
+        }
+        if let Some(value) = variables.get(name) {
+            file.set(name, value);
+            file.set_note(key, value);
+        } else {
+            file.unset(name);
+            file.unset_note(key);
+        }
     }
 }
 

@@ -149,6 +149,13 @@ pub fn options(
             let mut addresses = container.derived_addresses(&selected, machine);
             if addresses.is_empty() && container.mount.is_none() {
                 addresses = script.assume_addresses(selected, &edited);
+            } else if container.is_derived_from_other
+                && !options.is_guess
+                && !script.is_default_chosen
+            {
+                script.warning = Some(format!(
+                    "{NO_SOCKETS}. {LISTEN} keeps those of earlier servers; if these had others, set them, and start again"
+                ));
             }
             script.listeners = ports.map(|port| plain_listeners(port, &addresses));
         }

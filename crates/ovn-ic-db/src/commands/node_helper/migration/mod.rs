@@ -31,7 +31,6 @@ use anyhow::{Result, ensure};
 use ic_files::backup::copied;
 use ic_schemas::IcDatabase;
 use ic_settings::config::{PACKAGE_FILE, database_directory, with_values};
-use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::{Values, assignment, store};
 use ic_settings::{tls_enabled, variables};
 use ovsdb_daemon::program;
@@ -74,17 +73,11 @@ pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
 }
 
 /// Takes over from a container that runs another program. Prints nothing to the standard output.
+///
+/// It does so even if this server has run here before: after a rollback, the container may have been created again.
 pub fn from_container(path: &Path, container: &Container) -> Result<()> {
     let present = present_values(path, &[])?;
     let directory = database_directory(&present)?;
-    // A rollback leaves our auxiliary files and settings. But no earlier version has taken over the settings in a command.
-    let has_served = HostFiles::read(&directory)
-        .auxiliary_files()
-        .next()
-        .is_some();
-    if has_served && !container.has_unread_settings() {
-        return Ok(());
-    }
     let (servers, machine) = (old_servers(&old_files(&directory)), ThisMachine::default());
     let words = Vec::from_iter(container.command().into_iter().map(str::to_owned));
     let mut options = match command::kube_ovn_script(&words, container.text("/Config/WorkingDir")) {
