@@ -53,6 +53,9 @@ fn containers_of_kube_ovn_keep_their_clients() -> Result<()> {
         RUNNING INSECURE --db-ic-DB-addr=192.0.2.1  | ptcp:PORT:192.0.2.2 |   | 4 |
         RUNNING INSECURE --db-ic-DB-addr=192.0.2.1  | pssl:PORT:192.0.2.2 | a | 4 |
         RUNNING INSECURE                            | pssl:1PORT          | a | 6 |
+        RUNNING LATE KEPT INSECURE                  | pssl:PORT           | a | 6 | only one of them
+        RUNNING LATE KEPT INSECURE                  | pssl:PORT:192.0.2.1 | a | 6 | only one of them
+        RUNNING LATE KEPT INSECURE                  | pssl:PORT           |   | 6 | only one of them
         RUNNING SILENT INSECURE                     |                     |   | 6 |
         RUNNING SILENT KEYS                         | pssl:PORT           |   | 6 | has a pssl: row
         RUNNING KEYS                                | pssl:PORT           |   | 6 | rejects plaintext",

@@ -17,6 +17,8 @@ const KEYS: &str = "--ovn-ic-DB-db-ssl-key=@a/key --ovn-ic-DB-db-ssl-cert=@a/cer
 ///
 /// After `RUNNING` or `STOPPED`, the options are those in the script of Kube-OVN's container, which the take-over cannot
 /// read. The word says how it finds the container. With `SILENT` as well, its probe reaches no socket.
+///
+/// With `LATE`, the servers get their rows while they run. With `KEPT`, the refusal's first command shuts out no client.
 pub fn check_table(table: &str) -> Result<()> {
     table
         .lines()
@@ -32,7 +34,8 @@ fn check(line: &str, units: Option<&Path>) -> Result<()> {
     require("ovn-ic-nbctl", "ovn-common")?;
     let (is_running, is_stopped) = (line.contains("RUNNING"), line.contains("STOPPED"));
     let is_silent = line.contains("SILENT");
-    let words = ["RUNNING", "STOPPED", "SILENT"];
+    let (are_rows_late, are_clients_kept) = (line.contains("LATE"), line.contains("KEPT"));
+    let words = ["RUNNING", "STOPPED", "SILENT", "LATE", "KEPT"];
     let line = words
         .iter()
         .fold(line.to_owned(), |line, it| line.replace(it, ""));
@@ -56,7 +59,13 @@ fn check(line: &str, units: Option<&Path>) -> Result<()> {
         output_of(command.arg(directory.path()).env("PROGRAM", &program))
     };
 
-    run(&format!("start_old '{options}' '{targets}' '{ca}'"))?;
+    if are_rows_late {
+        run(&format!(
+            "start_old '{options}' '' '{ca}'; set_targets '{targets}'"
+        ))?;
+    } else {
+        run(&format!("start_old '{options}' '{targets}' '{ca}'"))?;
+    }
     let before = eventually(|| {
         let writers = run("print_writers")?;
         ensure!(writers.lines().count().to_string() == count, "{writers}");
@@ -107,6 +116,8 @@ fn check(line: &str, units: Option<&Path>) -> Result<()> {
                         .all(|it| could_write(it) || it.contains("127.0.0.1"))
             }
         };
+        let is_right =
+            is_right && (!are_clients_kept || before.lines().all(|it| after.contains(it)));
         ensure!(is_right, "before:\n{before}after:\n{after}");
         Ok(())
     })

@@ -39,6 +39,14 @@ start_old() {
     env OV{N,S}_{DB,RUN,LOG,SYSCONF}DIR="$PWD" /usr/share/ovn/scripts/ovn-ctl start_ic_ovsdb $options &>old.log
 }
 
+set_targets() {
+    local db targets
+    for db in nb sb; do
+        read -ra targets < <(expand "$1" $db)
+        ovn-ic-${db}ctl --timeout=120 --db="unix:$PWD/ovn_ic_${db}_db.sock" set-connection "${targets[@]}"
+    done
+}
+
 stop_old() {
     local db pid
     for db in nb sb; do

@@ -12,9 +12,9 @@ use ic_settings::list_items;
 use ovsdb_net::address::Host;
 use ovsdb_util::text;
 
-use super::access::{ListenAddress, Listener, Machine, OldServer, listen_value};
+use super::access::{ListenAddress, Listener, Machine, OldServer, listen_value, widest};
 use super::options::Options;
-use super::seen_port::{SeenPort, narrowed_by_other_row, narrowed_by_other_script};
+use super::seen_port::{SeenPort, addresses, narrowed_by_other_row, narrowed_by_other_script};
 use super::settings::LISTEN;
 use super::sockets::Socket;
 use crate::commands::node_helper::edit;
@@ -50,6 +50,10 @@ pub struct Script {
     /// Whether only the variables tell the addresses, as the server was never seen running.
     pub is_assumed: bool,
     pub warning: Option<String>,
+    /// The addresses at which the running servers have plaintext, whatever the rows ask for. Empty if they are unknown.
+    plaintext: Vec<ListenAddress>,
+    /// The addresses at which a row has a socket with TLS at a client port.
+    tls: Vec<ListenAddress>,
 }
 
 impl Script {
@@ -59,6 +63,17 @@ impl Script {
             IcDatabase::Northbound => northbound,
             IcDatabase::Southbound => southbound,
         }
+    }
+
+    /// Returns addresses at which plaintext keeps the zones of the running servers, and replaces no socket with TLS. It
+    /// prefers those that the operator has `chosen`.
+    pub fn plaintext_addresses(
+        &self,
+        chosen: Option<Vec<ListenAddress>>,
+    ) -> Option<Vec<ListenAddress>> {
+        let has_tls = |address: &ListenAddress| self.tls.iter().any(|it| address.covers(it));
+        let chosen = chosen.filter(|all| !all.is_empty() && !all.iter().any(has_tls));
+        (!self.plaintext.is_empty()).then(|| chosen.unwrap_or(self.plaintext.clone()))
     }
 }
 
@@ -118,6 +133,8 @@ pub fn options(
         is_default_chosen: selected_host(&edited).is_some_and(|it| it != selected),
         is_assumed: false,
         warning: None,
+        plaintext: Vec::new(),
+        tls: Vec::new(),
     };
     let selected = ListenAddress::new(selected, machine);
     let ports = ports(&container.variables);
@@ -206,6 +223,21 @@ impl Script {
                 ));
             }
         }
+        let [northbound, southbound] = [0, 1].map(|at| match &self.listeners[at][..] {
+            [] => addresses(&seen[at].of_rows),
+            of_script => addresses(of_script),
+        });
+        let all = || northbound.iter().chain(&southbound);
+        let is_in = |list: &[ListenAddress], address: &ListenAddress| {
+            list.iter().any(|it| it.covers(address))
+        };
+        self.plaintext =
+            widest(all().filter(|it| is_in(&northbound, it) && is_in(&southbound, it)));
+        let of_rows = seen.iter().flat_map(|it| &it.of_rows);
+        self.tls = of_rows
+            .filter(|it| it.is_tls)
+            .map(|it| it.address.clone())
+            .collect();
     }
 
     /// Returns the addresses of a stopped server, which the container's variables have `selected`.

@@ -38,12 +38,7 @@ pub fn text(migration: &Migration) -> String {
     lines.push(
         "Check that, and decide who may connect. Then run \"ovn-ic-db-node start\".".to_owned(),
     );
-    for addresses in choices(migration) {
-        let mut choice = Choice {
-            effect: describe(&addresses),
-            settings: vec![(LISTEN, listen_value(&addresses))],
-        };
-        choice.add_tls(migration, &addresses);
+    for choice in choices(migration) {
         let words = choice
             .settings
             .iter()
@@ -66,8 +61,35 @@ pub fn text(migration: &Migration) -> String {
     lines.join("\n")
 }
 
-/// Returns the lists of addresses to offer. The first admits no other host that is known to have been shut out.
-fn choices(migration: &Migration) -> Vec<Vec<ListenAddress>> {
+/// Returns the commands to offer. The first admits no other host that is known to have been shut out.
+fn choices(migration: &Migration) -> Vec<Choice> {
+    let mut choices = Vec::from_iter(plaintext_as_seen(migration));
+    for addresses in address_lists(migration) {
+        let mut choice = Choice::at(&addresses);
+        choice.add_tls(migration, &addresses);
+        if choices.iter().all(|it| it.settings != choice.settings) {
+            choices.push(choice);
+        }
+    }
+    choices
+}
+
+/// Returns the command that keeps the plaintext of Kube-OVN's running servers. Their zones cannot use TLS, and a `pssl:`
+/// row that has never got the port would otherwise put it into every command.
+fn plaintext_as_seen(migration: &Migration) -> Option<Choice> {
+    if !migration.has_tls_sign()
+        || migration.options.is_guess
+        || migration.present.contains_key(PLAINTEXT)
+    {
+        return None;
+    }
+    let script = migration.options.script.as_ref()?;
+    let mut choice = Choice::at(&script.plaintext_addresses(migration.chosen_addresses())?);
+    choice.allow_plaintext();
+    Some(choice)
+}
+
+fn address_lists(migration: &Migration) -> Vec<Vec<ListenAddress>> {
     if let Some(chosen) = migration.chosen_addresses().filter(|it| !it.is_empty()) {
         return vec![chosen];
     }
@@ -92,7 +114,7 @@ fn choices(migration: &Migration) -> Vec<Vec<ListenAddress>> {
             .is_none_or(|it| migration.with_other_ca(&it.ca).is_empty());
     let is_safe = !of_both.is_empty() && is_ca_known && (are_known || !has_wildcard(&of_both));
 
-    let mut choices = Vec::new();
+    let mut lists = Vec::new();
     for (is_offered, addresses) in [
         (is_safe, of_both),
         (!is_safe || !are_known, only(Host::V4(Ipv4Addr::LOCALHOST))),
@@ -101,11 +123,11 @@ fn choices(migration: &Migration) -> Vec<Vec<ListenAddress>> {
         (!are_known, only(Host::V6(Ipv6Addr::UNSPECIFIED, None))),
     ] {
         let addresses = without_those_of_rows(addresses, old);
-        if is_offered && !addresses.is_empty() && !choices.contains(&addresses) {
-            choices.push(addresses);
+        if is_offered && !addresses.is_empty() {
+            lists.push(addresses);
         }
     }
-    choices
+    lists
 }
 
 fn is_loopback(addresses: &[ListenAddress]) -> bool {
@@ -136,12 +158,26 @@ struct Choice {
 }
 
 impl Choice {
+    fn at(addresses: &[ListenAddress]) -> Choice {
+        Choice {
+            effect: describe(addresses),
+            settings: vec![(LISTEN, listen_value(addresses))],
+        }
+    }
+
+    fn allow_plaintext(&mut self) {
+        self.effect += ". Clients need no certificate";
+        self.settings.push((PLAINTEXT, "allow".to_owned()));
+    }
+
     fn add_tls(&mut self, migration: &Migration, addresses: &[ListenAddress]) {
         if !migration.has_tls_sign() {
             return;
         }
-        if let Some(chosen) = migration.present.get(PLAINTEXT) {
-            return self.settings.push((PLAINTEXT, chosen.clone()));
+        match migration.present.get(PLAINTEXT) {
+            Some(chosen) if chosen.eq_ignore_ascii_case("allow") => return self.allow_plaintext(),
+            Some(chosen) => return self.settings.push((PLAINTEXT, chosen.clone())),
+            None => {}
         }
         let was_plain = |old: &Access| {
             let is_plain_at = |address| old.listener_at(address).is_some_and(|it| !it.is_tls);
@@ -150,8 +186,7 @@ impl Choice {
         };
         let has_keys = migration.keys().is_some() || migration.is_tls_enabled();
         if migration.old.iter().all(was_plain) || !has_keys && is_loopback(addresses) {
-            self.effect += ". Clients need no certificate";
-            return self.settings.push((PLAINTEXT, "allow".to_owned()));
+            return self.allow_plaintext();
         }
         self.settings.extend([
             (PLAINTEXT, "refuse".to_owned()),

@@ -104,7 +104,7 @@ pub fn narrowed_by_other_script(port: &SeenPort, other: &SeenPort) -> Option<Vec
     (is_included && !narrow.is_empty() && !covers_all(&narrow, &own)).then_some(narrow)
 }
 
-fn addresses(listeners: &[Listener]) -> Vec<ListenAddress> {
+pub fn addresses(listeners: &[Listener]) -> Vec<ListenAddress> {
     listeners.iter().map(|it| it.address.clone()).collect()
 }
 
