@@ -19,8 +19,19 @@ fn known_set_ups_keep_their_clients() -> Result<()> {
                                               | pssl:PORT:192.0.2.1 ptcp:PORT:127.0.0.1    | a         | 4 |
                                               | pssl:PORT                                  | nb/a sb/b | 6 |
                                               | pssl:PORT:localhost                        | a         | 2 |
-                                              | nb/pssl:6645 sb/ptcp:6646                  | a         | 6 |
-                                              | ptcp:PORT:192.0.2.1 nb/ptcp:6645:192.0.2.2 |           | 3 |",
+                                              | nb/pssl:6645 sb/ptcp:6646                  | a         | 6 |",
+    )
+}
+
+#[test]
+#[ignore = "too slow for make test: make migration-test"]
+fn rows_keep_serving_addresses_that_may_move() -> Result<()> {
+    check_table(
+        "KEPT     | ptcp:PORT:192.0.2.1 nb/ptcp:6645:192.0.2.2    |           | 3 | may move
+        KEPT      | pssl:PORT:192.0.2.1                           | nb/a sb/b | 2 | may move
+        KEPT      | nb/pssl:6645:192.0.2.1 sb/ptcp:6646:192.0.2.1 | a         | 2 | may move
+        KEPT KEYS | pssl:PORT:192.0.2.1                           |           | 2 | may move
+        KEPT KEYS | pssl:PORT:192.0.2.1 ptcp:PORT:192.0.2.2       |           | 4 | may move",
     )
 }
 

@@ -93,35 +93,6 @@ impl ListenAddress {
     }
 }
 
-/// Returns the addresses for `OVN_IC_DB_LISTEN`, without those that the rows open as well.
-///
-/// The server exits if this host lacks an address of that setting, but a row's listener waits for its address, which may
-/// be a virtual one. All addresses stay unless one of them is known to belong to the host.
-pub fn without_those_of_rows(addresses: Vec<ListenAddress>, old: &[Access]) -> Vec<ListenAddress> {
-    let is_fixed = |address: &ListenAddress| {
-        address.is_loopback()
-            || old.iter().any(|it| {
-                it.raft_address
-                    .as_ref()
-                    .is_some_and(|own| own.is_same(address))
-                    || it
-                        .at_port()
-                        .any(|it| !it.is_row && it.address.covers(address))
-            })
-    };
-    let has_rows = |address: &ListenAddress| {
-        let is_there = |it: &Listener| it.is_row && it.address.is_same(address);
-        !address.is_wildcard() && old.iter().all(|it| it.at_port().any(is_there))
-    };
-    if !addresses.iter().any(is_fixed) {
-        return addresses;
-    }
-    let needed = addresses
-        .into_iter()
-        .filter(|it| is_fixed(it) || !has_rows(it));
-    needed.collect()
-}
-
 /// Returns the addresses that no other one covers, as a port cannot listen at both.
 pub fn widest<'a>(all: impl Iterator<Item = &'a ListenAddress>) -> Vec<ListenAddress> {
     let mut kept: Vec<ListenAddress> = Vec::new();
@@ -139,13 +110,28 @@ pub fn listen_value(addresses: &[ListenAddress]) -> String {
     Vec::from_iter(addresses.iter().map(|it| it.host.to_string())).join(",")
 }
 
+/// What has supplied the address of a listener.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// An option, or Kube-OVN's script.
+    Command,
+    Row,
+    /// A row of the other database, which narrows the script's listener.
+    OtherRow,
+}
+
 #[derive(Debug, Clone)]
 pub struct Listener {
     pub port: u16,
     pub address: ListenAddress,
     pub is_tls: bool,
-    /// Whether a row has it, rather than an option or Kube-OVN's script.
-    pub is_row: bool,
+    pub source: Source,
+}
+
+impl Listener {
+    pub fn is_row(&self) -> bool {
+        self.source == Source::Row
+    }
 }
 
 impl fmt::Display for Listener {
@@ -162,7 +148,7 @@ pub struct Access<'a> {
     /// The port that the new server takes over. The rows keep opening any others.
     pub port: u16,
     /// The address at which the other members reach it, or `None` if it is standalone.
-    raft_address: Option<ListenAddress>,
+    pub raft_address: Option<ListenAddress>,
     /// Whether `listeners` is known to be complete.
     pub are_addresses_known: bool,
     /// The keys, or `None` if one of the files is unknown.
@@ -284,7 +270,7 @@ impl<'a> Access<'a> {
         if option(options::INSECURE_REMOTE) == Some("yes") {
             let port = option(options::PORT).map_or(self.port.to_string(), str::to_owned);
             let address = option(options::ADDRESS).unwrap_or_default();
-            self.add_target(&format!("ptcp:{port}:{address}"), false, machine);
+            self.add_target(&format!("ptcp:{port}:{address}"), Source::Command, machine);
         }
         let has_config_file = options.get(server.database, options::CONFIG_FILE).is_some();
         if has_config_file {
@@ -298,7 +284,7 @@ impl<'a> Access<'a> {
                     text::value(target)
                 ));
             } else if !self.competes_with_script(target, options, machine) {
-                self.add_target(target, true, machine);
+                self.add_target(target, Source::Row, machine);
             }
         }
         if self.listeners.is_empty() && self.are_addresses_known {
@@ -330,7 +316,7 @@ impl<'a> Access<'a> {
         })
     }
 
-    fn add_target(&mut self, target: &str, is_row: bool, machine: &dyn Machine) {
+    fn add_target(&mut self, target: &str, source: Source, machine: &dyn Machine) {
         // The new server follows Unix sockets and outgoing connections as the old one did.
         if target.starts_with("punix:") || target.parse::<Address>().is_ok() {
             return;
@@ -356,7 +342,7 @@ impl<'a> Access<'a> {
                 .is_some_and(|it| ListenAddress::new(it, machine).covers(&address))
         };
         // The rows are replicated, and each member binds only its own address.
-        if is_row
+        if source == Source::Row
             && self
                 .server
                 .members
@@ -373,7 +359,7 @@ impl<'a> Access<'a> {
             port,
             address,
             is_tls,
-            is_row,
+            source,
         });
     }
 
@@ -401,7 +387,7 @@ impl<'a> Access<'a> {
         let preferred = self
             .listeners
             .iter()
-            .min_by_key(|it| (it.is_row, it.port != self.port));
+            .min_by_key(|it| (it.is_row(), it.port != self.port));
         self.port = preferred.map_or(self.port, |it| it.port);
     }
 }

@@ -12,7 +12,7 @@ use ic_settings::list_items;
 use ovsdb_net::address::Host;
 use ovsdb_util::text;
 
-use super::access::{ListenAddress, Listener, Machine, OldServer, listen_value, widest};
+use super::access::{ListenAddress, Listener, Machine, OldServer, Source, listen_value, widest};
 use super::options::Options;
 use super::seen_port::{SeenPort, addresses, narrowed_by_other_row, narrowed_by_other_script};
 use super::settings::LISTEN;
@@ -161,7 +161,7 @@ pub fn options(
             options.add_unread(cause, "");
         }
         if is_running {
-            script.follow(&seen);
+            script.follow(&seen, machine);
         } else {
             let mut addresses = container.derived_addresses(&selected, machine);
             if addresses.is_empty() && container.mount.is_none() {
@@ -201,12 +201,13 @@ impl Script {
     ///
     /// A plaintext row competes with the script for the socket, and may have won in only one database. Zones need both,
     /// so both get the narrower addresses. The wider ones would admit new clients to one of them.
-    fn follow(&mut self, seen: &[SeenPort; 2]) {
+    fn follow(&mut self, seen: &[SeenPort; 2], machine: &dyn Machine) {
         for (at, port) in seen.iter().enumerate() {
             let other = &seen[1 - at];
             self.listeners[at] = port.of_script.clone();
             if let Some(addresses) = narrowed_by_other_row(port, other) {
-                self.listeners[at] = plain_listeners(port.number, &addresses);
+                let narrowed = addresses.iter().map(|it| port.narrowed_to(it, machine));
+                self.listeners[at] = narrowed.collect();
                 self.warning = Some(format!(
                     "port {} was open only at {}, because of a row Connection, so that now applies to port {} too",
                     other.number,
@@ -270,7 +271,7 @@ fn plain_listeners(port: u16, addresses: &[ListenAddress]) -> Vec<Listener> {
         port,
         address: address.clone(),
         is_tls: false,
-        is_row: false,
+        source: Source::Command,
     };
     addresses.iter().map(listener).collect()
 }

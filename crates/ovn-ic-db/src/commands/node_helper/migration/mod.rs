@@ -19,6 +19,7 @@ mod sockets;
 mod sources;
 #[cfg(test)]
 mod tests;
+mod virtual_addresses;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

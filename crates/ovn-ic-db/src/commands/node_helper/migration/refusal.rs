@@ -1,12 +1,13 @@
 //! The text of a refused first start: its causes, and the commands that decide.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ovsdb_net::address::Host;
 use ovsdb_util::text::{self, shell_word};
 
-use super::access::{Access, Keys, ListenAddress, listen_value, widest, without_those_of_rows};
+use super::access::{Access, Keys, ListenAddress, listen_value, widest};
 use super::settings::{CA_CERT, ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT};
+use super::virtual_addresses::{has_rows, may_move, without_those_of_rows};
 
 /// Returns where the manual keeps the keys.
 fn usual_keys() -> Keys {
@@ -18,6 +19,9 @@ fn usual_keys() -> Keys {
 }
 
 pub fn text(migration: &Migration) -> String {
+    if migration.causes.is_empty() {
+        return question_about_rows(migration);
+    }
     let mut lines = vec![
         "the new server could accept clients that the old ones did not, so it was not started:"
             .to_owned(),
@@ -38,17 +42,7 @@ pub fn text(migration: &Migration) -> String {
     lines.push(
         "Check that, and decide who may connect. Then run \"ovn-ic-db-node start\".".to_owned(),
     );
-    for choice in choices(migration) {
-        let words = choice
-            .settings
-            .iter()
-            .map(|(name, value)| shell_word(format!("{name}={}", text::value(value))));
-        lines.push(format!(
-            "  {}:\n    `ovn-ic-db-node set {}`",
-            choice.effect,
-            Vec::from_iter(words).join(" ")
-        ));
-    }
+    lines.extend(choices(migration).iter().map(Choice::text));
     if migration.has_tls_sign() {
         lines.push(format!(
             "The old servers show signs of TLS, so the decision includes {PLAINTEXT}: allow admits clients without a \
@@ -61,11 +55,67 @@ pub fn text(migration: &Migration) -> String {
     lines.join("\n")
 }
 
+/// Asks whether addresses belong to this host, if nothing else is in doubt. The keys and the policy for plaintext can then
+/// be derived at the next start.
+fn question_about_rows(migration: &Migration) -> String {
+    let (addresses, old) = (&migration.unconfirmed, &migration.old);
+    // At an address that the old servers lacked, any sign of TLS would make the port require it.
+    let has_plaintext = old.iter().flat_map(|it| it.at_port()).any(|it| !it.is_tls);
+    let needs_policy =
+        has_plaintext && migration.has_tls_sign() && !migration.present.contains_key(PLAINTEXT);
+    let elsewhere = |ip: IpAddr| {
+        let mut choice = Choice::at(&[ListenAddress::new(ip.into(), migration.machine)], old);
+        if needs_policy {
+            choice.allow_plaintext();
+        }
+        choice
+    };
+    let mut choices = Vec::new();
+    if addresses.iter().all(|it| has_rows(it, old)) {
+        let mut choice = elsewhere(Ipv4Addr::LOCALHOST.into());
+        choice.effect = format!(
+            "Let the rows open {} whenever this host has it, and serve loopback too",
+            listen_value(addresses)
+        );
+        if needs_policy {
+            choice.effect += ", where clients need no certificate";
+        }
+        choices.push(choice);
+    }
+    choices.push(Choice::at(addresses, old));
+    // Without the row's address, the script has the socket, which is usually one for all addresses.
+    if migration.options.script.is_some() {
+        let has_ipv6 = addresses
+            .iter()
+            .any(|it| it.ip.is_some_and(|ip| ip.is_ipv6()));
+        let all = if has_ipv6 {
+            Ipv6Addr::UNSPECIFIED.into()
+        } else {
+            Ipv4Addr::UNSPECIFIED.into()
+        };
+        choices.push(elsewhere(all));
+    }
+    format!(
+        "only rows Connection name {}, which may move between hosts, so the new server was not started.\n\
+         Decide where it listens. Then run \"ovn-ic-db-node start\".\n{}",
+        listen_value(&movable(addresses, old)),
+        Vec::from_iter(choices.iter().map(Choice::text)).join("\n")
+    )
+}
+
+fn movable(addresses: &[ListenAddress], old: &[Access]) -> Vec<ListenAddress> {
+    addresses
+        .iter()
+        .filter(|it| may_move(it, old))
+        .cloned()
+        .collect()
+}
+
 /// Returns the commands to offer. The first admits no other host that is known to have been shut out.
 fn choices(migration: &Migration) -> Vec<Choice> {
     let mut choices = Vec::from_iter(plaintext_as_seen(migration));
     for addresses in address_lists(migration) {
-        let mut choice = Choice::at(&addresses);
+        let mut choice = Choice::at(&addresses, &migration.old);
         choice.add_tls(migration, &addresses);
         if choices.iter().all(|it| it.settings != choice.settings) {
             choices.push(choice);
@@ -84,7 +134,8 @@ fn plaintext_as_seen(migration: &Migration) -> Option<Choice> {
         return None;
     }
     let script = migration.options.script.as_ref()?;
-    let mut choice = Choice::at(&script.plaintext_addresses(migration.chosen_addresses())?);
+    let addresses = script.plaintext_addresses(migration.chosen_addresses())?;
+    let mut choice = Choice::at(&addresses, &migration.old);
     choice.allow_plaintext();
     Some(choice)
 }
@@ -158,11 +209,30 @@ struct Choice {
 }
 
 impl Choice {
-    fn at(addresses: &[ListenAddress]) -> Choice {
+    fn at(addresses: &[ListenAddress], old: &[Access]) -> Choice {
+        let (mut effect, movable) = (describe(addresses), movable(addresses, old));
+        if !movable.is_empty() {
+            effect += &format!(
+                ". The server cannot start while this host lacks {}",
+                listen_value(&movable)
+            );
+        }
         Choice {
-            effect: describe(addresses),
+            effect,
             settings: vec![(LISTEN, listen_value(addresses))],
         }
+    }
+
+    fn text(&self) -> String {
+        let words = self
+            .settings
+            .iter()
+            .map(|(name, value)| shell_word(format!("{name}={}", text::value(value))));
+        format!(
+            "  {}:\n    `ovn-ic-db-node set {}`",
+            self.effect,
+            Vec::from_iter(words).join(" ")
+        )
     }
 
     fn allow_plaintext(&mut self) {

@@ -2,7 +2,7 @@
 
 use ovsdb_server::remote::NetworkTarget;
 
-use super::access::{ListenAddress, Listener, Machine, OldServer};
+use super::access::{ListenAddress, Listener, Machine, OldServer, Source};
 use super::sockets::{Reply, Socket};
 
 /// The sockets of one client port, by what has opened them.
@@ -42,11 +42,11 @@ impl SeenPort {
                 port: number,
                 address: ListenAddress::new(address.into(), machine),
                 is_tls: row.map_or(is_rejected, |it| it.is_tls),
-                is_row: row.is_some(),
+                source: row.map_or(Source::Command, |_| Source::Row),
             };
             (listener, reply)
         });
-        let (of_rows, of_script): (Vec<_>, Vec<_>) = sorted.partition(|(it, _)| it.is_row);
+        let (of_rows, of_script): (Vec<_>, Vec<_>) = sorted.partition(|(it, _)| it.is_row());
         let (of_rows, replies_of_rows) = of_rows.into_iter().unzip();
         let (of_script, replies): (_, Vec<_>) = of_script.into_iter().unzip();
         SeenPort {
@@ -59,6 +59,26 @@ impl SeenPort {
                 replies
             },
             rows,
+        }
+    }
+
+    /// Returns a listener of this port at an address that a row has given the other one.
+    pub fn narrowed_to(&self, address: &ListenAddress, machine: &dyn Machine) -> Listener {
+        let mut hosts = self
+            .rows
+            .iter()
+            .filter(|it| !it.is_tls)
+            .filter_map(|it| it.host.as_ref());
+        let has_row = hosts.any(|it| machine.resolve(it) == address.ip);
+        Listener {
+            port: self.number,
+            address: address.clone(),
+            is_tls: false,
+            source: if has_row {
+                Source::Row
+            } else {
+                Source::OtherRow
+            },
         }
     }
 

@@ -16,9 +16,9 @@ use ovsdb_util::text;
 
 use super::access::{
     Access, Keys, ListenAddress, Listener, Machine, OldServer, listen_value, widest,
-    without_those_of_rows,
 };
 use super::options::Options;
+use super::virtual_addresses::{may_move, without_those_of_rows};
 
 pub const LISTEN: &str = "OVN_IC_DB_LISTEN";
 pub const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
@@ -42,6 +42,8 @@ pub struct Migration<'a> {
     pub values: Values,
     /// The ways in which the new server could be more open than the old ones.
     pub causes: Vec<String>,
+    /// The addresses that reproduce the old servers, if one of them may move. Only the operator can choose those.
+    pub unconfirmed: Vec<ListenAddress>,
     /// Differences that admit no further client, or that the operator has chosen.
     pub warnings: Vec<String>,
 }
@@ -70,6 +72,7 @@ impl<'a> Migration<'a> {
             machine,
             values: Values::new(),
             causes,
+            unconfirmed: Vec::new(),
             warnings: Vec::from_iter(options.script.as_ref().and_then(|it| it.warning.clone())),
         };
         migration.add_ports();
@@ -99,7 +102,8 @@ impl<'a> Migration<'a> {
 
     pub fn is_refused(&self) -> bool {
         let lacks = |name: &str| !self.present.contains_key(name);
-        !self.causes.is_empty() && (lacks(LISTEN) || self.has_tls_sign() && lacks(PLAINTEXT))
+        !self.unconfirmed.is_empty()
+            || !self.causes.is_empty() && (lacks(LISTEN) || self.has_tls_sign() && lacks(PLAINTEXT))
     }
 
     /// Returns whether the old servers seem to have had no port, as they do if they ran in a container with another name.
@@ -312,6 +316,10 @@ impl<'a> Migration<'a> {
                 None => value == "::",
             };
             if !is_default {
+                if chosen.is_none() && addresses.iter().any(|it| may_move(it, &self.old)) {
+                    self.unconfirmed = addresses;
+                    return;
+                }
                 self.set(LISTEN, &value);
             }
             match policy {
@@ -347,7 +355,7 @@ impl<'a> Migration<'a> {
             Some(PlainClients::Nowhere) => false,
             Some(PlainClients::AtSomeAddresses) => old
                 .at_port()
-                .any(|it| it.is_row && !it.is_tls && it.address.covers(address)),
+                .any(|it| it.is_row() && !it.is_tls && it.address.covers(address)),
         }
     }
 
@@ -364,7 +372,7 @@ impl<'a> Migration<'a> {
                 || self.options.script.is_some()
                     && old
                         .at_port()
-                        .any(|it| !it.is_row && !it.is_tls && address.covers(&it.address));
+                        .any(|it| !it.is_row() && !it.is_tls && address.covers(&it.address));
             had_tls != accepts && (accepts || !has_zones)
         };
         self.present.contains_key(PLAINTEXT)
@@ -383,7 +391,7 @@ impl<'a> Migration<'a> {
         // A row with a single address that the port lacks gets its own socket.
         let is_kept = |listener: &Listener| {
             addresses.iter().any(|it| it.covers(&listener.address))
-                || listener.is_row
+                || listener.is_row()
                     && !listener.address.is_wildcard()
                     && (listener.is_tls || policy != Some(Plaintext::Refuse))
         };

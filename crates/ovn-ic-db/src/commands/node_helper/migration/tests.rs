@@ -140,7 +140,8 @@ fn outcome(case: &str) -> String {
             .all(|it| !migration.values.contains_key(*it))
     );
     let mut choices = Vec::new();
-    for command in refusal::text(&migration).split('`').skip(1).step_by(2) {
+    let text = refusal::text(&migration);
+    for command in text.split('`').skip(1).step_by(2) {
         let mut decided = present.clone();
         decided.extend(values(command));
         let options = options_with(&decided);
@@ -157,11 +158,7 @@ fn outcome(case: &str) -> String {
             .join(" "),
         );
     }
-    format!(
-        "offers: {}. {}",
-        choices.join(" or "),
-        migration.causes.join("; ")
-    )
+    format!("offers: {}. {text}", choices.join(" or "))
 }
 
 #[test]
