@@ -163,17 +163,7 @@ pub fn options(
         if is_running {
             script.follow(&seen, machine);
         } else {
-            let mut addresses = container.derived_addresses(&selected, machine);
-            if addresses.is_empty() && container.mount.is_none() {
-                addresses = script.assume_addresses(selected, &edited);
-            } else if container.is_derived_from_other
-                && !options.is_guess
-                && !script.is_default_chosen
-            {
-                script.warning = Some(format!(
-                    "{NO_SOCKETS}. {LISTEN} keeps those of earlier servers; if these had others, set them, and start again"
-                ));
-            }
+            let addresses = script.assume_addresses(container, selected, &edited, machine);
             script.listeners = ports.map(|port| plain_listeners(port, &addresses));
         }
     }
@@ -241,12 +231,28 @@ impl Script {
             .collect();
     }
 
-    /// Returns the addresses of a stopped server, which the container's variables have `selected`.
+    /// Returns the addresses of stopped servers: those that an earlier start has found, or else the one that the
+    /// container's variables have `selected`. A mounted script need not follow these.
     fn assume_addresses(
         &mut self,
+        container: &OldContainer,
         selected: ListenAddress,
         variables: &Values,
+        machine: &dyn Machine,
     ) -> Vec<ListenAddress> {
+        let derived = container.derived_addresses(&selected, machine);
+        if container.mount.is_some() {
+            return derived;
+        }
+        if !derived.is_empty() {
+            if container.is_derived_from_other && !self.is_default_chosen {
+                self.warning = Some(format!(
+                    "{NO_SOCKETS}. The new server keeps those of an earlier take-over. If they are outdated, set \
+                     {LISTEN}, and start again"
+                ));
+            }
+            return derived;
+        }
         self.is_assumed = true;
         let next = if self.is_default_chosen {
             &self.default

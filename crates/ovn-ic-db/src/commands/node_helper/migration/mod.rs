@@ -5,6 +5,7 @@
 //!
 //! `service` and `command` read the old command line into `Options`, and `kube_ovn` does so for Kube-OVN's script.
 //! `access` derives each old server's listeners, `settings` looks for equal ones, and `refusal` explains what remains.
+//! That includes `virtual_addresses`, with which a later start could fail.
 
 mod access;
 mod command;

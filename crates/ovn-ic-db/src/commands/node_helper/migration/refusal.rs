@@ -1,4 +1,4 @@
-//! The text of a refused first start: its causes, and the commands that decide.
+//! The text of a refused take-over: its causes, and the commands that decide.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
