@@ -172,9 +172,20 @@ fn booleans_have_many_spellings() {
 fn localhost_is_the_loopback_address() {
     let http = |value| resolve(&[("OVN_IC_DB_HTTP", value)]).map(|it| it.http);
     assert_eq!(http("LocalHost:6649"), Ok("127.0.0.1:6649".parse().ok()));
-    assert_eq!(http("off"), Ok(None));
     let listen = |value| resolve(&[("OVN_IC_DB_LISTEN", value)]).expect(value).listen;
     assert_eq!(listen("localhost"), listen("127.0.0.1"));
+}
+
+#[test]
+fn false_counts_as_off() {
+    for value in ["off", "false", "False", " \"FALSE\"\r"] {
+        let variables = [("OVN_IC_DB_HTTP", value), ("OVN_IC_DB_LOG_LEVEL", value)];
+        let settings = resolve(&variables).expect(value);
+        assert_eq!(
+            (settings.http, settings.log_level),
+            (None, LevelFilter::OFF)
+        );
+    }
 }
 
 #[test]
@@ -187,6 +198,8 @@ fn errors_name_variable_and_value() {
         ("OVN_IC_DB_LISTEN", "10.0.0.256"),
         ("OVN_IC_DB_DURABLE", "never"),
         ("OVN_IC_DB_LOG_LEVEL", "loud"),
+        ("OVN_IC_DB_LOG_LEVEL", "true"),
+        ("OVN_IC_DB_HTTP", "true"),
         ("OVN_IC_DB_HTTP", "6649"),
         ("OVN_IC_DB_HTTP", "fd00::1"),
         ("OVN_IC_DB_HTTP", "db1:6649"),

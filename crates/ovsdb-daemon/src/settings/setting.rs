@@ -74,6 +74,11 @@ impl Given {
         self.value.to_ascii_lowercase()
     }
 
+    /// Returns whether the value is `off`, or `false`, into which YAML turns an unquoted `off`.
+    fn is_off(&self) -> bool {
+        matches!(self.word().as_str(), "off" | "false")
+    }
+
     /// Reads a number from 0 to `max`.
     pub fn number(&self, max: u64) -> Result<u64, SettingError> {
         match self.value.parse() {
@@ -91,7 +96,7 @@ impl Given {
     /// Reads an address and a port. Returns `None` for an empty value and for `off`. An IPv6 address may lack its
     /// brackets, as in the result of `$(POD_IP):PORT` in Kubernetes.
     pub fn socket_address(&self) -> Result<Option<SocketAddr>, SettingError> {
-        if self.value.is_empty() || self.word() == "off" {
+        if self.value.is_empty() || self.is_off() {
             return Ok(None);
         }
         let text = &self.value;
@@ -283,7 +288,7 @@ pub fn sync_policy(text: &str) -> Option<SyncPolicy> {
 /// Reads the most detailed level that is logged.
 pub fn level(given: &Given) -> Result<LevelFilter, SettingError> {
     Ok(match given.word().as_str() {
-        "off" => LevelFilter::OFF,
+        _ if given.is_off() => LevelFilter::OFF,
         "error" => LevelFilter::ERROR,
         "warn" => LevelFilter::WARN,
         "info" => LevelFilter::INFO,
