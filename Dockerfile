@@ -21,7 +21,8 @@ FROM ${BASE} AS minimal-files
 ARG BUILD_BASE
 LABEL ovn-ic-db.stage-of=${BUILD_BASE}
 COPY --from=build /source/built/usr /image/usr
-# The init container of the Helm chart runs `chown`.
+# The init container of the Helm chart runs `chown`. Without `multi on`, which Debian has in the full image, a name resolves
+# only to its first line in /etc/hosts, often 127.0.1.1.
 RUN set -eu; \
     cd /image; \
     cp "$(command -v chown)" usr/bin/; \
@@ -30,6 +31,7 @@ RUN set -eu; \
     mkdir -p etc/ovn var/run/ovn var/run/tls var/log/ovn; \
     chown 65534:65534 etc/ovn var/run/ovn var/log/ovn; \
     grep -E '^(root|nobody):' /etc/passwd >etc/passwd; \
+    echo 'multi on' >etc/host.conf; \
     cp -rL --parents /usr/share/doc/coreutils/copyright /usr/share/doc/libc6/copyright \
         /usr/share/doc/libgcc-s1/copyright /usr/share/common-licenses .
 

@@ -223,6 +223,24 @@ fn container_works_without_privileges() -> Result<()> {
     Ok(())
 }
 
+/// Debian maps a host's own name to 127.0.1.1, and an operator adds the real address below that line.
+#[test]
+fn name_resolves_to_all_its_lines_of_the_hosts_file() -> Result<()> {
+    let mut sandbox = Sandbox::new()?;
+    let images = [sandbox.images.ours.clone(), sandbox.images.minimal.clone()];
+    for (number, image) in images.iter().enumerate() {
+        let address = sandbox.address(number)?;
+        let hosts = sandbox.folder().join(format!("hosts{number}"));
+        fs::write(&hosts, format!("127.0.1.1 db.test\n{address} db.test\n"))?;
+        let volume = format!("--volume={}:/etc/hosts:ro", hosts.display());
+        let mut options = vec!["--network", sandbox.network()?, "--ip", &address];
+        options.extend([&volume, "--env=OVN_IC_DB_LISTEN=db.test"]);
+        let container = sandbox.run(&format!("named{number}"), &options, &[image])?;
+        container.wait_for(&["ovn-ic-db", "health", "--host", &address])?;
+    }
+    Ok(())
+}
+
 /// The image without a shell serves, reports its health and stops like the other one.
 #[test]
 fn minimal_image_serves() -> Result<()> {
