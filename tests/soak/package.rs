@@ -6,9 +6,11 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use test_harness::container::artifacts::make_package;
 use test_harness::container::debian_host::DebianHost;
-use test_harness::manual::example;
+use test_harness::manual::{example, steps};
 use test_harness::programs::{Program, executable, require};
 
+use crate::docker::mistakes::NodeHost;
+use crate::docker::operations::prepared_hosts;
 use crate::docker::package::neighbours::shared_machine;
 use crate::docker::package::takeover::takeover_from_debian;
 use crate::docker::package::{SWITCH, TIMER, check_files_are_written, check_served, create_switch};
@@ -156,4 +158,37 @@ fn debian_13_upgrades_a_member_and_goes_back() -> Result<()> {
     DebianHost::test("trixie-ovn", |host| {
         upgrade_and_way_back(host, "NODE_IPS=$(hostname -i) LOCAL_IP=$(hostname -i)")
     })
+}
+
+/// Returns the commands of a section for host A, without the checks, which expect three nodes.
+fn commands(link: &str) -> Result<Vec<String>> {
+    let steps = steps(link)?.into_iter();
+    let own = steps.filter(|it| it.host == "A" && !it.is_check());
+    Ok(own.map(|it| it.command).collect())
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn rollback_starts_the_previous_image_after_a_file_has_moved_latest() -> Result<()> {
+    let upgrade = commands("upgrade.md#upgrade")?;
+    let (start, before_loading) = upgrade.split_last().context("no commands")?;
+    let before_loading = before_loading.join("\n");
+    let roll_back = commands("upgrade.md#roll-back")?.join("\n");
+    let next = concat!("ovn-ic-db:", env!("CARGO_PKG_VERSION"));
+    // Other tests use the tags for which the manual's names usually stand, so this one gets tags of its own.
+    let script = format!(
+        r#"shared=$FIRST_IMAGE; export FIRST_IMAGE=$shared-$$ SECOND_IMAGE=$shared-$$-next
+        trap 'docker rm -f ovn-ic-db; docker rmi ovn-ic-db:latest ovn-ic-db:previous {next}' EXIT
+        running() {{ docker inspect -f {{{{.Image}}}} ovn-ic-db; }}
+        printf 'FROM %s\nLABEL next=yes\n' $shared | docker build --quiet --tag {next} --tag ovn-ic-db:latest -
+        docker save {next} ovn-ic-db:latest >/var/backups/image.tar; docker rmi {next} ovn-ic-db:latest
+        docker tag $shared ovn-ic-db:latest; ovn-ic-db-node start; old=$(running)
+        {before_loading}
+        docker load -i /var/backups/image.tar
+        {start}
+        [ $(running) != $old ]; [ $(running) = $(docker inspect -f {{{{.Id}}}} ovn-ic-db:latest) ]
+        {roll_back}
+        [ $(running) = $old ]"#
+    );
+    prepared_hosts()?.script(&script).map(drop)
 }

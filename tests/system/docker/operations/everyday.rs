@@ -61,7 +61,7 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
             "upgrade.md#upgrade",
             concat!("ovn-ic-db:", env!("CARGO_PKG_VERSION")),
         ),
-        ("upgrade.md#roll-back", "ovn-ic-db:latest"),
+        ("upgrade.md#roll-back", "ovn-ic-db:previous"),
     ] {
         site.follow(section)?;
         if section.ends_with("#upgrade") {
