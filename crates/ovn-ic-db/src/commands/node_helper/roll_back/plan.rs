@@ -222,11 +222,9 @@ impl Node {
             // Debian's package does not enable a service that it remembers as disabled.
             Some("systemctl enable --now ovn-ic-db"),
         ];
-        let commands = commands.into_iter().flatten();
+        // After a failed command, the last one would start our server, whose databases are gone.
+        let line = Vec::from_iter(commands.into_iter().flatten()).join(" && ");
         let heading = "No server runs on this host now. To start the old one, run:".to_owned();
-        let lines = [heading]
-            .into_iter()
-            .chain(commands.map(|it| format!("  {it}")));
-        lines.map(Step::Say).collect()
+        vec![Step::Say(heading), Step::Say(format!("  {line}"))]
     }
 }
