@@ -12,6 +12,9 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
         output.contains("systemctl enable --now ovn-ic-db"),
         "{output}"
     );
+    for text in ["Drop-ins", "playbook", "volume"] {
+        ensure!(!output.contains(text), "{output}");
+    }
     host.run(
         "cd /usr/share && ls man/man1/ovn-ic-db-run.1.gz man/man8/ovn-ic-db-node.8.gz \
          bash-completion/completions/ovn-ic-db zsh/vendor-completions/_ovn-ic-db \

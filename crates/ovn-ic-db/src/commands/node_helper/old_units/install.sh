@@ -1,6 +1,6 @@
 #!/bin/sh
-# Functions that write and remove the drop-ins on the host. The helper appends their calls. The standard output says what
-# was written, and each failure is only a warning.
+# Functions that write and remove the drop-ins on the host. The helper appends their calls. The standard output names
+# the installed old units that got a drop-in, and each failure is only a warning.
 set -u
 umask 022
 # The directory that stands for /. Only tests have another one.
@@ -38,6 +38,11 @@ runs_this_server() {
     grep -v ^ExecCondition= | grep -E '^\s*Exec.*(docker|podman|[/=]ovn-ic-db(-node)?(\s|$))' >/dev/null
 }
 
+# Takes the text of a unit. Neither our own unit, nor a mask, nor a drop-in without its unit starts old servers.
+is_old_unit() {
+    printf '%s\n' "$1" | grep -v '^ExecStart=/usr/bin/ovn-ic-db\b' | grep '^\s*ExecStart\s*=\s*\S' >/dev/null
+}
+
 has_dpkg() {
     command -v dpkg >/dev/null
 }
@@ -63,7 +68,7 @@ block() {
                 "ovn-ic-db is stopped already"
     elif [ "$1" = ovn-ic-db ] && printf '%s\n' "$unit" | grep '^ExecStart=/usr/bin/ovn-ic-db\b' >/dev/null; then
         # The drop-in lets our own unit start. It is for the unit that has this name once ours is uninstalled.
-        $3 || [ -e "$drop_in" ] || print_unit_file "$1" /usr/lib >/dev/null || return 0
+        unit=$(print_unit_file "$1" /usr/lib) || $3 || [ -e "$drop_in" ] || return 0
     else
         unblock "$1"
         return
@@ -73,7 +78,7 @@ block() {
     [ "$(cat "$drop_in" 2>/dev/null)" != "$2" ] || return 0
     if mkdir -p "${drop_in%/*}" && printf '%s\n' "$2" >"$drop_in.new" && sync "$drop_in.new" &&
         mv "$drop_in.new" "$drop_in" && sync "${drop_in%/*}" "${drop_in%/*/*}"; then
-        written="${written:+$written, }$1"
+        ! is_old_unit "$unit" || written="${written:+$written, }$1"
     else
         warn "$drop_in cannot be written, so the old unit $1 can still serve outdated databases"
     fi

@@ -105,17 +105,42 @@ fn only_units_of_old_servers_get_a_drop_in() -> Result<()> {
         let host = Host::with(&units)?;
         let said = host.block(has_dpkg)?;
         assert_eq!(host.blocked(), expected, "{units:?}");
-        assert_eq!(
-            said.lines().count(),
-            usize::from(!expected.is_empty()),
-            "{said}"
-        );
+        assert!(!said.contains("warning"), "{said}");
         assert_eq!(
             host.run("cat calls")?.contains("daemon-reload"),
             !expected.is_empty()
         );
         assert_eq!(host.block(has_dpkg)?, "");
         assert_eq!(host.run(&unblock())? + &host.blocked(), "");
+    }
+    Ok(())
+}
+
+#[test]
+fn only_installed_old_units_are_announced() -> Result<()> {
+    let server = "ovn-ovsdb-server-ic-nb";
+    let archive = ("usr/local/lib", "ovn-ic-db", OWN);
+    let edited = format!("{OWN}\n[Service]\nNice=5");
+    let package = ("usr/lib", "ovn-ic-db", OWN);
+    for (units, expected) in [
+        (vec![], None),
+        (vec![archive], None),
+        (vec![package], None),
+        (vec![package, ("etc", "ovn-ic-db", &edited)], None),
+        (vec![("etc", server, "")], None),
+        (vec![("lib", server, OLD)], Some(server)),
+        (
+            vec![archive, ("usr/lib", "ovn-ic-db", OLD)],
+            Some("ovn-ic-db"),
+        ),
+    ] {
+        let said = Host::with(&units)?.block(true)?;
+        let line = |it| {
+            format!(
+                "Drop-ins keep these units from starting the old servers until a rollback: {it}.\n"
+            )
+        };
+        assert_eq!(said, expected.map(line).unwrap_or_default(), "{units:?}");
     }
     Ok(())
 }
