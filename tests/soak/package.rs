@@ -12,7 +12,7 @@ use test_harness::programs::{Program, executable, require};
 use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
 use crate::docker::package::neighbours::shared_machine;
-use crate::docker::package::takeover::takeover_from_debian;
+use crate::docker::package::takeover::{check_old_servers_have, migrate, takeover_from_debian};
 use crate::docker::package::{SWITCH, TIMER, check_files_are_written, check_served, create_switch};
 
 #[test]
@@ -37,6 +37,44 @@ fn debian_13_shares_the_machine() -> Result<()> {
 #[ignore = "too slow for make test: make package-test"]
 fn debian_13_replaces_ovn_ic_db() -> Result<()> {
     DebianHost::test("trixie-ovn", takeover_from_debian)
+}
+
+/// Lets `apt` replace our package without a rollback, as a playbook does, and follows the comment of a drop-in.
+fn way_back_without_our_tools(host: &DebianHost) -> Result<()> {
+    migrate(host)?;
+    let output = host.apt("install /mnt/0.0.2.deb")?;
+    ensure!(!output.contains("playbook"), "{output}");
+    host.run("ovn-ic-nbctl ts-add newer")?;
+    host.apt("install ovn-ic-db")?;
+    host.run("test ! -e /usr/sbin/ovn-ic-db-node && ! systemctl start ovn-ic-db")?;
+    host.run("systemctl cat ovn-ic-db | sed -n 's/^#   //p' | sh -e")?;
+    host.wait_for("ovn-ic-nbctl list Transit_Switch newer")?;
+    check_old_servers_have(host, "newer")
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn drop_in_leads_back_after_apt_has_removed_our_package() -> Result<()> {
+    DebianHost::test("bookworm-ovn", way_back_without_our_tools)?;
+    DebianHost::test("trixie-ovn", way_back_without_our_tools)
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn printed_way_back_starts_nothing_while_apt_has_no_candidate() -> Result<()> {
+    DebianHost::test("bookworm-ovn", |host| {
+        migrate(host)?;
+        // With this setting, our server would start empty.
+        host.run("ovn-ic-db-node set OVN_DBDIR=/etc/ovn && ovn-ic-nbctl ts-add newer")?;
+        host.run("rm /var/lib/apt/lists/*Packages*")?;
+        let follow = "ovn-ic-db-node roll-back | grep '^  ' | DEBIAN_FRONTEND=noninteractive sh";
+        let output = host.run(&format!("! {{ {follow}; }}"))?;
+        ensure!(output.contains("no installation candidate"), "{output}");
+        host.run("! systemctl is-active ovn-ic-db && ! systemctl is-enabled ovn-ic-db")?;
+        host.apt("update")?;
+        host.run(follow)?;
+        check_old_servers_have(host, "newer")
+    })
 }
 
 /// Unlike `apt`, `dpkg` removes Debian's package only after it has unpacked ours.

@@ -5,6 +5,28 @@ use test_harness::container::debian_host::DebianHost;
 
 use crate::docker::package::{SWITCH, check_served};
 
+/// Starts Debian's servers with TCP ports and a switch, and replaces them. Returns the installer's output.
+pub fn migrate(host: &DebianHost) -> Result<String> {
+    host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
+    host.wait_for(&format!(
+        "ovn-ic-nbctl set-connection ptcp:6645 -- ts-add {SWITCH}"
+    ))?;
+    host.wait_for("ovn-ic-sbctl set-connection ptcp:6646")?;
+    let output = host.apt("install /mnt/0.0.1.deb")?;
+    check_served(host)?;
+    Ok(output)
+}
+
+/// Checks that after a reboot, Debian's servers have the switch of [`migrate`] and these others.
+pub fn check_old_servers_have(host: &DebianHost, newer: &str) -> Result<()> {
+    host.reboot()?;
+    host.wait_for("ovn-ic-sbctl show && ovn-ic-nbctl show")?;
+    host.run(&format!(
+        "pidof ovsdb-server && ovn-ic-nbctl list Transit_Switch {SWITCH} {newer}"
+    ))
+    .map(drop)
+}
+
 pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
     host.wait_for(&format!("ovn-ic-nbctl ts-add {SWITCH}"))?;
@@ -13,6 +35,7 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
 
     let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(output.contains("copied to /etc/ovn"), "{output}");
+    ensure!(output.matches("playbook").count() == 1, "{output}");
     // The old servers had only Unix sockets.
     ensure!(output.contains("had no TCP port"), "{output}");
     ensure!(!output.contains("enable --now"), "{output}");
@@ -35,7 +58,9 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.apt("install ovn-ic-db")?;
     host.run("! systemctl start ovn-ic-db && ! systemctl start ovn-ovsdb-server-ic-nb && ! pidof ovsdb-server")?;
     ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
-    host.apt("install /mnt/0.0.1.deb")?;
+    let output = host.apt("install /mnt/0.0.1.deb")?;
+    ensure!(output.contains("playbook"), "{output}");
+    check_served(host)?;
     host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
     host.run("systemctl is-enabled ovn-ic-db")?;
     host.run("! test -e /usr/bin/ovn-ic-db")?;

@@ -15,7 +15,7 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result};
 use ic_settings::config::database_directory;
-use ic_settings::directories::host_data::AUXILIARY_PATTERNS;
+use ic_settings::directories::host_data::{AUXILIARY_PATTERNS, DISTRIBUTION_DIRECTORY};
 
 use super::service::unit;
 use super::{read, start};
@@ -57,7 +57,7 @@ pub fn block(path: &Path, variables: &[&str]) -> Result<String> {
 
 fn block_for(directory: &Path) -> String {
     script(UNITS.map(|(unit, kind)| {
-        let text = drop_in(kind, directory).replace('\'', r"'\''");
+        let text = drop_in(unit, kind, directory).replace('\'', r"'\''");
         let even_if_absent = if kind == UnitKind::Instance {
             "false"
         } else {
@@ -91,8 +91,36 @@ fn pattern(directory: &Path) -> String {
     directory.to_string_lossy().replace(is_special, "?")
 }
 
+/// Returns the comment on the way back without our tools, which `apt` removes when it installs Debian's package.
+/// `directory` is a [`pattern`].
+fn way_back(unit: &str, kind: UnitKind, directory: &str) -> String {
+    let (remark, copy) = if directory == DISTRIBUTION_DIRECTORY {
+        (String::new(), String::new())
+    } else {
+        (
+            format!(
+                "# They assume that the old servers' directory is {DISTRIBUTION_DIRECTORY}. If it is {directory}, omit cp.\n"
+            ),
+            format!("cp --backup=numbered -p ovn_ic_?b_db.db {DISTRIBUTION_DIRECTORY}/ && "),
+        )
+    };
+    let auxiliary = AUXILIARY_PATTERNS.join(" ");
+    let service = if kind == UnitKind::Instance {
+        unit
+    } else {
+        SERVICE
+    };
+    // The assertion fails until the auxiliary files are gone, so the second line cannot follow a failed copy.
+    format!(
+        "# Without that command, stop ovn-ic-db cleanly, keep it from starting at boot, and run the following lines.\n\
+         {remark}\
+         #   cd {directory} && {copy}mv $(ls -d {auxiliary} 2>/dev/null) $(mktemp -d moved-XXXX)\n\
+         #   systemctl enable --now {service}"
+    )
+}
+
 /// Returns the text of a drop-in. The uninstallers read the pattern of its assertion.
-fn drop_in(kind: UnitKind, directory: &Path) -> String {
+fn drop_in(unit: &str, kind: UnitKind, directory: &Path) -> String {
     let directory = pattern(directory);
     let auxiliary = format!("{directory}/{{{}}}", AUXILIARY_PATTERNS.join(","));
     let settings = match kind {
@@ -112,11 +140,13 @@ fn drop_in(kind: UnitKind, directory: &Path) -> String {
         ),
         UnitKind::Instance => format!("AssertPathExistsGlob=!{auxiliary}"),
     };
+    let way_back = way_back(unit, kind, &directory);
     format!(
         "# Written by ovn-ic-db, which has the current databases in {directory}. The old servers would serve\n\
          # outdated ones, and the zones would delete all newer transit switches with their ports.\n\
-         # To go back, run \"ovn-ic-db-node roll-back\". Without that command, stop ovn-ic-db, copy its databases\n\
-         # to the old servers' directory, and move the files that are named below to another place.\n\
+         # If apt has removed the package ovn-ic-db-server by mistake, run \"apt install ./FILE.deb\" with its file.\n\
+         # To go back to the old servers, run \"ovn-ic-db-node roll-back\".\n\
+         {way_back}\n\
          # If you write a unit of this name that runs the container of ovn-ic-db, run\n\
          # \"ovn-ic-db-node start --if-changed\", which removes this file.\n\
          [Unit]\n{settings}"

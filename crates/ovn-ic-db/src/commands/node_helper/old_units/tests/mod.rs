@@ -179,7 +179,7 @@ fn failure_and_active_unit_are_warnings() -> Result<()> {
 #[test]
 fn condition_fails_with_each_auxiliary_file_in_any_directory() -> Result<()> {
     let directory = "a b'c\"$d%e{f,g}\\ü";
-    let text = drop_in(UnitKind::DebianServer, Path::new(directory));
+    let text = drop_in(SERVICE, UnitKind::DebianServer, Path::new(directory));
     let (_, condition) = text.split_once("ExecCondition=").context("no condition")?;
     assert!(!condition.contains(['$', '%', '\\']), "{condition}");
     for (name, status) in [
@@ -195,6 +195,34 @@ fn condition_fails_with_each_auxiliary_file_in_any_directory() -> Result<()> {
             status,
             "{name}"
         );
+    }
+    Ok(())
+}
+
+#[test]
+fn way_back_of_the_comment_lifts_the_condition_only_with_the_current_data() -> Result<()> {
+    for (directory, has_target, expected) in [
+        ("./my 'dir", true, "current\nstatus 0\n"),
+        (DISTRIBUTION_DIRECTORY, true, "current\nstatus 0\n"),
+        ("./etc/ovn", false, "status 1\n"),
+    ] {
+        let host = Host::with(&[])?;
+        if has_target {
+            host.write("var/lib/ovn/ovn_ic_nb_db.db", "outdated\n")?;
+        }
+        for name in ["ovn_ic_nb_db.db", "ovn_ic_zones.json", "aside-1/file"] {
+            host.write(&format!("./{directory}/{name}"), "current\n")?;
+        }
+        let text = drop_in(SERVICE, UnitKind::DebianServer, Path::new(directory));
+        let target = format!("{}{DISTRIBUTION_DIRECTORY}", host.0.path().display());
+        let text = text.replace(DISTRIBUTION_DIRECTORY, &target);
+        let line = text.lines().find_map(|it| it.strip_prefix("#   "));
+        let line = line.context("no command")?;
+        let (_, condition) = text.split_once("ExecCondition=").context("no condition")?;
+        let said = host.run(&format!(
+            "({line}) 2>/dev/null; {condition} && cat {target}/*.db; echo status $?"
+        ))?;
+        assert_eq!(said, expected, "{line}");
     }
     Ok(())
 }
