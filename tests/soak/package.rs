@@ -12,7 +12,9 @@ use test_harness::programs::{Program, executable, require};
 use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
 use crate::docker::package::neighbours::shared_machine;
-use crate::docker::package::takeover::{check_old_servers_have, migrate, takeover_from_debian};
+use crate::docker::package::takeover::{
+    check_old_servers_have, databases_return_to_their_volume, migrate, takeover_from_debian,
+};
 use crate::docker::package::{SWITCH, TIMER, check_files_are_written, check_served, create_switch};
 
 #[test]
@@ -37,6 +39,12 @@ fn debian_13_shares_the_machine() -> Result<()> {
 #[ignore = "too slow for make test: make package-test"]
 fn debian_13_replaces_ovn_ic_db() -> Result<()> {
     DebianHost::test("trixie-ovn", takeover_from_debian)
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn debian_13_returns_the_databases_to_their_volume() -> Result<()> {
+    DebianHost::test("trixie-ovn", databases_return_to_their_volume)
 }
 
 /// Lets `apt` replace our package without a rollback, as a playbook does, and follows the comment of a drop-in.

@@ -112,6 +112,25 @@ fn takeover_with_tls_only(host: &DebianHost) -> Result<()> {
     check_served(host)
 }
 
+/// Moves the databases back to the directory of the old servers, and then rolls back from there.
+pub fn databases_return_to_their_volume(host: &DebianHost) -> Result<()> {
+    let output = migrate(host)?;
+    ensure!(output.contains("persistent volume"), "{output}");
+    host.run("ovn-ic-nbctl ts-add newer")?;
+    host.follow_as("A", "upgrade.md#keep-the-databases-in-varlibovn")?;
+    host.run("ovn-ic-nbctl ts-add later && ovn-ic-db compact")?;
+    host.reboot()?;
+    check_served(host)?;
+    host.run("ovn-ic-nbctl list Transit_Switch newer later && ! ls /etc/ovn/ovn_ic_*")?;
+    host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+    check_old_servers_have(host, "newer later")
+}
+
+#[test]
+fn debian_12_returns_the_databases_to_their_volume() -> Result<()> {
+    DebianHost::test("bookworm-ovn", databases_return_to_their_volume)
+}
+
 #[test]
 fn debian_12_keeps_a_port_with_tls_only() -> Result<()> {
     DebianHost::test("bookworm-ovn", takeover_with_tls_only)
