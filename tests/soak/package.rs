@@ -47,6 +47,24 @@ fn debian_13_returns_the_databases_to_their_volume() -> Result<()> {
     DebianHost::test("trixie-ovn", databases_return_to_their_volume)
 }
 
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn rebuilt_host_continues_with_the_databases_of_its_volume() -> Result<()> {
+    DebianHost::test("bookworm-ovn", |host| {
+        migrate(host)?;
+        for switch in ["first", "second"] {
+            host.run(&format!("ovn-ic-nbctl ts-add {switch}"))?;
+            host.follow_as("A", "upgrade.md#keep-the-databases-in-varlibovn")?;
+            host.apt("purge ovn-ic-db-server ovn-ic-db")?;
+            host.run("rm -r /etc/ovn /etc/systemd/system/ovn-*.service.d")?;
+            host.apt("install /mnt/0.0.1.deb")?;
+            check_served(host)?;
+        }
+        host.run("ovn-ic-nbctl list Transit_Switch first second")
+            .map(drop)
+    })
+}
+
 /// Lets `apt` replace our package without a rollback, as a playbook does, and follows the comment of a drop-in.
 fn way_back_without_our_tools(host: &DebianHost) -> Result<()> {
     migrate(host)?;

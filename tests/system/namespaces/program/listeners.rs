@@ -12,7 +12,7 @@ use test_harness::fixtures::zones::SOUTHBOUND;
 use test_harness::keys::create_pki;
 use test_harness::namespace::{Isolation, Namespace};
 use test_harness::node::Node;
-use test_harness::process::Process;
+use test_harness::process::{Process, output_of};
 use test_harness::programs::tool;
 use test_harness::wait::eventually;
 
@@ -66,6 +66,21 @@ fn default_ports_are_open_on_all_addresses() -> Result<()> {
         );
         assert_eq!(program.ctl(db, &["show"])?, "");
     }
+    Ok(())
+}
+
+#[test]
+fn ipv4_is_accepted_despite_bindv6only() -> Result<()> {
+    let network = network()?;
+    let set = "echo 1 >/proc/sys/net/ipv6/bindv6only";
+    output_of(network.command("sh").args(["-c", set]))?;
+    let mut program = Node::new()?
+        .on_all_addresses(&network.enter())
+        .set("OVN_IC_DB_LISTEN", "::");
+    program.start()?;
+    let mut client = connect(&network, "127.0.0.1", program.port("sb")?)?;
+    let names = client.call("list_dbs", json!([]))?;
+    assert_eq!(names, json!([SOUTHBOUND, "_Server"]));
     Ok(())
 }
 
