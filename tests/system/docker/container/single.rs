@@ -236,7 +236,15 @@ fn name_resolves_to_all_its_lines_of_the_hosts_file() -> Result<()> {
         let mut options = vec!["--network", sandbox.network()?, "--ip", &address];
         options.extend([&volume, "--env=OVN_IC_DB_LISTEN=db.test"]);
         let container = sandbox.run(&format!("named{number}"), &options, &[image])?;
-        container.wait_for(&["ovn-ic-db", "health", "--host", &address])?;
+        container.wait_for(&HEALTH)?;
+        container.exec(&[
+            "ovn-ic-db",
+            "zone",
+            "list",
+            "--timeout=120",
+            "--host",
+            &address,
+        ])?;
     }
     Ok(())
 }
