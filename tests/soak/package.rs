@@ -13,9 +13,10 @@ use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
 use crate::docker::package::neighbours::shared_machine;
 use crate::docker::package::takeover::{
-    check_old_servers_have, databases_return_to_their_volume, migrate, takeover_from_debian,
+    check_old_servers_have, databases_return_to_their_volume, migrate, start_old_servers,
+    takeover_from_debian,
 };
-use crate::docker::package::{SWITCH, TIMER, check_files_are_written, check_served, create_switch};
+use crate::docker::package::{TIMER, check_files_are_written, check_served, create_switch};
 
 #[test]
 #[ignore = "too slow for make test: make package-test"]
@@ -105,12 +106,7 @@ fn printed_way_back_starts_nothing_while_apt_has_no_candidate() -> Result<()> {
 
 /// Unlike `apt`, `dpkg` removes Debian's package only after it has unpacked ours.
 fn takeover_with_dpkg(host: &DebianHost) -> Result<()> {
-    host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
-    host.wait_for(&format!(
-        "ovn-ic-nbctl set-connection ptcp:6645 -- ts-add {SWITCH}"
-    ))?;
-    host.wait_for("ovn-ic-sbctl set-connection ptcp:6646")?;
-
+    start_old_servers(host)?;
     host.run("DEBIAN_FRONTEND=noninteractive dpkg --install /mnt/0.0.1.deb")?;
     check_served(host)?;
     host.run("! dpkg --verify ovn-ic-db-server | grep /systemd/")?;

@@ -5,19 +5,25 @@ use test_harness::container::debian_host::DebianHost;
 
 use crate::docker::package::{SWITCH, check_served};
 
-/// Starts Debian's servers with TCP ports and a switch, and replaces them. Returns the installer's output.
-pub fn migrate(host: &DebianHost) -> Result<String> {
+/// Starts Debian's servers with TCP ports and a switch.
+pub fn start_old_servers(host: &DebianHost) -> Result<()> {
     host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
     host.wait_for(&format!(
         "ovn-ic-nbctl set-connection ptcp:6645 -- ts-add {SWITCH}"
     ))?;
-    host.wait_for("ovn-ic-sbctl set-connection ptcp:6646")?;
+    host.wait_for("ovn-ic-sbctl set-connection ptcp:6646")
+        .map(drop)
+}
+
+/// Starts Debian's servers, and replaces them. Returns the installer's output.
+pub fn migrate(host: &DebianHost) -> Result<String> {
+    start_old_servers(host)?;
     let output = host.apt("install /mnt/0.0.1.deb")?;
     check_served(host)?;
     Ok(output)
 }
 
-/// Checks that after a reboot, Debian's servers have the switch of [`migrate`] and these others.
+/// Checks that after a reboot, Debian's servers have the switch of [`start_old_servers`] and these others.
 pub fn check_old_servers_have(host: &DebianHost, newer: &str) -> Result<()> {
     host.reboot()?;
     host.wait_for("ovn-ic-sbctl show && ovn-ic-nbctl show")?;
