@@ -52,10 +52,10 @@ impl Evidence {
     }
 
     /// Disregards what has changed since an earlier reading, as a busy zone always has some change in progress.
-    pub fn keep_lasting(&mut self, earlier: &Evidence) {
+    pub fn ignore_changes_since(&mut self, earlier: &Evidence) {
         for zone in &mut self.zones {
             if let Some(earlier) = earlier.zone(&zone.name) {
-                zone.southbound.keep_lasting(&earlier.southbound);
+                zone.southbound.ignore_changes_since(&earlier.southbound);
             }
         }
     }

@@ -92,7 +92,7 @@ impl Southbound {
         self.bindings.get(port).filter(|it| !it.is_changing)
     }
 
-    pub fn keep_lasting(&mut self, earlier: &Southbound) {
+    pub fn ignore_changes_since(&mut self, earlier: &Southbound) {
         if !earlier.is_read {
             return;
         }

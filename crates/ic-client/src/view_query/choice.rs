@@ -36,20 +36,22 @@ fn rank(view: &View) -> (bool, bool, usize, Reverse<u64>, usize) {
 /// Returns whether the view of another node may be shown on the node whose own view is `local`.
 pub fn can_replace(other: &View, local: &View) -> bool {
     let is_settled_outside = local.is_removed()
-        || about(local, &local.server).any(|it| it.kind == FindingKind::DecisionNeeded);
-    let is_behind = about(other, &other.server).any(|it| it.kind == FindingKind::MemberBehind);
+        || findings_about(local, &local.server).any(|it| it.kind == FindingKind::DecisionNeeded);
+    let is_behind =
+        findings_about(other, &other.server).any(|it| it.kind == FindingKind::MemberBehind);
     if is_settled_outside || !other.is_served() || is_outside(other) || is_behind {
         return false;
     }
     // A standalone server calls itself by its host name, which the members do not know.
     let knows_node = !is_clustered(local)
         || other.members.iter().any(|it| it.host == local.server)
-        || about(other, &local.server).next().is_some();
+        || findings_about(other, &local.server).next().is_some();
     let mut faults = local
         .findings
         .iter()
         .filter(|it| is_about(it, &local.server));
-    knows_node && faults.all(|own| about(other, &local.server).any(|it| it.kind == own.kind))
+    knows_node
+        && faults.all(|own| findings_about(other, &local.server).any(|it| it.kind == own.kind))
 }
 
 /// Returns what must be said of the local node before another node's view, or `None` if it serves as a member.
@@ -73,11 +75,11 @@ fn is_clustered(view: &View) -> bool {
 /// Returns whether a view's server was removed, or waits to join or for a decision.
 fn is_outside(view: &View) -> bool {
     let kinds = [FindingKind::MemberJoining, FindingKind::DecisionNeeded];
-    view.is_removed() || about(view, &view.server).any(|it| kinds.contains(&it.kind))
+    view.is_removed() || findings_about(view, &view.server).any(|it| kinds.contains(&it.kind))
 }
 
 /// Returns the findings about a node, including pending and accepted ones.
-fn about<'a>(view: &'a View, host: &'a str) -> impl Iterator<Item = &'a Finding> {
+fn findings_about<'a>(view: &'a View, host: &'a str) -> impl Iterator<Item = &'a Finding> {
     let all = view.findings.iter().chain(&view.pending);
     let all = all.chain(view.accepted_findings());
     all.filter(move |it| is_about(it, host))

@@ -63,7 +63,7 @@ impl ZoneQuery {
         }
         std::thread::sleep(SETTLING_TIME);
         let mut second = self.read_once(query);
-        second.evidence.keep_lasting(&first.evidence);
+        second.evidence.ignore_changes_since(&first.evidence);
         second
     }
 

@@ -30,7 +30,7 @@ pub fn gateway_events(before: &Zone, after: &Zone) -> Vec<Text> {
         }
         events.push(what);
     }
-    events.extend(bindings(&before.ports, &after.ports));
+    events.extend(binding_events(&before.ports, &after.ports));
     events
 }
 
@@ -40,7 +40,7 @@ fn by_chassis(zone: &Zone) -> HashMap<&str, &Gateway> {
 }
 
 /// Returns an event for each existing port whose gateway has changed.
-fn bindings(before: &[Port], after: &[Port]) -> Vec<Text> {
+fn binding_events(before: &[Port], after: &[Port]) -> Vec<Text> {
     let former: HashMap<(&str, &str), Option<&str>> = before
         .iter()
         .map(|port| ((&*port.switch, &*port.name), port.gateway.as_deref()))

@@ -82,7 +82,7 @@ impl Script {
         let (mut analysis, mut evidence) = (Analysis::default(), self.rows.evidence());
         analysis.apply(self.rows.interconnection());
         analysis.set_northbound_unknown();
-        evidence.keep_lasting(&self.earlier);
+        evidence.ignore_changes_since(&self.earlier);
         if line.has("only-az1") {
             evidence.zones.truncate(1);
         }
