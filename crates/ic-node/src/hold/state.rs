@@ -61,7 +61,8 @@ impl HoldState {
         ids.drain(..ids.len().saturating_sub(MAX_TRANSACTIONS));
     }
 
-    /// Adds the IDs of a standalone file that has `mark`, oldest first. It had `former_mark` when it was opened.
+    /// Adds a standalone file's transaction IDs, oldest first. The file had `former_mark` when it was opened, and now has
+    /// `mark`.
     pub(super) fn learn_from_file(&mut self, former_mark: Option<&str>, mark: &str, ids: &[Uuid]) {
         let known = &mut self.known;
         let in_file: HashSet<u64> = ids.iter().copied().map(short_id).collect();

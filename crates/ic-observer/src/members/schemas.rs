@@ -54,7 +54,7 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
     } else {
         "Correct the cause"
     };
-    // Keeping a schema without the index on routes is no way out, as other zones copy a duplicate without end.
+    // Do not offer the old schema: without the index on routes, other zones copy a duplicate endlessly.
     let remedy = if failure.reason.contains("multiple rows in \"Route\" table") {
         text!(
             "In the zone that advertises this prefix twice, remove one next hop of the route; {}.",

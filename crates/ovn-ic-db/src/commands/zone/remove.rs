@@ -131,7 +131,7 @@ fn without_paths_of(version: &Version, zone: Uuid) -> anyhow::Result<Version> {
     .0)
 }
 
-/// Returns what a removal would take. It needs no quorum.
+/// Returns what a removal would delete. It needs no quorum.
 async fn inventory_of(query: &ViewQuery, view: &View, name: &str) -> anyhow::Result<Removal> {
     let zone = find_zone(view, name).map_err(anyhow::Error::msg)?;
     let shared: SharedPorts = SharedPorts::find(query, view, zone).await?;
