@@ -17,15 +17,15 @@ const GAP: usize = 2;
 const MIN_ROOM: usize = 40;
 
 /// Appends findings after an empty line, unless there are none.
-pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, commands: bool) {
+pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, details: bool) {
     if !findings.is_empty() {
         out.push('\n');
-        write_list(out, findings, now, commands);
+        write_list(out, findings, now, details);
     }
 }
 
-/// Appends findings, each with what to do. With `commands`, each also has its commands and its key.
-fn write_list(out: &mut String, findings: &[&Finding], now: Timestamp, commands: bool) {
+/// Appends findings, each with what to do. With `details`, each also has its evidence, effect, commands and key.
+fn write_list(out: &mut String, findings: &[&Finding], now: Timestamp, details: bool) {
     let numbers = findings
         .iter()
         .map(|finding| finding.number.to_string().len());
@@ -34,9 +34,18 @@ fn write_list(out: &mut String, findings: &[&Finding], now: Timestamp, commands:
     let indent = 2 + digits + 2;
     for finding in findings {
         write_what(out, finding, digits, now);
+        for (label, text) in [
+            ("Evidence:", &finding.evidence),
+            ("Effect:", &finding.effect),
+        ] {
+            if details && !text.is_empty() {
+                let text = format!("{label} {}", sentence(text, &finding.subjects));
+                write_item(out, &" ".repeat(indent), &text);
+            }
+        }
         let remedy = sentence(&finding.remedy, &finding.subjects);
         write_item(out, &" ".repeat(indent), &remedy);
-        if !commands {
+        if !details {
             continue;
         }
         for command in &finding.commands {
@@ -48,11 +57,11 @@ fn write_list(out: &mut String, findings: &[&Finding], now: Timestamp, commands:
 }
 
 /// Appends pending findings after an empty line, as [`write_findings`] does. Nothing if there are none.
-pub fn write_pending(out: &mut String, pending: &[&Finding], now: Timestamp, commands: bool) {
+pub fn write_pending(out: &mut String, pending: &[&Finding], now: Timestamp, details: bool) {
     if !pending.is_empty() {
         out.push('\n');
         write_paragraph(out, Finding::PENDING, DIM);
-        write_list(out, pending, now, commands);
+        write_list(out, pending, now, details);
     }
 }
 

@@ -359,6 +359,8 @@ proptest! {
         for finding in &mut view.findings {
             finding.what = Text::from(text.as_str());
             finding.remedy = text!("{:name}{:code}", text, text);
+            finding.evidence = Text::from(text.as_str());
+            finding.effect = text!("{:name}", text);
             finding.subjects = view.zones.iter().map(|zone| Subject::Zone(zone.name.clone())).collect();
             finding.commands.clear();
         }
