@@ -59,8 +59,8 @@ fn issue(due: &[&ZoneCertificate], time_of_day: Timestamp, zones: &ZoneList) -> 
         None => text!("{} has expired", what),
     };
     let remedy = text!(
-        "Renew the certificate, and install it in the zone. Then restart that ovn-ic, because a session keeps the \
-         certificate with which it began."
+        "Renew the certificate, and install it in the zone. If `pki` made it, use `ovn-ic-db pki DIR --renew`. Then \
+         restart that ovn-ic, because a session keeps the certificate with which it began."
     );
     let key = key_of("zone-certificate", name);
     let mut issue = Issue::warning(FindingKind::ZoneCertificateEnds, key, what, remedy);

@@ -343,8 +343,10 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
         ),
         None => (Severity::Critical, text!("{} has expired", what)),
     };
-    let remedy =
-        text!("Replace the member's private key and certificate files. No restart is needed.");
+    let remedy = text!(
+        "Renew the certificate, and copy it to the member. If `pki` made it, use `ovn-ic-db pki DIR --renew`. \
+         No restart is needed."
+    );
     let kind = FindingKind::CertificateEnds;
     let mut issue = issue(kind, severity, "certificate", host, what, remedy);
     let time = format::utc(end).strftime("%-d %B %Y, %H:%M UTC");

@@ -138,7 +138,7 @@ fn outdated(
     let what = addresses(what, &outdated, "and");
     let assignment = format!("NODE_IPS={}", hosts.join(","));
     let remedy = text!(
-        "Set {:code} on each affected node. The setting takes effect at the next restart; you do not need to restart now. \
+        "Set {:code} on each affected node. You do not need to restart now, but this warning stays until you do. \
          If a node in that list is not meant to be a member, use `ovn-ic-db cluster remove` instead.",
         assignment
     );

@@ -64,7 +64,7 @@ fn expired_authority(report: &MemberReport) -> Option<Issue> {
     );
     let remedy = text!(
         "Renew the CA, and replace {:code} on this member, and the CA file of each zone that uses TLS. \
-         The member needs no restart.",
+         If `pki` made the CA, use `ovn-ic-db pki DIR --renew-ca`. The member needs no restart.",
         authority.file
     );
     let (kind, host) = (FindingKind::CertificateEnds, &report.host);
