@@ -8,7 +8,7 @@ use ic_view::view::{Platform, Switch};
 use ipnet::IpNet;
 
 use crate::claims::count;
-use crate::contents::platforms::after_switch;
+use crate::contents::platforms::{after_switch, has_random_mac};
 use crate::network::Network;
 use crate::row::RowId;
 
@@ -29,8 +29,8 @@ struct SwitchRows {
     northbound: BTreeMap<RowId, String>,
     datapaths: BTreeSet<RowId>,
     ports: usize,
-    /// The number of ports whose names begin with that of the switch.
-    named_ports: usize,
+    /// The number of ports that have a random MAC address, and a name that begins with that of the switch.
+    generated_ports: usize,
     /// The number of ports whose type shows that the name is a transit router's.
     router_ports: usize,
     kube_ovn_marks: usize,
@@ -128,15 +128,22 @@ impl Switches {
     }
 
     /// Adds a port, or removes it.
-    pub fn set_port(&mut self, switch: &str, port: &str, kind: Option<&str>, is_present: bool) {
-        let is_named = after_switch(port, switch).is_some();
+    pub fn set_port(
+        &mut self,
+        switch: &str,
+        port: &str,
+        address: &str,
+        kind: Option<&str>,
+        is_present: bool,
+    ) {
+        let is_generated = after_switch(port, switch).is_some() && has_random_mac(address);
         self.change(switch, |switch| {
             count(&mut switch.ports, is_present);
             if kind == Some(ROUTER_PORT) {
                 count(&mut switch.router_ports, is_present);
             }
-            if is_named {
-                count(&mut switch.named_ports, is_present);
+            if is_generated {
+                count(&mut switch.generated_ports, is_present);
             }
         });
     }
@@ -160,10 +167,10 @@ impl Switches {
         }
     }
 
-    /// Returns whether a switch of this platform has a port that is named as the platform does it.
+    /// Returns whether a switch of this platform has a port that the platform seems to have made.
     pub fn is_used_by(&self, platform: Platform) -> bool {
         let mut switches = self.switches.iter();
-        switches.any(|(name, switch)| switch.named_ports > 0 && self.platform(name) == platform)
+        switches.any(|(name, switch)| switch.generated_ports > 0 && self.platform(name) == platform)
     }
 
     fn change(&mut self, name: &str, change: impl FnOnce(&mut SwitchRows)) {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use ic_addresses::{parse_subnet, port_words};
 use ic_paths::findings::remedies::create_switch;
 use ic_rows::contents::Contents;
+use ic_rows::contents::platforms::has_random_mac;
 use ic_rows::contents::zone_rows::uuid;
 use ic_rows::row::{Row, RowChange};
 use ic_view::finding::{Issue, column_argument, key_of, tool_argument};
@@ -316,8 +317,10 @@ impl DeletedSwitch {
         };
         let mac = column_argument("mac", &port.mac);
         let network = tool_argument(&format!("networks{{>=}}\"{}\"", port.network));
-        // Without its ports, a Kube-OVN zone can look like plain OVN.
-        let may_be_kube_ovn = self.platform == Platform::KubeOvn && zone.platform == Platform::Ovn;
+        // Without its ports, a Kube-OVN zone can look like plain OVN. The lost port's address tells them apart.
+        let may_be_kube_ovn = self.platform == Platform::KubeOvn
+            && zone.platform == Platform::Ovn
+            && has_random_mac(&port.mac);
         let platform = if may_be_kube_ovn {
             Platform::Unknown
         } else {

@@ -203,11 +203,12 @@ impl Contents {
                 name,
                 switch,
                 kind,
+                address,
                 ..
             } => {
                 let zone = zone.unwrap_or_default();
                 self.switches
-                    .set_port(switch, name, kind.as_deref(), is_present);
+                    .set_port(switch, name, address, kind.as_deref(), is_present);
                 self.change_zone(zone, |zone| set(&mut zone.ports, id, is_present));
             }
             // Routes have indexes of their own.

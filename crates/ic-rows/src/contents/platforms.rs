@@ -14,7 +14,8 @@ impl Contents {
         if zone.ports.is_empty() {
             return self.platform_without_ports(zone);
         }
-        let mut platform = Platform::Ovn;
+        let has_own_chassis_names = self.has_own_chassis_names(zone);
+        let (mut platform, mut has_generated_port) = (Platform::Ovn, false);
         for port in zone.ports.iter().filter_map(|id| self.rows.get(id)) {
             let Row::Port {
                 name,
@@ -27,21 +28,22 @@ impl Contents {
             };
             // Kube-OVN and Incus both name a port after its switch and its zone.
             let is_generated = after_switch(name, switch) == zone.name.as_deref();
+            let has_random_mac = has_random_mac(address);
             match self.switches.platform(switch) {
                 Platform::Incus => return Platform::Incus,
                 // The mark and the name prove little: this server marks its default switch, and people choose such
                 // names too.
-                Platform::KubeOvn
-                    if is_generated
-                        && has_random_mac(address)
-                        && !self.has_own_chassis_names(zone) =>
-                {
+                Platform::KubeOvn if is_generated && has_random_mac && !has_own_chassis_names => {
                     return Platform::KubeOvn;
                 }
                 // Kube-OVN before v1.15.3 does not mark its switches.
-                _ if is_generated => platform = Platform::Unknown,
-                _ => {}
+                _ if is_generated && !has_own_chassis_names => platform = Platform::Unknown,
+                _ => has_generated_port |= is_generated && has_random_mac,
             }
+        }
+        // As for a zone without ports, the chassis names do not rule out a Kube-OVN that seems to be in use.
+        if has_generated_port && self.switches.is_used_by(Platform::KubeOvn) {
+            return Platform::Unknown;
         }
         platform
     }
@@ -67,7 +69,7 @@ impl Contents {
 
 /// Returns whether a port's MAC address looks as Kube-OVN draws it: all random, or random after `00:00:00` in older
 /// releases. People fill an address up with one byte, as in `02:00:00:00:00:01`.
-fn has_random_mac(address: &str) -> bool {
+pub fn has_random_mac(address: &str) -> bool {
     match PortAddresses::new(address).mac {
         Some([0, 0, 0, rest @ ..]) => !rest.contains(&0),
         Some([_, rest @ ..]) => {
@@ -88,22 +90,34 @@ mod tests {
     use super::*;
     use crate::testing::rows::changes;
 
-    #[test]
-    fn zone_is_only_taken_for_kube_ovn_with_generated_chassis_names_and_macs() {
-        let platform = |host: &str, mac: &str| {
-            let mut rows = changes(&format!(
-                "switch ts\nzone az1\ngateway az1 {host} 192.0.2.1\nport az1 ts 169.254.100.1 {host}"
-            ));
-            if let Some((_, Some(Row::Port { address, .. }))) = rows.last_mut() {
-                *address = format!("{mac} 169.254.100.1/24");
+    /// Returns the platforms of a zone with the port `ts-az1` and a gateway on `host`, and of one that only has a named
+    /// gateway.
+    fn platforms(mark: Platform, host: &str, mac: &str) -> [Platform; 2] {
+        let mut rows = changes(&format!(
+            "switch ts\nzone az1\ngateway az1 {host} 192.0.2.1\nport az1 ts 169.254.100.1 {host}\n\
+             zone az2\ngateway az2 gw2 192.0.2.2"
+        ));
+        for (_, row) in &mut rows {
+            match row {
+                Some(Row::Port { address, .. }) => *address = format!("{mac} 169.254.100.1/24"),
+                Some(Row::Switch { platform, .. }) => *platform = mark,
+                _ => {}
             }
-            let mut contents = Contents::default();
-            contents.apply(rows, &mut |_| {});
-            contents.zones()[0].platform
-        };
+        }
+        let mut contents = Contents::default();
+        contents.apply(rows, &mut |_| {});
+        [0, 1].map(|it| contents.zones()[it].platform)
+    }
+
+    #[test]
+    fn chassis_names_marks_and_macs_decide_about_a_port_with_a_generated_name() {
+        use Platform::{KubeOvn, Ovn, Unknown};
+        let with_both_names =
+            |mark, mac| ["worker", "gw1"].map(|host| platforms(mark, host, mac)[0]);
         for mac in ["00:00:00:5a:c1:07", "6e:00:b2:19:f0:4d"] {
-            assert_eq!(platform("worker", mac), Platform::KubeOvn, "{mac}");
-            assert_eq!(platform("gw1", mac), Platform::Unknown, "{mac}");
+            assert_eq!(with_both_names(KubeOvn, mac), [KubeOvn, Unknown], "{mac}");
+            assert_eq!(with_both_names(Unknown, mac), [Unknown, Ovn], "{mac}");
+            assert_eq!(platforms(KubeOvn, "worker", mac)[1], Unknown, "{mac}");
         }
         for mac in [
             "02:00:00:00:00:01",
@@ -112,7 +126,10 @@ mod tests {
             "00:00:00:01:00:01",
             "52:54:00:00:00:01",
         ] {
-            assert_eq!(platform("worker", mac), Platform::Unknown, "{mac}");
+            for mark in [KubeOvn, Unknown] {
+                assert_eq!(with_both_names(mark, mac), [Unknown, Ovn], "{mac}");
+                assert_eq!(platforms(mark, "gw1", mac)[1], Ovn, "{mac}");
+            }
         }
     }
 }
