@@ -169,6 +169,8 @@ struct Driver {
     /// Whether both databases have had data. Until then no file is written, because a failed startup must change
     /// nothing.
     has_started: bool,
+    /// The time of startup and the program, until they have become an event.
+    start: Option<(Timestamp, &'static str)>,
     event_log_limit: LogRateLimiter,
 }
 
@@ -185,6 +187,7 @@ impl Driver {
             files,
             step: ClockStep::default(),
             has_started: false,
+            start: Some((timestamp(), config.program)),
             host,
             followers: databases
                 .map(|(database, server)| {
@@ -256,6 +259,10 @@ impl Driver {
         let mut observer = self.handle.observer();
         observer.set_clock_step(self.step);
         if !self.served.contains(&false) {
+            // Only now is it known that the startup has succeeded, and how the member's file spells this host.
+            if let Some((time, program)) = self.start.take() {
+                observer.server_started(now, time, program);
+            }
             observer.set_rules(now, IcDatabase::BOTH.map(|it| self.guards.rules(it)));
         }
         for commit in commits {

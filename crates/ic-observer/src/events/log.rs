@@ -8,6 +8,7 @@ use ic_view::text::Text;
 use ic_view::view::{Event, LocalAuthor, Timestamp};
 
 use super::history::{History, MAX_EVENTS, shorten_author, shorten_event};
+use super::starts;
 use crate::clock_step::ClockStep;
 use crate::time::Time;
 
@@ -36,8 +37,8 @@ pub struct EventLog {
     inherited: u64,
     /// The number of the last event from the previous run, or 0 if there was none.
     restored: u64,
-    /// Whether event times have been adjusted since [`EventLog::take_has_moved`] was last called.
-    has_moved: bool,
+    /// Whether events have been moved in time or replaced since [`EventLog::take_is_revised`] was last called.
+    is_revised: bool,
     pub(crate) step: ClockStep,
     limits: BTreeMap<String, Limit>,
 }
@@ -76,14 +77,14 @@ impl EventLog {
                 .filter(|it| it.number > self.restored)
             {
                 event.time = change.apply(event.time);
-                self.has_moved = true;
+                self.is_revised = true;
             }
         }
     }
 
-    /// Returns whether event times have been adjusted since the last call.
-    pub fn take_has_moved(&mut self) -> bool {
-        std::mem::take(&mut self.has_moved)
+    /// Returns whether events have been moved in time or replaced since the last call.
+    pub fn take_is_revised(&mut self) -> bool {
+        std::mem::take(&mut self.is_revised)
     }
 
     /// Records that the observer restarts. It will reread the last commits, which must not produce duplicate events.
@@ -162,6 +163,16 @@ impl EventLog {
         if self.events.len() > MAX_EVENTS {
             self.events.pop_front();
         }
+    }
+
+    /// Adds the event that the server has started at `time`. It may replace that of the previous start.
+    pub fn add_start(&mut self, now: Timestamp, time: Timestamp, host: &str, program: &str) {
+        let start = starts::describe(&self.events, self.step.apply(time), program);
+        if let Some(number) = start.replaces {
+            self.events.retain(|event| event.number != number);
+            self.is_revised = true;
+        }
+        self.add(now, time, host, start.what);
     }
 
     /// Sets the author of the event that has just been added.

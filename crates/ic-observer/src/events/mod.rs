@@ -5,4 +5,5 @@ mod gateway_changes;
 pub mod history;
 pub mod log;
 pub mod member_events;
+mod starts;
 pub mod zone_changes;

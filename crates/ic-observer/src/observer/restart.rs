@@ -69,6 +69,11 @@ impl Observer {
         self.finding_events = FindingEvents::with_open(&history.findings);
     }
 
+    /// Adds the event that this server, which runs `program`, has started at `time`.
+    pub fn server_started(&mut self, now: Timestamp, time: Timestamp, program: &str) {
+        self.events.add_start(now, time, &self.host, program);
+    }
+
     /// Takes the history from an observer that this one replaces.
     pub fn take_history_of(&mut self, former: &mut Observer) {
         self.events = std::mem::take(&mut former.events);
@@ -84,8 +89,8 @@ impl Observer {
             self.events.take_unsaved(),
             self.finding_events.take_changes(),
         );
-        let has_moved = self.events.take_has_moved();
-        match changes.filter(|_| !has_moved) {
+        let is_revised = self.events.take_is_revised();
+        match changes.filter(|_| !is_revised) {
             Some(findings) => HistoryChange {
                 events: unsaved,
                 findings,

@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use test_harness::cli::Cli;
 use test_harness::fixtures::zones::{SOUTHBOUND, insert_zone};
+use test_harness::node::Node;
 use test_harness::process::Process;
 use test_harness::wait::wait_for;
 
@@ -95,6 +96,22 @@ fn events_of_operators_are_followed() -> Result<()> {
     let (_, shown) = program.cli().run("events --since 0s")?;
     ensure!(!shown.contains(event), "{shown}");
     Ok(())
+}
+
+#[test]
+fn outage_shows_as_a_second_start() -> Result<()> {
+    let mut program = Node::started()?;
+    program.wait("the saved event", |program| {
+        let file = program.file("sb").with_file_name("ovn_ic_events.jsonl");
+        let saved = std::fs::read_to_string(file).unwrap_or_default();
+        Ok(saved.contains("server started").then_some(()))
+    })?;
+    program.kill9();
+    program.start()?;
+    program.wait("both starts", |program| {
+        let (_, shown) = program.cli().run("events")?;
+        Ok((shown.matches("server started (ovn-ic-db ").count() == 2).then_some(()))
+    })
 }
 
 #[test]
