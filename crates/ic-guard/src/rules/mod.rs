@@ -116,6 +116,11 @@ impl BrokenRule {
     pub fn zone(&self) -> Option<&str> {
         self.key.strip_prefix(stored::ZONE_PREFIX)
     }
+
+    /// Returns the parts of the rule that parse.
+    pub fn readable_part(&self) -> ZoneRule {
+        stored::parse_value(&self.value).0
+    }
 }
 
 /// What the rules grant to a client.

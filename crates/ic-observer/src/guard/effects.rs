@@ -57,7 +57,7 @@ fn offers(rows: &Rows) -> BTreeMap<&str, Offer<'_>> {
     offers
 }
 
-fn listed(items: &[impl ToString]) -> String {
+pub(super) fn listed(items: &[impl ToString]) -> String {
     let named = items
         .iter()
         .take(MAX_NAMED)

@@ -11,7 +11,7 @@ use ic_guard::judge::{RulesCache, all_marks, has_never_had_rules, registered_zon
 use ic_guard::rules::{Mode, Rules};
 use ic_observer::guard::{
     Cutoff, Effects, FallThrough, Rows, bypassed_certificate, cutoff, effects,
-    ineffective_removals, published_from_backup, revision, shared_hosts,
+    ineffective_removals, lifted_limits, published_from_backup, revision, shared_hosts,
 };
 use ic_observer::reports::guard::GuardClient;
 use ic_protocol::methods::AccessReport;
@@ -92,6 +92,7 @@ impl Preview {
                 "this publishes all withheld routes at once, and opens the ports to all".to_owned(),
             );
         }
+        harms.extend(lifted_limits(old, new));
         let (shared, now) = (shared_hosts(old), shared_hosts(new));
         let begins = old.mode() != Mode::Enforce && new.mode() == Mode::Enforce;
         harms.extend(now.into_iter().filter(|it| begins || !shared.contains(it)));

@@ -121,6 +121,35 @@ fn harm_is_confirmed_in_a_terminal() -> Result<()> {
 }
 
 #[test]
+fn rule_that_loses_its_prefixes_or_limit_is_confirmed_only_in_a_terminal() -> Result<()> {
+    test_harness::programs::require("script", "bsdutils")?;
+    let program = Node::started()?;
+    let cli = program.cli();
+    let whole = "guard zone az1 --from ::1 --prefixes 10.1.0.0/16 --max-prefixes 9";
+    let (prefixes, limit) = ("all prefixes of az1", "limit (max-prefixes) of az1");
+    std::fs::write(program.path("rules"), "zone az1 from=::1 max-prefixes=9")?;
+    for (line, words) in [
+        ("zone az1 --certificate az1", prefixes),
+        ("zone az1 --from ::2 --prefixes 10.1.0.0/16", limit),
+        ("apply rules", prefixes),
+    ] {
+        cli.expect(whole, 0, "")?;
+        let before = stored(&program, "sb")?;
+        let (status, said) = cli.shell(&format!(
+            "echo n | script -qec 'ovn-ic-db guard {line} --timeout=120' /dev/null"
+        ))?;
+        ensure!(
+            status == 1 && said.contains(words) && said.contains("[y/N]"),
+            "{said}"
+        );
+        ensure!(stored(&program, "sb")? == before);
+        cli.expect(&format!("guard {line}"), 0, words)?;
+        ensure!(stored(&program, "sb")? != before);
+    }
+    Ok(())
+}
+
+#[test]
 fn applied_file_replaces_all_rules_or_none() -> Result<()> {
     let program = with_withheld_route()?;
     program.cli().expect(
