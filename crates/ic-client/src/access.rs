@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::Context;
 use ic_protocol::methods::{ACCESS, AccessReport};
 use ovsdb_net::client::CallError;
-use tokio::time::timeout;
 
 use crate::ServerConnection;
+use crate::waiting::reply_of;
 
 impl ServerConnection {
     /// Returns what the server's guard makes of this connection. `None` if the server has no guard.
@@ -15,8 +15,8 @@ impl ServerConnection {
     /// # Errors
     /// If the server does not reply within `limit`.
     pub async fn guard_access(&mut self, limit: Duration) -> anyhow::Result<Option<AccessReport>> {
-        let reply = timeout(limit, self.client.call(ACCESS, "[]")).await;
         let remote = &self.remote;
+        let reply = reply_of(remote, limit, self.client.call(ACCESS, "[]")).await;
         match reply.with_context(|| format!("{remote}: no answer within {} s", limit.as_secs()))? {
             Ok(reply) => Ok(Some(serde_json::from_slice(&reply)?)),
             Err(CallError::UnknownMethod) => Ok(None),

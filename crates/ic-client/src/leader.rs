@@ -16,10 +16,12 @@ use ovsdb::{Schema, Uuid};
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client};
 use serde_json::{Value, json};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::transaction_outcome::{TransactionOutcome, read_results};
+use crate::waiting::announced;
 
 /// Pause before all servers are queried again, as the cluster may be electing a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -31,17 +33,21 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 const RESTART_GRACE: Duration = Duration::from_secs(1);
 
 /// The hint for a server that closes a connection without a reply, as the guard does.
-const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member without --host, or from an \
+pub(super) const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member without --host, or from an \
     operator's host. On a member, \"ovn-ic-db guard reader --from ADDRESS\" lets this host read.";
 
-/// Returns the likely reasons why servers have closed their connections without a reply.
-pub(super) fn closing_hint<'a>(servers: impl IntoIterator<Item = &'a Address>) -> String {
+/// Returns the likely reasons why servers have closed their connections without a reply. `locked_out` is the
+/// advice about the guard.
+pub(super) fn closing_hint<'a>(
+    servers: impl IntoIterator<Item = &'a Address>,
+    locked_out: &str,
+) -> String {
     if servers.into_iter().all(crate::remotes::uses_tls) {
-        LOCKED_OUT.to_owned()
+        locked_out.to_owned()
     } else {
         format!(
             "If the server requires TLS, or its guard a certificate, pass -p, -c and -C, with --host or ssl: \
-             addresses. {LOCKED_OUT}"
+             addresses. {locked_out}"
         )
     }
 }
@@ -108,7 +114,8 @@ impl ServerConnection {
         Ok(candidate.into_connection(remote.clone(), access))
     }
 
-    /// Queries all servers repeatedly until one meets the requirement, for at most `limit`.
+    /// Queries all servers repeatedly until one meets the requirement, for at most `limit`. On a terminal, says why
+    /// that takes long.
     ///
     /// # Errors
     /// If no server meets the requirement in time. The error contains the last reply of each server.
@@ -117,6 +124,23 @@ impl ServerConnection {
         database: &'static str,
         requirement: LeaderRequirement,
         limit: Duration,
+    ) -> anyhow::Result<ServerConnection> {
+        let silent = remotes.iter().map(|it| format!("\n  {it}: no answer yet"));
+        let replies = watch::Sender::new(silent.collect::<String>());
+        let search = Self::search(remotes, database, requirement, limit, &replies);
+        announced(search, || {
+            format!("a leader of {database}{}", *replies.borrow())
+        })
+        .await
+    }
+
+    /// Does the work of [`ServerConnection::find`], and keeps the outcome of the last round in `replies`.
+    async fn search(
+        remotes: &[Address],
+        database: &'static str,
+        requirement: LeaderRequirement,
+        limit: Duration,
+        replies: &watch::Sender<String>,
     ) -> anyhow::Result<ServerConnection> {
         let start = Instant::now();
         let deadline = start + limit;
@@ -175,12 +199,13 @@ impl ServerConnection {
             if all_unreachable && start.elapsed() >= RESTART_GRACE.min(limit) {
                 anyhow::bail!("{database}: no server reachable{failures}");
             }
+            if all_closed {
+                failures += &format!("\n{}", closing_hint(remotes, LOCKED_OUT));
+            }
             if Instant::now() + RETRY_INTERVAL < deadline {
+                replies.send_replace(failures);
                 sleep(RETRY_INTERVAL).await;
                 continue;
-            }
-            if all_closed {
-                failures += &format!("\n{}", closing_hint(remotes));
             }
             return match best {
                 Some((candidate, remote)) if requirement == LeaderRequirement::Any => {

@@ -14,6 +14,7 @@ mod tls_first;
 mod transact;
 mod transaction_outcome;
 pub mod view_query;
+pub mod waiting;
 pub mod zones;
 
 pub use call::{call_once, database_status};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use ovsdb_net::client::CallError;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
 use crate::ServerConnection;
+use crate::waiting::reply_of;
 
 impl ServerConnection {
     /// Executes operations in one transaction, and returns their results.
@@ -22,7 +22,9 @@ impl ServerConnection {
         let params = Value::Array(database.chain(operations).collect()).to_string();
         let call = self.client.call("transact", &params);
         let late = || CallError::Rejected(format!("no answer within {} s", limit.as_secs()));
-        let reply = timeout(limit, call).await.map_err(|_| late())??;
+        let reply = reply_of(&self.remote, limit, call)
+            .await
+            .ok_or_else(late)??;
         serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))
     }
 }

@@ -9,7 +9,7 @@ use ic_files::repair::describe_failed_start;
 use ic_terminal::plain;
 use ovsdb_net::address::Address;
 
-use crate::leader::closing_hint;
+use crate::leader::{LOCKED_OUT, closing_hint};
 
 /// The advice if no server runs on this machine.
 const START_HINT: &str = "To start the server, run \"ovn-ic-db-node start\".";
@@ -69,6 +69,19 @@ impl std::error::Error for NoReply {}
 
 impl fmt::Display for NoReply {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(out, LOCKED_OUT)
+    }
+}
+
+impl NoReply {
+    /// Returns the message with other advice for a host that the guard may have refused.
+    pub fn with_guard_advice(&self, advice: &str) -> String {
+        let mut text = String::new();
+        let _ = self.write(&mut text, advice);
+        text
+    }
+
+    fn write(&self, out: &mut impl fmt::Write, locked_out: &str) -> fmt::Result {
         let failures = match self {
             NoReply::Rows(why) => return write!(out, "The databases cannot be read: {why}"),
             NoReply::Servers(failures) => failures,
@@ -112,7 +125,7 @@ impl fmt::Display for NoReply {
             write!(out, " {START_HINT}")?;
         }
         if !closed.is_empty() {
-            write!(out, " {}", closing_hint(closed))?;
+            write!(out, " {}", closing_hint(closed, locked_out))?;
         }
         Ok(())
     }

@@ -14,9 +14,10 @@ use ic_zones::interconnection::Interconnection;
 use ovsdb_net::address::Address;
 use tokio::time::timeout;
 
-use super::ViewQuery;
+use super::failure::ServerFailure;
 use super::reports::Reports;
-use crate::server_status::reply::ServerReply;
+use super::{NoReply, ViewQuery};
+use crate::server_status::reply::{ReplyContent, ServerReply};
 use crate::server_status::summary::by_usefulness;
 use crate::server_status::{Summary, query};
 use crate::{ServerAddresses, ServerConnection, fetch};
@@ -30,11 +31,30 @@ impl ViewQuery {
     ///
     /// # Errors
     /// If no server replies.
-    pub async fn interconnection(&self) -> Result<Interconnection, String> {
+    pub async fn interconnection(&self) -> Result<Interconnection, NoReply> {
         let [_, replies] = query::query_all(&self.servers, self.limit).await;
+        let servers = self.servers.of(IcDatabase::Southbound);
+        let failures = replies.iter().zip(servers).map(failure_of);
+        if let Some(failures) = failures.collect() {
+            return Err(NoReply::Servers(failures));
+        }
         let southbound = read_database(&self.servers, IcDatabase::Southbound, &replies, self.limit);
-        Ok(Interconnection::new(&southbound.await?.rows))
+        Ok(Interconnection::new(
+            &southbound.await.map_err(NoReply::Rows)?.rows,
+        ))
     }
+}
+
+/// Returns why a server has not replied, or `None` if it has.
+fn failure_of((reply, server): (&ServerReply, &Address)) -> Option<ServerFailure> {
+    let ReplyContent::Error(why) = &reply.content else {
+        return None;
+    };
+    Some(ServerFailure {
+        server: server.clone(),
+        // The message itself begins with "No answer".
+        why: why.replace("no answer within", "timed out after"),
+    })
 }
 
 /// Queries the servers, reads their rows, and makes the view as [`make_view`] does.

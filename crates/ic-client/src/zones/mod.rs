@@ -71,10 +71,10 @@ impl ZoneQuery {
         let mut reading = ZoneReading::default();
         let outcome = program::block_on(self.read_into(query, &mut reading));
         if let Err(why) = outcome.map_err(|error| error.to_string()).flatten() {
-            reading
-                .evidence
-                .failures
-                .push(text!("No zone was looked into: {}.", why));
+            reading.evidence.failures.push(text!(
+                "No zone was looked into: {}.",
+                why.trim_end_matches('.')
+            ));
         }
         reading
     }
@@ -82,7 +82,7 @@ impl ZoneQuery {
     async fn read_into(&self, query: &ViewQuery, reading: &mut ZoneReading) -> Result<(), String> {
         let ZoneReading { evidence, tracer } = reading;
         let failures = &mut evidence.failures;
-        evidence.interconnection = query.interconnection().await?;
+        evidence.interconnection = query.interconnection().await.map_err(|it| it.to_string())?;
         let zones = stream::iter(&self.0).map(async |servers| {
             let read =
                 |addresses, database| read_database(addresses, servers, database, query.limit);

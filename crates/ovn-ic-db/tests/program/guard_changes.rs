@@ -150,6 +150,28 @@ fn rule_that_loses_its_prefixes_or_limit_is_confirmed_only_in_a_terminal() -> Re
 }
 
 #[test]
+fn ping_names_the_server_that_refuses_it_and_the_way_in() -> Result<()> {
+    let program = with_withheld_route()?;
+    let (local, gateway) = (program.cli(), program.cli_with_ports()?);
+    local.expect(
+        "guard zone az1 --add-from ::1 --remove-from 127.0.0.1",
+        0,
+        "",
+    )?;
+    let ping = "ping nowhere $TCP --timeout=120";
+    let said = gateway.wait(ping, 2, "No answer from 127.0.0.1 (")?;
+    ensure!(said.contains("ovn-ic-db doctor"), "{said}");
+    local.wait_shown("doctor", "refuses connections from 127.0.0.1")?;
+    local.expect("guard zone az1 --add-from 127.0.0.1", 0, "")?;
+    // The command has read the rows, as the message is about them.
+    gateway.wait(ping, 2, "No zone has a gateway")?;
+    let stopped = "ping --nb unix:/ --sb unix:/ --timeout=120";
+    local
+        .expect(stopped, 2, "No answer from this machine (")
+        .map(drop)
+}
+
+#[test]
 fn applied_file_replaces_all_rules_or_none() -> Result<()> {
     let program = with_withheld_route()?;
     program.cli().expect(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use ic_client::view_query::record;
+use ic_client::waiting::{SILENCE, announce, reply_of};
 use ic_client::{ServerAddresses, call_once, exit, local_socket};
 use ic_files::backup::before_conversion;
 use ic_files::inspection::inspect;
@@ -17,7 +18,7 @@ use ic_settings::{Environment, KeyFlags};
 use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Host};
 use ovsdb_net::client::{CallError, source};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::command_line::{DatabaseFilter, DecisionFlags};
 use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, restore_one};
@@ -66,11 +67,18 @@ pub fn main(flags: &DecisionFlags, decision: Decision) -> Result<ExitCode, ExitC
     let limit = Duration::from_secs(flags.timeout);
     let databases = DatabaseFilter::databases(flags.only);
     exit::block_on(async move {
-        let deadline = Instant::now() + limit;
+        let start = Instant::now();
+        let mut has_announced = false;
         // A server that was started just now has not contacted the other cluster yet.
         while let Some(reason) = decide_all(&directory, &databases, decision, limit).await? {
-            if Instant::now() + RETRY_INTERVAL > deadline {
+            if start.elapsed() + RETRY_INTERVAL > limit {
                 return Err(reason);
+            }
+            if !has_announced && start.elapsed() >= SILENCE {
+                has_announced = true;
+                announce(&format!(
+                    "this node's server to ask for a decision\n  {reason:#}"
+                ));
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -281,13 +289,13 @@ async fn run_control_command(
     let remote = Address::Unix(socket.to_string_lossy().into_owned());
     let name = [database.database()];
     let call = call_once(&remote, command, &name);
-    let reply = match timeout(limit, call).await {
-        Ok(Ok(reply)) => reply,
-        Ok(Err(CallError::Rejected(why))) if why.contains("is not a valid command") => {
+    let reply = match reply_of(socket.display(), limit, call).await {
+        Some(Ok(reply)) => reply,
+        Some(Err(CallError::Rejected(why))) if why.contains("is not a valid command") => {
             return Err(NotWaiting(database.database()).into());
         }
-        Ok(Err(error)) => bail!("{}: {error}", socket.display()),
-        Err(_) => bail!(
+        Some(Err(error)) => bail!("{}: {error}", socket.display()),
+        None => bail!(
             "{}: no answer within {} s",
             socket.display(),
             limit.as_secs()

@@ -24,6 +24,10 @@ use crate::stop_signals::StopSignals;
 const UNTRIED: u8 = 2;
 /// Pause between two runs of `--watch`.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The advice if a server closes the connection. Unlike other commands, this one cannot move to a member. It names no
+/// rule, because only a member knows which one would admit the gateway without weakening the guard.
+const LOCKED_OUT: &str = "If the guard is enforcing, it must admit this gateway. \
+    On a member, \"ovn-ic-db doctor\" now shows the refusal, and what to do.";
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &PingFlags) -> Result<ExitCode, ExitCode> {
@@ -70,7 +74,8 @@ async fn watch(query: &ViewQuery, flags: &PingFlags) -> Result<ExitCode, String>
 }
 
 async fn ping(query: &ViewQuery, flags: &PingFlags) -> Result<Report, String> {
-    let all = query.interconnection().await?;
+    let all = query.interconnection().await;
+    let all = all.map_err(|failure| failure.with_guard_advice(LOCKED_OUT))?;
     let mut host = Host {
         output_ports: Default::default(),
         vswitch: vswitch::read_tunnels(query.limit).await,
