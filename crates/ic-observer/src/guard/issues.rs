@@ -144,7 +144,7 @@ pub fn refused(refusal: &Refusal, adviser: &Adviser) -> Issue {
         (true, RefusalKind::Raft) => "The node cannot join the cluster.",
     });
     issue.evidence = text!(
-        "Details: {}. The finding clears {} after the last attempt.",
+        "The guard reports: {}. The finding clears {} after the last attempt.",
         guard_wording::refusal(refusal),
         duration(0.plus(REFUSAL_TIME))
     );
