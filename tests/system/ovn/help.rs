@@ -70,7 +70,7 @@ fn fish_completes_subcommands_and_flags() -> Result<()> {
 fn formatted(command: &str) -> Result<String> {
     require("groff", "groff-base")?;
     let script = format!("{command} | groff -man -ww -Tascii -P-cbou -rHY=0");
-    let output = Cli::new().at(&repository()).command(&script)?.output()?;
+    let output = Cli::new().at(repository()).command(&script)?.output()?;
     ensure!(
         output.status.success() && output.stderr.is_empty(),
         "{output:?}"
@@ -100,7 +100,7 @@ fn man_page_of_run_has_the_settings() -> Result<()> {
 #[test]
 fn man_page_of_the_node_tool_has_its_whole_usage() -> Result<()> {
     let page = formatted("packaging/make-node-page.sh")?;
-    let cli = Cli::new().at(&repository());
+    let cli = Cli::new().at(repository());
     let (_, usage) = cli.shell("packaging/ovn-ic-db-node --help")?;
     let paragraphs: Vec<_> = usage.trim_start_matches("Usage:").split("\n\n").collect();
     let headings = ["SYNOPSIS", "DESCRIPTION", "COMMANDS", "NOTES"];

@@ -71,7 +71,7 @@ fn manual_pages_are_written() -> Result<()> {
 #[test]
 fn settings_file_of_the_package_never_changes() -> Result<()> {
     let (_, sum) = Cli::new()
-        .at(&repository())
+        .at(repository())
         .shell("md5sum <packaging/default")?;
     ensure!(
         sum.starts_with("e27a4f8e4beb3bcc471640b83377aa1f"),
