@@ -11,6 +11,7 @@ mod events;
 mod guard;
 mod health;
 mod man;
+mod named_rows;
 pub mod node_helper;
 mod ping;
 mod pki;

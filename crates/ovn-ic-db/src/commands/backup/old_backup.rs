@@ -15,7 +15,8 @@ use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
 
-use crate::commands::restore::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows, switch_names};
+use crate::commands::named_rows::{NamedRow, rows};
+use crate::commands::restore::{NB_GLOBAL, SB_GLOBAL, switch_names};
 
 /// Returns whether the backup at `path` has something that `new` lacks because its database is empty. Blocks.
 pub fn would_be_lost(path: &Path, new: &Version) -> bool {

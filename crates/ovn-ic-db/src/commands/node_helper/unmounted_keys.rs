@@ -10,7 +10,7 @@ use ovsdb_util::text;
 
 use super::{edit, read};
 use crate::commands::config::Forecast;
-use crate::commands::restore::rows;
+use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
 /// The files by which Docker and Podman mark a container.

@@ -7,7 +7,8 @@
 
 use ovsdb_engine::Version;
 
-use super::live_values::{NB_GLOBAL, SB_GLOBAL, ZONES, rows};
+use super::live_values::{NB_GLOBAL, SB_GLOBAL, ZONES};
+use crate::commands::named_rows::rows;
 
 /// The column of the counters.
 pub const COUNTER: &str = "nb_ic_cfg";

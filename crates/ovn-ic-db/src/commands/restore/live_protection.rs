@@ -9,7 +9,8 @@ use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
 use serde_json::json;
 
-use super::live_values::{Edits, rows};
+use super::live_values::Edits;
+use crate::commands::named_rows::rows;
 use crate::commands::preview::listed;
 
 /// Returns `wanted` with the value of the key that each row of the same name has in `live`, the data of `server`.

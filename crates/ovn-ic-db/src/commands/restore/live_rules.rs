@@ -16,7 +16,8 @@ use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
 use serde_json::json;
 
-use super::live_values::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows};
+use super::live_values::{NB_GLOBAL, SB_GLOBAL};
+use crate::commands::named_rows::{NamedRow, rows};
 
 const ROUTES: &str = "Route";
 const EXTERNAL_IDS: &str = "external_ids";

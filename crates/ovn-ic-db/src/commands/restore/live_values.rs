@@ -4,17 +4,18 @@
 //! port in use changes, `ovn-controller` of OVN 23.03 drops the port's traffic until it recomputes all flows. A live
 //! value is kept only if it is valid together with the restored rows.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
+use ovsdb::Uuid;
 use ovsdb::json::Document;
-use ovsdb::{Atom, Uuid};
+use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
-use ovsdb_engine::{Row, Version};
 use serde_json::{Map, Value, json};
 
 use super::convert::convert_losslessly;
 use super::counters::{self, COUNTER};
 use super::tunnel_keys::{self, Binding, KeyChange, Kind};
+use crate::commands::named_rows::{NamedRow, rows};
 
 pub const NB_GLOBAL: &str = "IC_NB_Global";
 pub const SB_GLOBAL: &str = "IC_SB_Global";
@@ -192,71 +193,5 @@ impl Edits {
     pub(super) fn apply(self, version: Version) -> anyhow::Result<Version> {
         let record = Document::parse(Value::Object(self.0).to_string())?;
         Ok(record::replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
-    }
-}
-
-/// A row whose columns are read by name.
-#[derive(Clone, Copy)]
-pub struct NamedRow<'a> {
-    table: &'a ovsdb::TableSchema,
-    row: &'a Row,
-}
-
-/// Returns the rows of a table, or none if the schema lacks it.
-pub fn rows<'a>(version: &'a Version, table: &str) -> impl Iterator<Item = NamedRow<'a>> + use<'a> {
-    let schema = version.schema();
-    schema.find(table).into_iter().flat_map(move |id| {
-        let table = schema.table(id);
-        version
-            .table(id)
-            .rows()
-            .map(move |row| NamedRow { table, row })
-    })
-}
-
-impl NamedRow<'_> {
-    pub fn uuid(&self) -> Uuid {
-        self.row.uuid()
-    }
-
-    pub fn table_name(&self) -> &str {
-        &self.table.name
-    }
-
-    /// Returns a map of strings, which is empty if the column is missing.
-    pub fn pairs(&self, column: &str) -> BTreeMap<String, String> {
-        let column = self.table.find(column).into_iter();
-        let pairs = column.flat_map(|column| self.row.get(column).pairs());
-        let texts = pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()));
-        texts
-            .map(|(key, value)| (key.to_owned(), value.to_owned()))
-            .collect()
-    }
-
-    /// Returns the UUIDs in a set, or none if the column is missing.
-    pub fn references(&self, column: &str) -> impl Iterator<Item = Uuid> {
-        let column = self.table.find(column).into_iter();
-        let atoms = column.flat_map(|column| self.row.get(column).keys());
-        atoms.filter_map(Atom::as_uuid)
-    }
-
-    fn atom(&self, column: &str) -> Option<&Atom> {
-        self.row.get(self.table.find(column)?).atoms().first()
-    }
-
-    pub fn integer(&self, column: &str) -> Option<i64> {
-        match self.atom(column)? {
-            Atom::Integer(value) => Some(*value),
-            _ => None,
-        }
-    }
-
-    /// Returns a string or a UUID as text, which is empty if the column is missing or empty.
-    pub fn text(&self, column: &str) -> String {
-        match self.atom(column) {
-            Some(Atom::String(text)) => text.to_string(),
-            Some(Atom::Uuid(uuid)) => uuid.to_string(),
-            _ => String::new(),
-        }
     }
 }

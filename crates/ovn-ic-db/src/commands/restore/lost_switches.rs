@@ -9,8 +9,8 @@ use ic_guard::judge::protection;
 use ovsdb::Uuid;
 use ovsdb_engine::Version;
 
-use super::live_values::rows;
 use super::tunnel_keys::KeyChange;
+use crate::commands::named_rows::rows;
 use crate::commands::preview::listed;
 
 #[derive(Debug, Clone)]

@@ -31,7 +31,7 @@ use crate::commands::preview::present_rows;
 pub use backup_file::BackupFile;
 pub use into_server::{RestoreTarget, restore_one};
 pub use live_rules::RulesSource;
-pub use live_values::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows, switch_names};
+pub use live_values::{NB_GLOBAL, SB_GLOBAL, switch_names};
 use ovsdb_daemon::program;
 
 use counters::Counters;

@@ -50,7 +50,7 @@ use self::settings::Migration;
 pub use self::sources::SCRIPT as OLD_SETTINGS_SCRIPT;
 use super::container::Container;
 use super::{read, start, warn};
-use crate::commands::restore::rows;
+use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
 /// Time after which a host name counts as one that does not resolve.

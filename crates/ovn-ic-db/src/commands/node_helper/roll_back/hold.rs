@@ -12,7 +12,7 @@ use ovsdb_engine::Version;
 
 use super::node::Hold;
 use crate::commands::config::running;
-use crate::commands::restore::rows;
+use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
 /// Returns the state of the hold, or `None` if there is none. Blocks.
