@@ -40,21 +40,28 @@ impl SharedTls {
             self.has_warned.store(false, Ordering::Relaxed);
         }
         // Any warning should follow the change, and not wait for the next client.
-        self.restriction();
+        self.warn_of_fallback(self.fallback(&self.restriction.load()).is_some());
     }
 
     /// Returns the limits for a new client. They depend on the kind of the key, which any reload can change.
     pub fn restriction(&self) -> Arc<TlsParameters> {
         let configured = self.restriction.load_full();
-        let key = self
-            .current()
-            .map(|it| it.current().certified.key.algorithm());
-        let fallback = key.and_then(|it| configured.fallback(it));
-        let has_warned = self.has_warned.swap(fallback.is_some(), Ordering::Relaxed);
-        if fallback.is_some() && !has_warned {
+        let fallback = self.fallback(&configured);
+        self.warn_of_fallback(fallback.is_some());
+        fallback.map_or(configured, Arc::new)
+    }
+
+    /// Returns the limits that replace `configured` for the current key, or `None` if that can use them.
+    fn fallback(&self, configured: &TlsParameters) -> Option<TlsParameters> {
+        configured.fallback(self.current()?.current().certified.key.algorithm())
+    }
+
+    /// Logs a warning once each time that a fallback comes into use.
+    fn warn_of_fallback(&self, is_in_use: bool) {
+        let has_warned = self.has_warned.swap(is_in_use, Ordering::Relaxed);
+        if is_in_use && !has_warned {
             tracing::warn!("TLS: {FALLBACK_WARNING}");
         }
-        fallback.map_or(configured, Arc::new)
     }
 }
 
