@@ -94,7 +94,7 @@ impl TlsCheck {
             port: port.port(),
             targets: &Vec::from_iter(rows.targets()),
             keys,
-            has_unknown_protocols: !rows.parameters().warnings.is_empty(),
+            has_unknown_protocols: rows.parameters().has_unknown_protocols,
             authority: self.authority,
             has_own_keys: self.has_own_keys,
             by_rows: port.row_admission().map(|it| it.plaintext),

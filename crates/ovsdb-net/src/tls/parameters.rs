@@ -17,6 +17,8 @@ pub struct TlsParameters {
     ciphers: Option<Vec<CipherSuite>>,
     /// The cipher suites of TLS 1.3.
     suites: Option<Vec<CipherSuite>>,
+    /// Whether the value of `protocols` is invalid.
+    pub has_unknown_protocols: bool,
     /// Warnings about invalid values, which are ignored.
     pub warnings: Vec<String>,
 }
@@ -43,10 +45,13 @@ const SUITES: [(&str, CipherSuite); 3] = [
     ),
 ];
 
+/// The cipher suites of TLS 1.3 that only OpenSSL has.
+const UNSUPPORTED_SUITES: [&str; 2] = ["TLS_AES_128_CCM_SHA256", "TLS_AES_128_CCM_8_SHA256"];
+
 impl TlsParameters {
     /// Parses the values of the three options. An empty value selects everything that is supported.
-    /// So does an invalid value of `protocols`, which also adds a warning. Unknown names of ciphers
-    /// and cipher suites are ignored.
+    /// So does an invalid value of `protocols` or `suites`, which also adds a warning. Unknown names of
+    /// ciphers and cipher suites are ignored.
     pub fn parse(protocols: &str, ciphers: &str, suites: &str) -> TlsParameters {
         let mut parameters = TlsParameters::default();
         if !protocols.is_empty() {
@@ -54,15 +59,19 @@ impl TlsParameters {
             if parameters.versions.is_none() {
                 let warning = format!("{protocols}: SSL/TLS protocol not recognized");
                 parameters.warnings.push(warning);
+                parameters.has_unknown_protocols = true;
             }
         }
         if !ciphers.is_empty() {
             parameters.ciphers = Some(cipher_list::select(ciphers));
         }
         if !suites.is_empty() {
-            let named = |name: &str| SUITES.iter().find(|(known, _)| *known == name);
-            let suites = suites.split(':').filter_map(named).map(|(_, suite)| *suite);
-            parameters.suites = Some(suites.collect());
+            parameters.suites = cipher_suites(suites);
+            if parameters.suites.is_none() {
+                parameters.warnings.push(format!(
+                    "TLS 1.3 ciphersuites {suites:?}: no cipher match; using the default ones; separate names by colons"
+                ));
+            }
         }
         parameters
     }
@@ -98,6 +107,16 @@ impl TlsParameters {
                 .as_ref()
                 .is_none_or(|list| list.contains(&suite.suite()))
     }
+}
+
+/// Parses a list of cipher suites as OpenSSL does: only colons separate the names, and spaces around those do not count.
+/// Returns `None` if it has no known name. `ovsdb-server` then logs an error, and keeps its defaults.
+fn cipher_suites(text: &str) -> Option<Vec<CipherSuite>> {
+    let mut names = text.split(':').map(str::trim_ascii);
+    let named = |name: &str| SUITES.iter().find(|(known, _)| *known == name);
+    let suites = Vec::from_iter(names.clone().filter_map(named).map(|(_, suite)| *suite));
+    let is_valid = !suites.is_empty() || names.any(|it| UNSUPPORTED_SUITES.contains(&it));
+    is_valid.then_some(suites)
 }
 
 fn version(name: &str) -> Option<Version> {
@@ -157,6 +176,7 @@ mod tests {
             let warning = format!("{text}: SSL/TLS protocol not recognized");
             assert_eq!(parameters.warnings, [warning]);
             assert_eq!(parameters.versions, None);
+            assert!(parameters.has_unknown_protocols);
         }
     }
 
@@ -172,6 +192,32 @@ mod tests {
         assert_eq!(count_for_tls12("RC4"), 0);
         let suites = allowed("TLSv1.3", "", "TLS_AES_128_GCM_SHA256:TLS_NONE");
         assert_eq!(suites, ["TLS13_AES_128_GCM_SHA256"]);
+    }
+
+    /// The counts are those of `ovsdb-server` 3.5.
+    #[test]
+    fn list_without_a_known_suite_keeps_the_defaults_and_warns() {
+        let [a, b, c] = SUITES.map(|(name, _)| name);
+        for (suites, count, is_invalid) in [
+            (format!(" {a} : {b} "), 2, false),
+            (format!("{a}\r"), 1, false),
+            (format!("{a},{b}:{c}"), 1, false),
+            ("TLS_AES_128_CCM_8_SHA256:X".to_owned(), 0, false),
+            (format!("{a},{b}"), 3, true),
+            (format!("{a} {b}"), 3, true),
+            (format!("{a}, {b}"), 3, true),
+            (a.to_lowercase(), 3, true),
+            (" ".to_owned(), 3, true),
+        ] {
+            assert_eq!(allowed("TLSv1.3", "", &suites).len(), count, "{suites}");
+            let parameters = TlsParameters::parse("", "", &suites);
+            assert_eq!(
+                parameters.warnings.len(),
+                usize::from(is_invalid),
+                "{suites}"
+            );
+            assert!(!parameters.has_unknown_protocols);
+        }
     }
 
     #[test]
