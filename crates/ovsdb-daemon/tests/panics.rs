@@ -110,7 +110,7 @@ fn panic_in_a_commit_is_fatal_although_a_session_runs_it() {
             panic!("broken");
         }
         fn resume(&self) {}
-        fn replace(&self, _: u64, _: Version, _: CommitCallback) {}
+        fn convert(&self, _: u64, _: Version, _: CommitCallback) {}
     }
     check(true, || {
         serve(BrokenLog);

@@ -63,10 +63,15 @@ pub trait CommitLog: Send + Sync {
     /// Accepts proposals again after a failure. The writer has returned to the last committed version.
     fn resume(&self);
 
-    /// Replaces the whole log by the data of `version`, which is the state after all proposals so far. This is
-    /// a compaction, or a conversion if the schema differs. `term` is as in a [`Proposal`]. `done` is called
-    /// once. On an error, the log is unchanged.
-    fn replace(&self, term: u64, version: Version, done: CommitCallback);
+    /// Replaces the whole log by `version`, which is the state after all proposals and conversions so far. `done` is
+    /// called once. On an error, the log is unchanged. The default is for a log that has no file or compacts it itself.
+    fn compact(&self, _version: Version, done: CommitCallback) {
+        done(Ok(()));
+    }
+
+    /// Replaces all data by `version`, which was converted from the state after all proposals so far. `term` is as in a
+    /// [`Proposal`]. `done` is called once, possibly before this returns. On an error, the log is unchanged.
+    fn convert(&self, term: u64, version: Version, done: CommitCallback);
 
     /// Returns the most recent commits that led to the database's initial version.
     fn history(&self) -> History {
@@ -176,7 +181,7 @@ impl CommitLog for InMemoryLog {
 
     fn resume(&self) {}
 
-    fn replace(&self, _: u64, _: Version, done: CommitCallback) {
+    fn convert(&self, _: u64, _: Version, done: CommitCallback) {
         done(Ok(()));
     }
 }

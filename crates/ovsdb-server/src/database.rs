@@ -24,7 +24,7 @@ use tokio::runtime::Handle;
 use self::blocked::Blocked;
 use self::old_versions::OldVersions;
 use crate::abandonment::SharedInterruptions;
-use crate::commit_log::{CommitLog, DeferredIo};
+use crate::commit_log::{CommitCallback, CommitLog, DeferredIo};
 use crate::counters::TransactionCounters;
 use crate::job::{Job, JobKey};
 use crate::locks::SessionId;
@@ -132,6 +132,8 @@ struct Writer {
     term: u64,
     /// Whether a conversion is in progress. Jobs wait in the queue until it ends.
     converting: bool,
+    /// Callbacks of the compactions that share the result of the conversion in progress.
+    compactions: Vec<CommitCallback>,
     /// Whether the database is a backup of another server's, which clients may only read.
     read_only: bool,
 }
@@ -153,6 +155,7 @@ impl Database {
             },
             term: 0,
             converting: false,
+            compactions: Vec::new(),
             read_only: false,
         };
         Arc::new_cyclic(|weak_self| Database {
@@ -305,13 +308,23 @@ impl Database {
         // The calling thread may hold the writer's lock, so take the lock on another thread.
         self.spawn_blocking(move || {
             let mut writer = database.writer();
-            if writer.epoch == epoch {
-                writer.epoch += 1;
-                writer.head = database.committed().version.clone();
-                database.commit_log.resume();
+            // The converted rows include the failed write, and may not have reached the log yet. It refuses them only
+            // until it is resumed, so the conversion rolls back at its end.
+            if !writer.converting && database.roll_back_if_failed(&mut writer) {
                 database.try_blocked(&mut writer);
             }
         });
+    }
+
+    /// Starts a new epoch from the committed version if the current one has failed. Returns whether it has.
+    fn roll_back_if_failed(&self, writer: &mut Writer) -> bool {
+        let has_failed = self.failed_epochs.load(atomic::Ordering::Acquire) > writer.epoch;
+        if has_failed {
+            writer.epoch += 1;
+            writer.head = self.committed().version.clone();
+            self.commit_log.resume();
+        }
+        has_failed
     }
 
     /// Starts work on another thread. A server's runtime has one even if the system cannot create any.

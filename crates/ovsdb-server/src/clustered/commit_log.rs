@@ -48,8 +48,7 @@ impl CommitLog for ClusterLog {
 
     fn resume(&self) {}
 
-    /// Converts the database. The member compacts its log itself.
-    fn replace(&self, term: u64, version: Version, done: CommitCallback) {
+    fn convert(&self, term: u64, version: Version, done: CommitCallback) {
         let done = Arc::new(Mutex::new(Some(done)));
         let lost = done.clone();
         let proposal = InFlightProposal {

@@ -11,11 +11,23 @@ use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::CommitCallback;
 use crate::standalone::transaction_id::has_ids;
 
+/// Maximum number of compactions that wait for one conversion. Further ones fail.
+const MAX_WAITING_COMPACTIONS: usize = 64;
+
 impl Database {
+    /// Compacts the log, and calls `done` with the result. During a conversion that is the conversion's result: it
+    /// rewrites the log anyway, and the head has the old schema until it ends.
     pub fn compact(&self, done: CommitCallback) {
-        let writer = self.writer();
-        self.commit_log
-            .replace(writer.term, writer.head.clone(), done);
+        let mut writer = self.writer();
+        if !writer.converting {
+            self.commit_log.compact(writer.head.clone(), done);
+        } else if writer.compactions.len() < MAX_WAITING_COMPACTIONS {
+            writer.compactions.push(done);
+        } else {
+            drop(writer);
+            let details = format!("{MAX_WAITING_COMPACTIONS} compactions wait for a conversion");
+            done(Err(Error::new(Tag::ResourcesExhausted, details)));
+        }
     }
 
     /// Converts the data to another schema. `done` is called when the conversion is durable or has failed. Jobs
@@ -95,6 +107,7 @@ impl Database {
         debug_assert!(!writer.converting, "one conversion at a time");
         writer.converting = true;
         let term = writer.term;
+        // The log may call back at once, and the callback needs the lock.
         drop(writer);
         let database = self.weak_self.clone();
         let converted = version.clone();
@@ -102,13 +115,17 @@ impl Database {
             Some(database) => database.finish_conversion(converted, result, done),
             None => done(result),
         });
-        self.commit_log.replace(term, version, finish);
+        self.commit_log.convert(term, version, finish);
     }
 
     fn finish_conversion(&self, version: Version, result: Result<(), Error>, done: CommitCallback) {
         let mut writer = self.writer();
         debug_assert!(writer.converting);
         writer.converting = false;
+        self.roll_back_if_failed(&mut writer);
+        for compacted in std::mem::take(&mut writer.compactions) {
+            compacted(result.clone());
+        }
         if result.is_ok() {
             writer.head = version.clone();
             *self.history.lock() = History::beginning_after(version.id());

@@ -90,7 +90,7 @@ impl CommitLog for LateLog {
 
     fn resume(&self) {}
 
-    fn replace(&self, _: u64, _: Version, done: CommitCallback) {
+    fn convert(&self, _: u64, _: Version, done: CommitCallback) {
         done(Ok(()));
     }
 

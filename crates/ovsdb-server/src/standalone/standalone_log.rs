@@ -273,24 +273,35 @@ impl CommitLog for Arc<StandaloneLog> {
         self.change(|state| state.failed = None);
     }
 
-    /// A compaction runs on one of the log's threads and may end at any time. A conversion is executed in the order of
-    /// the proposals. Later writes wait for it and must use the new schema. If the conversion fails, so do they, and
-    /// only then must the writer call [`resume`](CommitLog::resume). The log cannot tell reads of the new data from
-    /// other reads, so they must not be proposed until the conversion has succeeded.
-    fn replace(&self, _: u64, version: Version, done: CommitCallback) {
+    /// Runs on one of the log's threads and may end at any time. Refuses data of another schema, which later records
+    /// would not fit.
+    fn compact(&self, version: Version, done: CommitCallback) {
         self.change(|state| {
             if let Some(error) = state.failed.clone() {
                 return state.unordered.push((done, Err(error)));
             }
-            let schema = version.schema().clone();
-            let snapshot = Snapshot::new(version, &mut state.history);
-            if same_schema(&schema, &state.schema) {
-                state.overflow.push_back(LogTask::Compact(snapshot, done));
-            } else {
-                state.schema = schema;
-                let number = state.completions.push(CompletionKind::Write, None, done);
-                state.overflow.push_back(LogTask::Convert(snapshot, number));
+            if !same_schema(version.schema(), &state.schema) {
+                let details = "the compaction follows a schema that the database does not have";
+                let error = Error::new(Tag::OvsdbError, details);
+                return state.unordered.push((done, Err(error)));
             }
+            let snapshot = Snapshot::new(version, &mut state.history);
+            state.overflow.push_back(LogTask::Compact(snapshot, done));
+        });
+    }
+
+    /// Is executed in the order of the proposals. Later writes wait for it and must use the new schema. If the
+    /// conversion fails, so do they, and only then must the writer call [`resume`](CommitLog::resume). The log cannot
+    /// tell reads of the new data from other reads, so they must not be proposed until the conversion has succeeded.
+    fn convert(&self, _: u64, version: Version, done: CommitCallback) {
+        self.change(|state| {
+            if let Some(error) = state.failed.clone() {
+                return state.unordered.push((done, Err(error)));
+            }
+            state.schema = version.schema().clone();
+            let snapshot = Snapshot::new(version, &mut state.history);
+            let number = state.completions.push(CompletionKind::Write, None, done);
+            state.overflow.push_back(LogTask::Convert(snapshot, number));
         });
     }
 

@@ -27,7 +27,7 @@ pub(super) enum LogTask {
     Write(Write),
     /// Rewrites the file with the same schema. It is not in the completion queue, as no proposal depends on it.
     Compact(Snapshot, CommitCallback),
-    /// Rewrites the file with another schema. The number identifies its entry in the completion queue.
+    /// Rewrites the file with converted data. The number identifies its entry in the completion queue.
     Convert(Snapshot, u64),
 }
 
@@ -150,9 +150,9 @@ impl State {
     /// return to the last committed version.
     fn conversion_failed(&mut self, number: u64, error: Error) {
         if self.completions.settle(number, Err(error.clone())) {
-            self.schema = self.schema_in_file.clone();
+            self.drop_tasks(&error);
             if self.completions.fail_after(number, &error) {
-                self.give_up(error);
+                self.failed = Some(error);
             }
         }
     }
@@ -161,19 +161,19 @@ impl State {
     pub(super) fn fail(&mut self, number: u64, error: Error) {
         if self.completions.settle(number, Err(error.clone())) {
             self.completions.fail_after(number, &error);
-            self.give_up(error);
+            self.drop_tasks(&error);
+            self.failed = Some(error);
         }
     }
 
     /// Drops all waiting tasks, as they depend on a failed one. Only compactions need their callback here: the others
     /// have their outcome in the completion queue.
-    fn give_up(&mut self, error: Error) {
+    fn drop_tasks(&mut self, error: &Error) {
         for item in self.overflow.drain(..) {
             if let LogTask::Compact(_, done) = item {
                 self.unordered.push((done, Err(error.clone())));
             }
         }
         self.schema = self.schema_in_file.clone();
-        self.failed = Some(error);
     }
 }

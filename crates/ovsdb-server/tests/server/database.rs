@@ -165,7 +165,7 @@ impl CommitLog for HeldLog {
         std::thread::sleep(Duration::from_millis(20));
     }
 
-    fn replace(&self, _: u64, _: Version, done: CommitCallback) {
+    fn convert(&self, _: u64, _: Version, done: CommitCallback) {
         done(Ok(()));
     }
 }
@@ -244,7 +244,7 @@ impl CommitLog for ForwardingLog {
 
     fn resume(&self) {}
 
-    fn replace(&self, _: u64, _: Version, done: CommitCallback) {
+    fn convert(&self, _: u64, _: Version, done: CommitCallback) {
         done(Ok(()));
     }
 

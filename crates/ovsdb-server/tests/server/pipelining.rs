@@ -122,7 +122,7 @@ impl CommitLog for ReplicatedLog {
 
     fn resume(&self) {}
 
-    fn replace(&self, _: u64, _: Version, done: CommitCallback) {
+    fn convert(&self, _: u64, _: Version, done: CommitCallback) {
         done(Ok(()));
     }
 

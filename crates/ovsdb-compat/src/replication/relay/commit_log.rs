@@ -24,9 +24,10 @@ impl CommitLog for ForwardingLog {
 
     fn resume(&self) {}
 
-    /// Does nothing, as there is no file to compact.
-    fn replace(&self, _: u64, _: Version, done: CommitCallback) {
-        done(Ok(()));
+    /// Fails, as only the source converts.
+    fn convert(&self, _: u64, _: Version, done: CommitCallback) {
+        let why = "a relay converts nothing itself";
+        done(Err(Error::new(Tag::NotAllowed, why)));
     }
 
     fn is_replicated(&self) -> bool {

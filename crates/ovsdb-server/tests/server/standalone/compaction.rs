@@ -1,5 +1,6 @@
 //! Compactions and conversions while transactions are written.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -10,16 +11,25 @@ use ovsdb_file::{Options, SyncPolicy};
 use ovsdb_fixtures::standalone::{
     POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, schema,
 };
-use ovsdb_server::commit_log::CommitLog;
+use ovsdb_server::commit_log::{CommitCallback, CommitLog};
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_testkit::wait::{DEADLINE, wait_until};
 
-/// Replaces the file by one with the writer's current version. The result arrives on the channel.
-fn replace(writer: &Writer) -> mpsc::Receiver<Result<(), Error>> {
+type Answer = mpsc::Receiver<Result<(), Error>>;
+
+fn answer_of(start: impl FnOnce(CommitCallback)) -> Answer {
     let (sender, receiver) = mpsc::channel();
-    let done = Box::new(move |result| sender.send(result).unwrap());
-    writer.log.replace(0, writer.head.clone(), done);
+    start(Box::new(move |result| sender.send(result).unwrap()));
     receiver
+}
+
+fn compact(writer: &Writer) -> Answer {
+    answer_of(|done| writer.log.compact(writer.head.clone(), done))
+}
+
+fn convert_to_newer(writer: &mut Writer) -> Answer {
+    writer.head = convert(&writer.head, newer_schema(), &mut Uuid::new_v4).unwrap();
+    answer_of(|done| writer.log.convert(0, writer.head.clone(), done))
 }
 
 #[test]
@@ -41,7 +51,7 @@ fn compacted_file_has_each_transaction_exactly_once() {
                     writer.insert(n);
                 }
                 if n % 300 == 150 {
-                    compactions.push(replace(&writer));
+                    compactions.push(compact(&writer));
                 }
             }
             assert!(writer.wait_for(2000).iter().all(|(_, good)| *good));
@@ -71,13 +81,13 @@ fn compaction_fails_on_a_full_disk_and_succeeds_afterwards() {
     writer.insert(1);
     assert_eq!(writer.wait_for(2), [(0, true), (1, false)]);
     writer.roll_back();
-    let error = replace(&writer)
+    let error = compact(&writer)
         .recv_timeout(DEADLINE)
         .unwrap()
         .unwrap_err();
     assert_eq!(error.io_error.as_deref(), Some("No space left on device"));
     Switches::set(&disk.0.full, false);
-    replace(&writer).recv_timeout(DEADLINE).unwrap().unwrap();
+    compact(&writer).recv_timeout(DEADLINE).unwrap().unwrap();
     writer.insert(2);
     let expected = persistent_data(&writer.head);
     writer.log.close().unwrap();
@@ -96,16 +106,16 @@ fn compaction_of_failed_write_fails() {
     Switches::set(&disk.0.full, true);
     disk.0.hold();
     writer.insert(1);
-    let done = replace(&writer);
+    let done = compact(&writer);
     disk.0.release();
     assert!(done.recv_timeout(DEADLINE).unwrap().is_err());
     assert!(
-        replace(&writer).recv_timeout(DEADLINE).unwrap().is_err(),
+        compact(&writer).recv_timeout(DEADLINE).unwrap().is_err(),
         "the writer has not rolled back yet"
     );
     Switches::set(&disk.0.full, false);
     writer.roll_back();
-    replace(&writer).recv_timeout(DEADLINE).unwrap().unwrap();
+    compact(&writer).recv_timeout(DEADLINE).unwrap().unwrap();
     assert_eq!(writer.head.row_count(), 1);
     let expected = persistent_data(&writer.head);
     writer.log.close().unwrap();
@@ -132,10 +142,9 @@ fn conversion_completes_in_order_and_delays_later_proposals() {
             writer.insert(n);
         }
         // The conversion has to wait for this compaction.
-        let compacted = replace(&writer);
+        let compacted = compact(&writer);
         disk.0.hold();
-        writer.head = convert(&writer.head, newer_schema(), &mut Uuid::new_v4).unwrap();
-        let converted = replace(&writer);
+        let converted = convert_to_newer(&mut writer);
         writer.insert(100);
         let read = writer.read();
         assert!(!writer.outcomes().iter().any(|(n, _)| *n >= 100));
@@ -160,17 +169,14 @@ fn failed_conversion_keeps_data_and_fails_later_writes() {
     writer.insert(0);
     let old = writer.head.clone();
     Switches::set(&disk.0.rename_fails, true);
-    writer.head = convert(&old, newer_schema(), &mut Uuid::new_v4).unwrap();
-    let converted = replace(&writer);
+    let converted = convert_to_newer(&mut writer);
     assert!(converted.recv_timeout(DEADLINE).unwrap().is_err());
     // No rollback is needed, as no proposal depends on the conversion.
     writer.head = old.clone();
     writer.insert(1);
     assert_eq!(writer.wait_for(2), [(0, true), (1, true)]);
-    let old = writer.head.clone();
-    writer.head = convert(&old, newer_schema(), &mut Uuid::new_v4).unwrap();
     disk.0.hold();
-    let converted = replace(&writer);
+    let converted = convert_to_newer(&mut writer);
     writer.insert(2);
     disk.0.release();
     assert!(converted.recv_timeout(DEADLINE).unwrap().is_err());
@@ -202,8 +208,7 @@ fn conversion_completes_when_rename_is_durable() {
             ..Faults::default()
         });
         let old = disk.read(&path);
-        writer.head = convert(&writer.head, newer_schema(), &mut Uuid::new_v4).unwrap();
-        let converted = replace(&writer);
+        let converted = convert_to_newer(&mut writer);
         writer.insert(1);
         wait_until("renamed", || disk.read(&path) != old);
         assert!(converted.recv_timeout(Duration::from_millis(20)).is_err());
@@ -233,12 +238,11 @@ fn conversion_fails_while_a_compaction_blocks_writes() {
     });
     // The compaction cannot finish, and blocks all writes.
     let old = disk.read(&path);
-    let compacted = replace(&writer);
+    let compacted = compact(&writer);
     wait_until("renamed", || disk.read(&path) != old);
     let before = writer.head.clone();
     writer.insert(0);
-    writer.head = convert(&writer.head, newer_schema(), &mut Uuid::new_v4).unwrap();
-    let converted = replace(&writer);
+    let converted = convert_to_newer(&mut writer);
     assert!(converted.recv_timeout(DEADLINE).unwrap().is_err());
     writer.insert(1);
     assert_eq!(writer.wait_for(2), [(0, false), (1, false)]);
@@ -253,4 +257,30 @@ fn conversion_fails_while_a_compaction_blocks_writes() {
     drop(writer);
     let file = DatabaseFile::open_on(disk.mount(), &path).unwrap();
     assert_eq!(persistent_data(file.version()), expected);
+}
+
+#[test]
+fn compaction_never_changes_the_schema() {
+    for is_converted in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.db");
+        let disk = FailingDisk::default();
+        let mut writer = Writer::create(&disk, &path, options(SyncPolicy::Always));
+        let old = writer.head.clone();
+        disk.0
+            .failing_syncs
+            .store(u32::from(!is_converted), Ordering::SeqCst);
+        disk.0.hold();
+        let converted = convert_to_newer(&mut writer);
+        let of_old = answer_of(|done| writer.log.compact(old.clone(), done));
+        let of_new = compact(&writer);
+        disk.0.release();
+        let results =
+            [converted, of_old, of_new].map(|it| it.recv_timeout(DEADLINE).unwrap().is_ok());
+        assert_eq!(results, [is_converted, false, is_converted]);
+        let expected = persistent_data(if is_converted { &writer.head } else { &old });
+        writer.log.close().unwrap();
+        drop(writer);
+        assert_eq!(data_in_file(&path), expected);
+    }
 }

@@ -5,6 +5,8 @@ mod completion_order;
 mod disk_failures;
 mod files;
 mod hanging_disk;
+mod overlap;
+mod overlap_cases;
 mod power_cut;
 mod resume;
 mod resume_steps;

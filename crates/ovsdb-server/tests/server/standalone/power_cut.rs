@@ -162,7 +162,7 @@ impl PowerCutTest {
             Step::Compact => self
                 .writer
                 .log
-                .replace(0, self.writer.head.clone(), Box::new(|_| {})),
+                .compact(self.writer.head.clone(), Box::new(|_| {})),
             Step::Convert => self.convert(),
             Step::Faults(faults) => {
                 self.sync_has_failed |= faults.sync > 0;
@@ -196,7 +196,8 @@ impl PowerCutTest {
         let other = usize::from(self.writer.head.schema().version == "1.0.0");
         let schema = self.schemas[other].clone();
         self.writer.head = convert(&self.writer.head, schema, &mut Uuid::new_v4).unwrap();
-        let number = replace(&mut self.writer);
+        let (done, number) = self.writer.next_callback();
+        self.writer.log.convert(0, self.writer.head.clone(), done);
         self.add_attempt(number, true, true);
         // Every other time, a write follows without waiting for the conversion.
         if number.is_multiple_of(2) {
@@ -268,13 +269,6 @@ impl PowerCutTest {
         self.checked = 0;
         self.writer = Writer::start(file, options(self.policy));
     }
-}
-
-/// Proposes to replace the file by one with the current version.
-fn replace(writer: &mut Writer) -> u32 {
-    let (done, number) = writer.next_callback();
-    writer.log.replace(0, writer.head.clone(), done);
-    number
 }
 
 fn config() -> ProptestConfig {

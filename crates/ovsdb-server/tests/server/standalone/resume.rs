@@ -2,22 +2,23 @@
 //! other writers.
 //!
 //! A client's copy must always equal the database. The client must resume if its last transaction is in the database's
-//! lineage, and download everything otherwise.
+//! lineage, and download everything otherwise. Where operations overlap, [`overlap`] also checks the file.
 
 use std::path::PathBuf;
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 
-use ovsdb::{Schema, Uuid};
+use ovsdb::Uuid;
 use ovsdb_file::SyncPolicy;
 use ovsdb_file::testing::{Faults, SimulatedDisk, Writeback};
-use ovsdb_fixtures::standalone::{POLICIES, SCHEMA, Writer, options, schema};
+use ovsdb_fixtures::standalone::{POLICIES, Writer, options, schema};
 use ovsdb_server::commit_log::{CommitCallback, CommitLog};
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 use ovsdb_testkit::environment::short_temp_dir;
 use ovsdb_testkit::wait::wait_until;
 use proptest::prelude::*;
 
-use super::resume_steps::{CLIENTS, Meanwhile, Step, Stop, step};
+use super::overlap;
+use super::resume_steps::{Action, CLIENTS, Meanwhile, Step, Stop, numbered_schema, step};
 use super::resuming_client::ResumingClient;
 use super::served_file::ServedFile;
 
@@ -118,7 +119,6 @@ impl ResumeTest {
                 }
             }
             Step::Convert(number) => {
-                self.finish_compaction();
                 self.clients.iter_mut().for_each(ResumingClient::disconnect);
                 assert!(convert(self.server(), *number));
                 self.lineage = Lineage::of(self.server().version().id());
@@ -129,6 +129,7 @@ impl ResumeTest {
                 self.lineage.oldest_to_keep = self.lineage.ids.len() - 1;
             }
             Step::Restart(stop, meanwhile) => self.restart(*stop, meanwhile),
+            Step::Overlap(actions, stop) => self.overlap(actions, *stop),
             Step::SaveFile => {
                 self.saved = Some((self.disk.read(&self.path).unwrap(), self.lineage.clone()));
             }
@@ -201,11 +202,7 @@ impl ResumeTest {
             let mut other = Writer::start(self.open(TransactionIds::Zero), options(self.policy));
             match meanwhile {
                 Meanwhile::Appended(operations) => drop(other.propose(operations)),
-                _ => assert!(succeeds(|done| other.log.replace(
-                    0,
-                    other.head.clone(),
-                    done
-                ))),
+                _ => assert!(succeeds(|done| other.log.compact(other.head.clone(), done))),
             }
             other.log.close().unwrap();
         }
@@ -215,15 +212,36 @@ impl ResumeTest {
             _ if file.version().id() != id => self.lineage.oldest_to_keep = count,
             _ => {}
         }
+        self.serve(file);
+    }
+
+    fn overlap(&mut self, actions: &[Action], stop: Stop) {
+        self.stop(Stop::Close);
+        let before = self.disk.read(&self.path).unwrap();
+        let outcome = overlap::run(&before, self.policy, actions, stop);
+        self.disk.put(&self.path, &outcome.file);
+        let file = self.open(TransactionIds::Derived);
+        if outcome.conversions.contains(&true) {
+            self.lineage = Lineage::of(file.version().id());
+        }
+        self.lineage.push(file.version().id());
+        if outcome.compactions.contains(&true) {
+            if outcome.conversions.contains(&false) {
+                self.lineage.oldest_to_keep = self.lineage.ids.len() - 1;
+            }
+            self.lineage.oldest = self.lineage.oldest_to_keep;
+        }
+        self.serve(file);
+    }
+
+    fn serve(&mut self, file: DatabaseFile) {
         let socket = self.dir.path().join("socket");
         self.server = Some(ServedFile::start(file, self.policy, socket));
     }
 }
 
 fn convert(server: &ServedFile, number: u8) -> bool {
-    let text = SCHEMA.replace("1.0.0", &format!("{number}.0.0"));
-    let schema = Arc::new(Schema::from_text(text.as_bytes()).unwrap());
-    succeeds(|done| server.database.convert(schema, done))
+    succeeds(|done| server.database.convert(numbered_schema(number), done))
 }
 
 impl Drop for ResumeTest {
@@ -276,12 +294,9 @@ fn edited_snapshot_has_another_id() {
     }
     test.stop(Stop::Close);
     test.disk.put(&test.path, edited.as_bytes());
-    let (file, socket) = (
-        test.open(TransactionIds::Derived),
-        test.dir.path().join("socket"),
-    );
+    let file = test.open(TransactionIds::Derived);
     test.lineage = Lineage::of(file.version().id());
-    test.server = Some(ServedFile::start(file, test.policy, socket));
+    test.serve(file);
     assert!(!test.connect(0));
 }
 
