@@ -234,6 +234,10 @@ async fn run(
         outcome = serve(options, &paths, keys, &configurator, &mut server, &logging) => outcome,
         () = stop.asked() => Ok(()),
     };
+    // A file closes only when no write is in flight, which a busy active server could prevent forever.
+    if let Some(configurator) = configurator.get() {
+        configurator.opener().standbys.stop();
+    }
     // After a failure as well: the control socket closes only then.
     stop.ask();
     server.close().await;

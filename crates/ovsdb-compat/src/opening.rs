@@ -230,8 +230,7 @@ impl Opener {
         match context.databases.get(name) {
             Some(DatabaseHandle::Member(member)) => clustered::remove(name, &member, context).await,
             Some(DatabaseHandle::Standalone(database)) => {
-                // It can fail only for a backup.
-                let _ = self.standbys.set(name, None);
+                self.standbys.remove(name);
                 context.databases.remove(name);
                 context.service.remove(name);
                 let close = tokio::task::spawn_blocking(move || database.log.close());

@@ -61,3 +61,25 @@ async fn server_does_not_replicate_itself() {
     assert_eq!(dump(&local.socket).expect("rows"), before);
     write(&local.socket, 2);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_that_stops_or_is_closed_stays_read_only() {
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
+    let dir = dir.path();
+    let source = dir.join("main.sock");
+    for (name, is_writable) in [("stopped", false), ("closed", false), ("standalone", true)] {
+        let local = LocalServer::backup(dir, name, &create(dir, name, SCHEMA), &source, "");
+        match name {
+            "stopped" => local.standby().stop(),
+            "closed" => local.standby().remove("D"),
+            _ => local.standby().set("D", None).expect("no role"),
+        }
+        let insert = json!([{"op": "insert", "table": "T", "row": {}}]);
+        let results = Client::connect(&local.socket).transact(&insert);
+        assert_eq!(
+            results[0]["uuid"].is_array(),
+            is_writable,
+            "{name}: {results}"
+        );
+    }
+}

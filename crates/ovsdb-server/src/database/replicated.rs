@@ -17,6 +17,11 @@ impl Database {
         self.writer().read_only
     }
 
+    /// Returns whether a conversion is in progress. None begins while the database is read-only.
+    pub fn is_converting(&self) -> bool {
+        self.writer().converting
+    }
+
     /// Applies a change of the active server. `done` is called when it is durable. An error of `change` itself
     /// is returned at once.
     pub fn replicate(

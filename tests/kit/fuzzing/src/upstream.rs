@@ -294,7 +294,7 @@ impl Harness {
         self.protocol.disconnect();
         match &self.server {
             TestedServer::Relay(relay) => relay.stop().await,
-            TestedServer::Standby(_, standby) => standby.stop(),
+            TestedServer::Standby(_, standby) => standby.promote(),
         }
         let is_relay = matches!(self.server, TestedServer::Relay(_));
         service.remove(NAME);

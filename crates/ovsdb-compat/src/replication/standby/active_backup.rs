@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use super::{ExcludedTables, Replication};
 use crate::replication::upstream::{SourceRemotes, UpstreamConfig};
@@ -63,6 +64,8 @@ pub struct ActiveBackup {
     parse_remotes: Box<dyn Fn(&str) -> SourceRemotes + Send + Sync>,
     /// Whether all backups become active when the replication of one fails.
     fail_together: bool,
+    /// Cancelled when the server stops. It ends all replications, also those that start later.
+    stop: CancellationToken,
     state: Mutex<State>,
 }
 
@@ -94,10 +97,11 @@ impl ActiveBackup {
             }),
             parse_remotes: Box::new(parse_remotes),
             fail_together,
+            stop: CancellationToken::new(),
         })
     }
 
-    /// Sets the role of a standalone database of the service, or removes it from the list if `new_role` is `None`. A
+    /// Sets the role of a standalone database of the service. `None` makes it writable, and removes it from the list. A
     /// replication with the same remotes and excluded tables is not restarted. Fails if the service has no such
     /// database, or if a backup has no active server.
     pub fn set(
@@ -109,6 +113,16 @@ impl ActiveBackup {
         self.set_locked(&mut state, name, new_role)
     }
 
+    /// Removes a database that is being closed from the list. A backup stays read-only.
+    pub fn remove(&self, name: &str) {
+        self.state.lock().entries.remove(name);
+    }
+
+    /// Ends all replications for good, as the server stops. The backups stay read-only.
+    pub fn stop(&self) {
+        self.stop.cancel();
+    }
+
     fn set_locked(
         &self,
         state: &mut State,
@@ -116,7 +130,9 @@ impl ActiveBackup {
         new_role: Option<(BackupRole, Option<ActiveServer>)>,
     ) -> Result<(), String> {
         let Some((role, source)) = new_role else {
-            state.entries.remove(name);
+            if let Some(mut entry) = state.entries.remove(name) {
+                entry.promote();
+            }
             return Ok(());
         };
         let entry = state.entries.entry(name.to_owned()).or_insert(BackupEntry {
@@ -126,7 +142,7 @@ impl ActiveBackup {
         });
         let previous = std::mem::replace(&mut entry.source, source);
         match (role, &entry.source) {
-            (BackupRole::Active, _) => entry.replication = None,
+            (BackupRole::Active, _) => entry.promote(),
             (BackupRole::Backup, None) => return Err(format!("{name}: a backup needs a source")),
             (BackupRole::Backup, Some(source)) => {
                 if previous.is_some_and(|previous| previous.is_same(source))
@@ -136,7 +152,7 @@ impl ActiveBackup {
                     replication.set(move |current| *current = settings);
                     return Ok(());
                 }
-                // Dropped first, as this makes the database writable.
+                // Dropped first, so that two replications never write at once.
                 entry.replication = None;
                 entry.generation += 1;
                 let source = source.clone();
@@ -168,6 +184,7 @@ impl ActiveBackup {
             own_server_id,
             source.settings,
             excluded,
+            &self.stop,
             on_failure,
         ))
     }
@@ -178,13 +195,13 @@ impl ActiveBackup {
         let Some(entry) = state.entries.get_mut(name) else {
             return;
         };
-        if entry.generation != generation || entry.replication.is_none() {
+        if entry.generation != generation || entry.replication.is_none() || self.stop.is_cancelled()
+        {
             return;
         }
-        entry.replication = None;
+        entry.promote();
         if self.fail_together {
-            let entries = state.entries.values_mut();
-            entries.for_each(|entry| entry.replication = None);
+            state.entries.values_mut().for_each(BackupEntry::promote);
         }
     }
 
@@ -280,8 +297,7 @@ impl ActiveBackup {
     /// Implements `ovsdb-server/disconnect-active-ovsdb-server`, which makes all backups active.
     pub fn disconnect(&self) {
         let mut state = self.state.lock();
-        let entries = state.entries.values_mut();
-        entries.for_each(|entry| entry.replication = None);
+        state.entries.values_mut().for_each(BackupEntry::promote);
     }
 
     /// Implements `ovsdb-server/set-sync-exclude-tables`. Backups restart their replication if the list has changed.
@@ -324,6 +340,13 @@ impl ActiveBackup {
 }
 
 impl BackupEntry {
+    /// Makes the database active.
+    fn promote(&mut self) {
+        if let Some(replication) = self.replication.take() {
+            replication.promote();
+        }
+    }
+
     fn role(&self) -> BackupRole {
         match self.replication {
             Some(_) => BackupRole::Backup,

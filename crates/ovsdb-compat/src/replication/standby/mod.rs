@@ -36,7 +36,7 @@ pub enum Phase {
     Failed,
 }
 
-/// A database that is a backup. Dropping or stopping it ends the replication and makes the database writable.
+/// A database that is a backup. Dropping it ends the replication, but only a promotion makes the database writable.
 pub struct Replication {
     database: Weak<Database>,
     settings: watch::Sender<UpstreamConfig>,
@@ -58,17 +58,23 @@ impl std::fmt::Debug for Replication {
 impl Replication {
     /// Makes a database the backup of another server's database of the same name, except for the excluded tables.
     /// `own_server_id` is this server's [ID](ovsdb_server::service::Service::id), which prevents it from replicating
-    /// itself. If the data cannot be replicated, the replication ends and another task calls `on_failure`. Must be
-    /// called in a tokio runtime.
+    /// itself. If the data cannot be replicated, the replication ends and another task calls `on_failure`. It also
+    /// ends with `stop`. Must be called in a tokio runtime.
     pub fn start(
         database: &Arc<Database>,
         own_server_id: Uuid,
         settings: UpstreamConfig,
         excluded: ExcludedTables,
+        stop: &CancellationToken,
         on_failure: Box<dyn FnOnce() + Send>,
     ) -> Replication {
-        let (replication, mut sync) =
-            Replication::prepare(database, own_server_id, settings, excluded);
+        let (replication, mut sync) = Replication::prepare(
+            database,
+            own_server_id,
+            settings,
+            excluded,
+            stop.child_token(),
+        );
         let settings = replication.settings.subscribe();
         let (phase, wake, stop) = (
             replication.phase.clone(),
@@ -90,6 +96,7 @@ impl Replication {
         own_server_id: Uuid,
         settings: UpstreamConfig,
         excluded: ExcludedTables,
+        stop: CancellationToken,
     ) -> (Replication, StandbySync) {
         database.set_read_only(true);
         let replication = Replication {
@@ -98,7 +105,7 @@ impl Replication {
             excluded,
             phase: Arc::new(Mutex::new(Phase::Connecting)),
             wake: Arc::default(),
-            stop: CancellationToken::new(),
+            stop,
         };
         let sync = StandbySync::new(
             database,
@@ -119,7 +126,9 @@ impl Replication {
         settings: UpstreamConfig,
         excluded: ExcludedTables,
     ) -> (Replication, ProtocolHarness) {
-        let (replication, sync) = Replication::prepare(database, own_server_id, settings, excluded);
+        let stop = CancellationToken::new();
+        let (replication, sync) =
+            Replication::prepare(database, own_server_id, settings, excluded, stop);
         (replication, ProtocolHarness::new(sync))
     }
 
@@ -149,7 +158,7 @@ impl Replication {
     }
 
     /// Ends the replication and makes the database writable.
-    pub fn stop(&self) {
+    pub fn promote(&self) {
         self.stop.cancel();
         if let Some(database) = self.database.upgrade() {
             database.set_read_only(false);
@@ -159,6 +168,6 @@ impl Replication {
 
 impl Drop for Replication {
     fn drop(&mut self) {
-        self.stop();
+        self.stop.cancel();
     }
 }

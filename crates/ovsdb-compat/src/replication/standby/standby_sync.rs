@@ -154,7 +154,13 @@ impl StandbySync {
         if *active.name != **name {
             return Err(self.fail(&format!("unexpected schema {}.", active.name)));
         }
-        let own = self.database()?.committed().version.schema().clone();
+        let database = self.database()?;
+        // A conversion from before the database became a backup decides which schema counts, and would refuse the data.
+        if database.is_converting() {
+            let why = format!("{name} is being converted to another schema");
+            return Err(DisconnectAction::ReconnectLater(why));
+        }
+        let own = database.committed().version.schema().clone();
         if active != *own {
             tracing::info!(
                 db = &**name,
@@ -192,8 +198,8 @@ impl StandbySync {
         let database = self.database()?;
         let (pending_writes, wake) = (self.pending_writes.clone(), self.wake.clone());
         pending_writes.count.fetch_add(1, Ordering::AcqRel);
-        // Checked while the database's writer is locked. `Replication::stop` locks it after the cancellation, so
-        // nothing is replicated once it has returned.
+        // Checked while the database's writer is locked. A promotion or the next replication locks it after the
+        // cancellation, so nothing is replicated from here once that has begun.
         let change = |version: &Version| {
             if self.stop.is_cancelled() {
                 Err(Error::new(Tag::Canceled, "the replication was stopped"))
@@ -214,10 +220,24 @@ impl StandbySync {
         result.map_err(|error| {
             if self.stop.is_cancelled() {
                 DisconnectAction::GiveUp
+            } else if let Err(action) = self.check_writes() {
+                // The update may build on one that was rolled back.
+                action
             } else {
                 self.fail(&error.to_string())
             }
         })
+    }
+
+    /// Closes the connection if one of its updates could not be written.
+    fn check_writes(&self) -> Result<(), DisconnectAction> {
+        match self.pending_writes.failure.lock().take() {
+            // The next connection requests all data again. Its backoff gives the disk time to recover.
+            Some(error) => Err(DisconnectAction::ReconnectLater(format!(
+                "cannot write replicated data: {error}"
+            ))),
+            None => Ok(()),
+        }
     }
 
     fn handle_update(&self, params: Json<'_>) -> Result<(), DisconnectAction> {
@@ -274,13 +294,7 @@ impl UpstreamProtocol for StandbySync {
     }
 
     fn process_pending(&mut self, _: &mut Outgoing) -> Result<(), DisconnectAction> {
-        match self.pending_writes.failure.lock().take() {
-            // The next connection requests all data again. Its backoff gives the disk time to recover.
-            Some(error) => Err(DisconnectAction::ReconnectLater(format!(
-                "cannot write replicated data: {error}"
-            ))),
-            None => Ok(()),
-        }
+        self.check_writes()
     }
 
     fn can_receive(&self) -> bool {
