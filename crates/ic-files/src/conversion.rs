@@ -50,11 +50,21 @@ impl Conversion {
         (id(&self.from), id(&self.to))
     }
 
-    /// Checks that a conversion downwards loses nothing but counters.
+    /// Returns whether the data has the schema for which the conversion was chosen. From any other schema, an upgrade
+    /// could be a downgrade.
+    pub fn starts_from(&self, version: &Version) -> bool {
+        *version.schema() == self.from
+    }
+
+    /// Checks that the data still has the old schema, and that a conversion downwards loses nothing but counters.
     ///
     /// # Errors
-    /// Names what would be lost.
+    /// Names the other schema, or what would be lost.
     pub fn check(&self, version: &Version) -> Result<(), Error> {
+        if !self.starts_from(version) {
+            let details = format!("it has schema {} by now", id(version.schema()));
+            return Err(Error::new(Tag::ConstraintViolation, details));
+        }
         let lost = match self.direction {
             Direction::Up | Direction::Sideways => return Ok(()),
             Direction::Down => data_without_room(version, &self.to),

@@ -11,6 +11,7 @@ use anyhow::Context;
 use ic_files::backup::before_conversion;
 use ic_files::conversion::{Conversion, selected_schema};
 use ic_schemas::IcDatabase;
+use ovsdb::{Error, Tag};
 use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::ticks;
@@ -65,9 +66,22 @@ impl SchemaUpgrader<'_> {
             };
             checks_until_retry = u32::saturating_sub(checks_until_retry, 1);
             if successes >= REQUIRED_CHECKS && checks_until_retry == 0 {
-                checks_until_retry = RETRY_CHECKS;
-                self.convert(version, &conversion, is_repeated).await;
-                is_repeated = true;
+                let result = self.try_convert(version, conversion.clone()).await;
+                if result
+                    .as_ref()
+                    .is_err_and(|error| self.is_overtaken(&conversion, error))
+                {
+                    let (db, name) = (self.database.short(), self.database.database());
+                    let (_, new) = conversion.ids();
+                    tracing::info!(
+                        db,
+                        "{name}: not converted to schema {new}: a client's conversion came first"
+                    );
+                    (successes, is_repeated) = (0, false);
+                } else {
+                    self.report(&conversion, result, is_repeated);
+                    (checks_until_retry, is_repeated) = (RETRY_CHECKS, true);
+                }
             }
         }
     }
@@ -94,11 +108,21 @@ impl SchemaUpgrader<'_> {
         }
     }
 
-    async fn convert(&self, version: Version, conversion: &Conversion, is_repeated: bool) {
+    /// Returns whether an attempt has failed because another conversion has ended or is in progress. Nothing is wrong
+    /// then, and the next checks decide from its schema.
+    fn is_overtaken(&self, conversion: &Conversion, error: &anyhow::Error) -> bool {
+        let tag = error.downcast_ref::<Error>().map(|it| it.tag);
+        tag == Some(Tag::ResourcesExhausted)
+            || self
+                .version()
+                .is_some_and(|it| !conversion.starts_from(&it))
+    }
+
+    fn report(&self, conversion: &Conversion, result: anyhow::Result<PathBuf>, is_repeated: bool) {
         let db = self.database.short();
         let (old, new) = conversion.ids();
         let name = self.database.database();
-        match self.try_convert(version, conversion.clone()).await {
+        match result {
             Ok(copy) => {
                 tracing::info!(
                     db,
@@ -144,7 +168,7 @@ impl SchemaUpgrader<'_> {
             .context("cannot create the backup")
         };
         let copy = tokio::task::spawn_blocking(back_up).await??;
-        // Clients may have written since the trial run, so check again on the rows that are actually converted.
+        // Clients may have written or converted since the trial run, so check the data that is actually converted.
         let schema = Arc::clone(&conversion.to);
         let check = move |rows: &Version| conversion.check(rows);
         self.member.convert_if(schema, check).await?;

@@ -260,3 +260,33 @@ fn cluster_is_converted_once_all_members_have_the_setting() -> Result<()> {
     ensure!(copies >= 2, "{copies} backups");
     Ok(())
 }
+
+#[test]
+fn upgrade_does_not_undo_a_conversion_that_overtakes_it() -> Result<()> {
+    let mut program = Node::new()?.single_member()?.set(SETTING, "25.03");
+    program.intercept_syncs()?;
+    program.start()?;
+    wait_for_schemas(&mut program, OF_25_03)?;
+    program.stop()?;
+
+    program = program.unset(SETTING);
+    program.hold_syncs_of("nb_db.db.backup", Node::start)?;
+    let mut client = program.client("nb")?;
+    let mut schema = client.call("get_schema", json!(["OVN_IC_Northbound"]))?;
+    schema["version"] = json!("9.0.0");
+    schema["tables"]["Transit_Switch"]["columns"]["note"] = json!({"type": "string"});
+    client.call("set_db_change_aware", json!([true]))?;
+    client.call("convert", json!(["OVN_IC_Northbound", schema]))?;
+    program.insert(
+        "nb",
+        "Transit_Switch",
+        &json!({"name": "blue", "note": "kept"}),
+    )?;
+    program.release_syncs()?;
+    let said = program.wait_for_output("a client's conversion came first")?;
+    ensure!(!said.contains("cannot be converted"), "{said}");
+    wait_for_schemas(&mut program, ["9.0.0", LATEST[1]])?;
+    let switches = program.list("nb", "Transit_Switch", "name,note")?;
+    ensure!(switches.contains("blue,kept"), "{switches}");
+    Ok(())
+}

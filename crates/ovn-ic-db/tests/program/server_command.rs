@@ -1,16 +1,18 @@
 //! Tests of `ovn-ic-db ovsdb-server`, which has the command line of the original `ovsdb-server`.
 
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use ovsdb_testkit::environment::short_temp_dir;
+use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 use test_harness::cli::Cli;
 use test_harness::client::Client;
-use test_harness::node::old_schema;
+use test_harness::node::{Node, old_schema};
 use test_harness::server::create_database;
 use test_harness::wait::wait_for;
 
@@ -114,5 +116,43 @@ fn detach_returns_when_databases_are_served() -> Result<()> {
     assert_eq!(names?, json!(["OVN_IC_Northbound", "_Server"]));
     assert_eq!(working?, Path::new("/"));
     exit?;
+    Ok(())
+}
+
+#[test]
+fn backup_stops_replicating_before_it_waits_for_its_disk() -> Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    listener.set_nonblocking(true)?;
+    let source = format!("--sync-from=tcp:{}", listener.local_addr()?);
+    let line = [
+        "ovsdb-server",
+        "--unixctl=none",
+        "--durable=always",
+        &source,
+        "a.db",
+    ];
+    let mut backup = Node::new()?.arguments(&line);
+    create_database(&backup.path("a.db"), &old_schema("nb"))?;
+    backup.intercept_syncs()?;
+    backup.launch()?;
+    let (stream, _) = backup.wait("its connection", |_| Ok(listener.accept().ok()))?;
+    let mut active = Client::accepted(stream)?;
+    let mut answer = |result| -> Result<()> {
+        let id = active.receive()?["id"].take();
+        Ok(active.send(&json!({"id": id, "result": result, "error": null}))?)
+    };
+    let uuid = "11111111-1111-4111-8111-111111111111";
+    answer(json!(uuid))?;
+    answer(json!(["OVN_IC_Northbound"]))?;
+    answer(serde_json::from_slice(&fs::read(old_schema("nb"))?)?)?;
+    let rows = json!({"Transit_Switch": {uuid: {"new": {"name": "blue"}}}});
+    backup.hold_syncs_of("/a.db", |_| answer(rows))?;
+
+    backup.signal(Signal::TERM)?;
+    // The client answers the backup's probes, so nothing else closes the connection.
+    ensure!(active.receive_or_end()?.is_none());
+    backup.release_syncs()?;
+    ensure!(backup.end()?.success(), "{}", backup.said());
+    ensure!(fs::read_to_string(backup.path("a.db"))?.contains("blue"));
     Ok(())
 }

@@ -1,4 +1,4 @@
-/* A preloaded library that delays and records a program's syncs. slow_disk.rs compiles and controls it. */
+/* A preloaded library that delays, holds and records a program's syncs. slow_disk.rs compiles and controls it. */
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -17,17 +18,25 @@ static int open_named(const char *variable, int flags)
     return path ? open(path, flags | O_CLOEXEC) : -1;
 }
 
+/* Stores the path of an open file, without a terminator, and returns its length. */
+static ssize_t path_of(int file, char path[static PATH_MAX])
+{
+    char link[32];
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    ssize_t length = readlink(link, path, PATH_MAX);
+    if (length < 0)
+        abort();
+    return length;
+}
+
 /* Appends the path of the synced file to the record, if the test has created one. */
 static void record(int synced)
 {
     int file = open_named("SYNC_RECORD_FILE", O_WRONLY | O_APPEND);
     if (file < 0)
         return;
-    char link[32], line[PATH_MAX + 1];
-    snprintf(link, sizeof link, "/proc/self/fd/%d", synced);
-    ssize_t length = readlink(link, line, PATH_MAX);
-    if (length < 0)
-        abort();
+    char line[PATH_MAX + 1];
+    ssize_t length = path_of(synced, line);
     line[length++] = '\n';
     /* A single write keeps the lines of several threads apart. A lost line would falsify the count. */
     if (write(file, line, length) != length)
@@ -49,10 +58,25 @@ static void delay(void)
         ;
 }
 
+/* While the test's file exists, the syncs of all paths that contain its text wait. */
+static void hold(int synced)
+{
+    int file = open_named("SYNC_HOLD_FILE", O_RDONLY);
+    if (file < 0)
+        return;
+    char text[NAME_MAX + 1] = {0}, path[PATH_MAX + 1] = {0};
+    path_of(synced, path);
+    int is_held = read(file, text, NAME_MAX) > 0 && strstr(path, text);
+    close(file);
+    while (is_held && access(getenv("SYNC_HOLD_FILE"), F_OK) == 0)
+        usleep(5000);
+}
+
 static int slow_sync(long call, int file)
 {
     record(file);
     delay();
+    hold(file);
     return syscall(call, file);
 }
 

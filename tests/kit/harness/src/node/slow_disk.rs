@@ -1,4 +1,4 @@
-//! A node's slow disk: the preloaded library `slow_disk.c` delays and records the syncs of ovn-ic-db or `ovsdb-server`.
+//! A node's slow disk: the preloaded library `slow_disk.c` delays, holds and records the syncs of its servers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,6 +13,7 @@ const SOURCE: &str = "tests/kit/harness/src/node/slow_disk.c";
 // The names of the files in the node's directory.
 const LIBRARY: &str = "slow_disk.so";
 const DELAY: &str = "sync-delay";
+const HOLD: &str = "sync-hold";
 const RECORD: &str = "sync-record";
 
 impl Node {
@@ -35,6 +36,37 @@ impl Node {
         let new = self.path(DELAY).with_extension("new");
         fs::write(&new, delay.as_millis().to_string())?;
         Ok(fs::rename(new, self.path(DELAY))?)
+    }
+
+    /// Calls `begin`, and waits for a sync of a file with `name` in its path. All such syncs hang until
+    /// [`Node::release_syncs`].
+    ///
+    /// # Errors
+    /// If the node's syncs are not intercepted, `begin` fails, or no such sync begins.
+    pub fn hold_syncs_of<T>(
+        &mut self,
+        name: &str,
+        begin: impl FnOnce(&mut Node) -> Result<T>,
+    ) -> Result<T> {
+        let new = self.path(HOLD).with_extension("new");
+        fs::write(&new, name)?;
+        fs::rename(new, self.path(HOLD))?;
+        // The library records a sync before it looks at the hold, so every recorded one is held.
+        self.record_syncs()?;
+        let begun = begin(self)?;
+        self.wait(&format!("a sync of {name}"), |node| {
+            let record = fs::read_to_string(node.path(RECORD))?;
+            Ok(record.contains(name).then_some(()))
+        })?;
+        Ok(begun)
+    }
+
+    /// Lets the held syncs go on.
+    ///
+    /// # Errors
+    /// If none are held.
+    pub fn release_syncs(&self) -> Result<()> {
+        Ok(fs::remove_file(self.path(HOLD))?)
     }
 
     /// Starts to count syncs from zero.
@@ -64,6 +96,7 @@ impl Node {
         vec![
             ("LD_PRELOAD", self.path(LIBRARY)),
             ("SYNC_DELAY_FILE", self.path(DELAY)),
+            ("SYNC_HOLD_FILE", self.path(HOLD)),
             ("SYNC_RECORD_FILE", self.path(RECORD)),
         ]
     }
