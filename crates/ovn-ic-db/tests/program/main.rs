@@ -38,6 +38,7 @@ mod repair;
 mod report;
 mod restore_conflicts;
 mod restore_keys;
+mod restore_ports;
 mod resume;
 mod roll_call;
 mod schemas;

@@ -10,6 +10,8 @@ use serde_json::json;
 use test_harness::client::Client;
 use test_harness::node::Node;
 
+use crate::empty_server::mark;
+
 /// Forwards a connection to a southbound port, and changes a row ahead of each request.
 fn forward_after_writes(mut near: TcpStream, port: u16, socket: &Path) -> Result<()> {
     let mut far = TcpStream::connect(("127.0.0.1", port))?;
@@ -28,9 +30,8 @@ fn forward_after_writes(mut near: TcpStream, port: u16, socket: &Path) -> Result
     Ok(far.shutdown(Shutdown::Both)?)
 }
 
-#[test]
-fn failure_names_the_restored_database_and_points_to_doctor() -> Result<()> {
-    let node = Node::started()?;
+/// Takes a backup, adds a switch, and runs a restore whose southbound write fails. Returns its output.
+fn restore_without_southbound(node: &Node) -> Result<String> {
     node.cli().expect("backup copy", 0, "")?;
     node.add_switch("wrong")?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
@@ -43,7 +44,27 @@ fn failure_names_the_restored_database_and_points_to_doctor() -> Result<()> {
         }
     });
     let line = format!("restore --yes --nb tcp:127.0.0.1:{nb} --sb tcp:{proxy} copy");
-    let said = node.cli().expect(&line, 1, "ovn-ic-db doctor")?;
+    node.cli().expect(&line, 1, "ovn-ic-db doctor")
+}
+
+#[test]
+fn failed_southbound_write_keeps_the_hold() -> Result<()> {
+    let node = Node::started()?;
+    let said = restore_without_southbound(&node)?;
+    let outcome = "OVN_IC_Southbound (no other database was changed): not restored";
+    ensure!(said.contains(outcome), "{said}");
+    ensure!(
+        mark(&node)?.is_some() && node.switches()?.contains("wrong"),
+        "{said}"
+    );
+    Ok(())
+}
+
+#[test]
+fn failure_names_the_restored_database_and_points_to_doctor() -> Result<()> {
+    let node = Node::started()?;
+    node.cli().wait("zone release", 0, "All zones are served")?;
+    let said = restore_without_southbound(&node)?;
     let outcome = "OVN_IC_Southbound (OVN_IC_Northbound was restored): not restored";
     ensure!(said.contains(outcome), "{said}");
     ensure!(!node.switches()?.contains("wrong"), "{said}");

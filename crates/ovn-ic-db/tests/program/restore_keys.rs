@@ -19,7 +19,7 @@ fn clear(table: &str) -> Value {
 }
 
 /// Replaces the zone, the datapath and the ports by new rows, as after a zone has registered again.
-fn register(program: &Node, datapath: i64, ports: &[(&str, i64)]) -> Result<()> {
+pub fn register(program: &Node, datapath: i64, ports: &[(&str, i64)]) -> Result<()> {
     let mut operations = ["Port_Binding", "Datapath_Binding", "Availability_Zone"]
         .map(clear)
         .to_vec();
@@ -110,7 +110,7 @@ fn loss_of_a_newer_switch_is_announced() -> Result<()> {
 }
 
 /// Adds a port to a switch or router, as `tsp-add` and `trp-add` do.
-fn add_port(program: &Node, table: &str, parent: &str, name: &str) -> Result<()> {
+pub fn add_port(program: &Node, table: &str, parent: &str, name: &str) -> Result<()> {
     let port = json!({"op": "insert", "table": format!("{table}_Port"), "uuid-name": "p", "row": {"name": name}});
     let link = json!({"op": "mutate", "table": table, "where": [["name", "==", parent]],
         "mutations": [["ports", "insert", ["named-uuid", "p"]]]});

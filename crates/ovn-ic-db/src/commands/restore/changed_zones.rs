@@ -8,20 +8,41 @@ use std::collections::BTreeSet;
 use ic_guard::judge::registered_zones;
 use ovsdb_engine::Version;
 
+use super::live_values::SB_GLOBAL;
+use crate::commands::named_rows::rows;
+
 /// Compares two southbound databases by the names of their zones, and returns a warning for each difference.
-pub fn warnings(present: &Version, wanted: &Version) -> Vec<String> {
-    let [present, wanted] = [present, wanted].map(|it| BTreeSet::from_iter(registered_zones(it)));
+pub fn warnings(present: &Version, backup: &Version, are_zones_held: bool) -> Vec<String> {
+    // Without the bindings of a lost database, `--only nb` would cost the zones the settings of their ports.
+    let advice = if is_lost(present, backup, are_zones_held) {
+        ""
+    } else {
+        "; --only nb avoids that"
+    };
+    let [present, wanted] = [present, backup].map(|it| BTreeSet::from_iter(registered_zones(it)));
     let added = wanted.difference(&present).map(|zone| {
         format!(
             "the restore adds zone {zone}, which the server lacks: the other zones accept its packets, even if it was \
-             removed on purpose; --only nb avoids that"
+             removed on purpose{advice}"
         )
     });
     let removed = present.difference(&wanted).map(|zone| {
         format!(
-            "the restore removes zone {zone}, which the backup lacks: it is cut off until its ovn-ic registers again; \
-             --only nb avoids that"
+            "the restore removes zone {zone}, which the backup lacks: it is cut off until its ovn-ic registers again{advice}"
         )
     });
     added.chain(removed).collect()
+}
+
+/// Returns whether the server has lost the southbound database of the backup, and the zones have not filled the new one.
+///
+/// The global row keeps its UUID for as long as a database exists. Zones in the new database prove nothing while they
+/// are held, as those before OVN 26.03 register nevertheless.
+fn is_lost(present: &Version, backup: &Version, are_zones_held: bool) -> bool {
+    let global = |version| rows(version, SB_GLOBAL).next().map(|row| row.uuid());
+    let is_new = match global(backup) {
+        Some(saved) => global(present) != Some(saved),
+        None => present.row_count() == 0,
+    };
+    is_new && (are_zones_held || registered_zones(present).is_empty())
 }

@@ -181,7 +181,11 @@ impl RestoreTarget {
     ///
     /// # Errors
     /// If not all members can read the rules that it would store.
-    pub async fn preview(&mut self, query: &ViewQuery) -> anyhow::Result<Option<Preview>> {
+    pub async fn preview(
+        &mut self,
+        query: &ViewQuery,
+        are_zones_held: bool,
+    ) -> anyhow::Result<Option<Preview>> {
         let versions = (&self.present.version, &self.wanted);
         let (old, new) = (
             live_rules::rules_of(versions.0),
@@ -202,7 +206,7 @@ impl RestoreTarget {
         let position = position.min(harms.len());
         harms.splice(
             position..position,
-            changed_zones::warnings(versions.0, versions.1),
+            changed_zones::warnings(versions.0, &self.backup.version, are_zones_held),
         );
         preview.add_backup(&self.backup.version, versions);
         Ok(Some(preview))

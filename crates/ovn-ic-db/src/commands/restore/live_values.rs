@@ -21,7 +21,7 @@ pub const NB_GLOBAL: &str = "IC_NB_Global";
 pub const SB_GLOBAL: &str = "IC_SB_Global";
 pub const ZONES: &str = "Availability_Zone";
 const DATAPATHS: &str = "Datapath_Binding";
-const PORTS: &str = "Port_Binding";
+pub const PORTS: &str = "Port_Binding";
 
 /// Returns the data of a backup in the live schema and with the live values, and the keys that change nevertheless.
 /// `counter` replaces the live counters; see [`counters::Counters::correction`].
