@@ -61,6 +61,23 @@ fn failed_southbound_write_keeps_the_hold() -> Result<()> {
 }
 
 #[test]
+fn northbound_counter_is_corrected_before_the_southbound_write() -> Result<()> {
+    let node = Node::started()?;
+    node.insert("sb", "IC_SB_Global", &json!({"nb_ic_cfg": 25}))?;
+    let said = restore_without_southbound(&node)?;
+    ensure!(
+        said.contains("only the counter of OVN_IC_Northbound"),
+        "{said}"
+    );
+    assert_eq!(node.list("nb", "IC_NB_Global", "nb_ic_cfg")?, "25");
+    ensure!(
+        mark(&node)?.is_some() && node.switches()?.contains("wrong"),
+        "{said}"
+    );
+    Ok(())
+}
+
+#[test]
 fn failure_names_the_restored_database_and_points_to_doctor() -> Result<()> {
     let node = Node::started()?;
     node.cli().wait("zone release", 0, "All zones are served")?;

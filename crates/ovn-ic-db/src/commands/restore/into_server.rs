@@ -13,11 +13,13 @@ use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_net::client::CallError;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::backup_file::BackupFile;
+use super::counters::{self, COUNTER};
 use super::difference::Difference;
 use super::live_rules::{self, RulesSource};
+use super::live_values::NB_GLOBAL;
 use super::lost_switches::LostSwitches;
 use super::transaction::params;
 use super::tunnel_keys::{self, KeyChange};
@@ -222,20 +224,57 @@ impl RestoreTarget {
         &mut self.leader
     }
 
+    /// Gives the northbound counter its corrected value ahead of the other rows. Returns false if it needs none.
+    pub async fn raise_counter(
+        &mut self,
+        remotes: &ServerAddresses,
+        limit: Duration,
+    ) -> anyhow::Result<bool> {
+        let Some(value) = self
+            .counter
+            .filter(|it| *it > counters::requested(self.present()))
+        else {
+            return Ok(false);
+        };
+        // The server may have closed the connection while a person was reading the warnings.
+        let name = self.database_name();
+        let servers = remotes.of(self.backup.database);
+        self.leader =
+            ServerConnection::find(servers, name, LeaderRequirement::Leader, limit).await?;
+        let raise = json!([name, {"op": "update", "table": NB_GLOBAL, "where": [[COUNTER, "<", value]],
+            "row": {COUNTER: value}}]);
+        if let TransactionOutcome::Rejected(why) =
+            send(&mut self.leader, &raise.to_string(), 0, limit).await?
+        {
+            bail!("{}: {why}", self.leader.remote);
+        }
+        Ok(true)
+    }
+
     /// Sends the transaction and waits for its results.
     async fn send(&mut self, limit: Duration) -> Result<TransactionOutcome, CallError> {
         let (params, waits) = &self.transaction;
         let size = ic_view::format::size(u64::try_from(params.len()).unwrap_or(u64::MAX));
         let progress = Progress::wait(format!("{}: sending {size}", self.database_name()));
-        let call = self.leader.client.call("transact", params);
-        let reply = tokio::time::timeout(limit, call).await;
+        let outcome = send(&mut self.leader, params, *waits, limit).await;
         progress.clear();
-        let late = |_| CallError::Protocol(format!("no answer within {} s", limit.as_secs()));
-        let reply = reply.map_err(late)??;
-        let results: Vec<Value> = serde_json::from_slice(&reply)
-            .map_err(|error| CallError::Protocol(error.to_string()))?;
-        Ok(read_results(&results, *waits))
+        outcome
     }
+}
+
+/// Sends a transaction that begins with `waits` operations of type `wait`, and waits for its results.
+async fn send(
+    server: &mut ServerConnection,
+    params: &str,
+    waits: usize,
+    limit: Duration,
+) -> Result<TransactionOutcome, CallError> {
+    let reply = tokio::time::timeout(limit, server.client.call("transact", params)).await;
+    let late = |_| CallError::Protocol(format!("no answer within {} s", limit.as_secs()));
+    let reply = reply.map_err(late)??;
+    let results: Vec<Value> =
+        serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
+    Ok(read_results(&results, waits))
 }
 
 /// Restores one database. Returns a text with the changes. Calls `before` before each attempt, with the data that the

@@ -91,38 +91,58 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
             target.lost.clone_from(&lost);
             preview.effects.harms.splice(..0, target.hold_warnings());
         }
-        if !dry_run {
-            preview.confirm(may_ask)?;
-        }
         // The northbound write ends the hold, and the zones must then find the bindings of their ports. Zones that
         // are served would instead delete the southbound rows of each switch that the northbound database lacks yet.
         if are_zones_held {
             targets.sort_by_key(|it| it.backup().database == IcDatabase::Northbound);
         }
-        let mut restored: Vec<&str> = Vec::new();
-        for target in &mut targets {
-            let changes = if dry_run {
-                target.describe(false)
-            } else {
-                restore_one(target, &remotes, limit, |_| Ok(()))
-                    .await
-                    .with_context(|| {
-                        let others = match restored.as_slice() {
-                            [] => "no other database was changed".to_owned(),
-                            names => format!("{} was restored", names.join(", ")),
-                        };
-                        format!("{} ({others})", target.database_name())
-                    })?
-            };
-            program::print(&changes);
-            restored.push(target.database_name());
-        }
         if dry_run {
+            for target in &targets {
+                program::print(&target.describe(false));
+            }
             program::print(&preview.text());
-        } else {
-            let event = format!("restored {} from backups", restored.join(" and "));
-            record(&remotes, &event).await;
+            return Ok(());
         }
-        anyhow::Ok(())
+        preview.confirm(may_ask)?;
+        restore_in_order(&mut targets, &remotes, limit).await
     })?
+}
+
+/// Restores one database after the other, and prints the changes.
+async fn restore_in_order(
+    targets: &mut [RestoreTarget],
+    remotes: &ServerAddresses,
+    limit: Duration,
+) -> anyhow::Result<()> {
+    let mut others = "no other database was changed".to_owned();
+    // A zone that is not held counts without end while the northbound counter is too low, and its writes would make
+    // every attempt at the southbound database fail.
+    if let [_, last] = targets
+        && last.backup().database == IcDatabase::Northbound
+        && last
+            .raise_counter(remotes, limit)
+            .await
+            .context("nothing was restored")?
+    {
+        others = format!("only the counter of {} was corrected", last.database_name());
+    }
+    let mut restored = Vec::new();
+    for target in targets {
+        let (name, announced) = (target.database_name(), target.hold_warnings());
+        let changes = restore_one(target, remotes, limit, |_| Ok(())).await;
+        program::print(&changes.with_context(|| format!("{name} ({others})"))?);
+        // A repeated attempt asks again what the zones need.
+        for warning in target
+            .hold_warnings()
+            .iter()
+            .filter(|it| !announced.contains(it))
+        {
+            program::notice(&format!("warning: {warning}"));
+        }
+        others = format!("{name} was restored");
+        restored.push(name);
+    }
+    let event = format!("restored {} from backups", restored.join(" and "));
+    record(remotes, &event).await;
+    Ok(())
 }
