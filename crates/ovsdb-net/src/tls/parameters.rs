@@ -109,7 +109,7 @@ impl TlsParameters {
     }
 }
 
-/// Parses a list of cipher suites as OpenSSL does: only colons separate the names, and spaces around those do not count.
+/// Parses cipher suites as OpenSSL does: only colons separate the names, and spaces around them are ignored.
 /// Returns `None` if it has no known name. `ovsdb-server` then logs an error, and keeps its defaults.
 fn cipher_suites(text: &str) -> Option<Vec<CipherSuite>> {
     let mut names = text.split(':').map(str::trim_ascii);

@@ -28,7 +28,8 @@ pub fn warnings(present: &Version, backup: &Version, are_zones_held: bool) -> Ve
     });
     let removed = present.difference(&wanted).map(|zone| {
         format!(
-            "the restore removes zone {zone}, which the backup lacks: it is cut off until its ovn-ic registers again{advice}"
+            "the restore removes zone {zone}, which the backup lacks: it is cut off until its ovn-ic registers \
+             again{advice}"
         )
     });
     added.chain(removed).collect()
