@@ -2,7 +2,7 @@
 //! lines between them.
 
 use ic_view::view::{Connection, FindingKind, Port, Subject, Zone};
-use ic_view::{format, learning};
+use ic_view::{format, learning, protection};
 use maud::{Markup, html};
 
 use crate::Page;
@@ -25,12 +25,12 @@ const MAX_NAMED_SWITCHES: usize = 8;
 /// Maximum number of sentences below the picture.
 const MAX_EFFECTS: usize = 20;
 
-/// Returns the picture with what findings mean for traffic. Nothing without zones.
+/// Returns the picture with what findings mean for traffic. Without zones, only which switches are protected.
 pub fn picture(page: &Page) -> Markup {
     let layout = layout::arrange(&page.groups);
     let bars = format!("s{}", page.groups.switches.len());
     html! {
-        @if !page.view.zones.is_empty() {
+        @if page.view.zones.is_empty() { (protected_switches(page)) } @else {
             figure.map #map aria-labelledby="map-heading" {
                 figcaption { h2 #map-heading { "Who learns from whom" } " " p { (caption(page, layout.has_cards)) } }
                 @if layout.has_lines {
@@ -42,6 +42,7 @@ pub fn picture(page: &Page) -> Markup {
                     ul.plain aria-label="Zones" { @for place in &layout.places { (card_or_box(page, place, &layout)) } }
                 }
                 (effects(page))
+                (protected_switches(page))
             }
         }
     }
@@ -84,6 +85,16 @@ fn switches(page: &Page) -> Markup {
                     (marks(page.marks.switch(switch).iter().copied()))
                 }
             }
+        }
+    }
+}
+
+/// Returns which switches are protected. These are sentences, as not every picture has bars.
+fn protected_switches(page: &Page) -> Markup {
+    let sentences = protection::sentences(&page.view.switches);
+    html! {
+        @if !sentences.is_empty() {
+            p.protection { @for sentence in &sentences { (text(sentence)) " " } }
         }
     }
 }

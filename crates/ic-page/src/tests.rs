@@ -178,6 +178,7 @@ fn numbers_stand_at_what_findings_are_about() {
         az3 neither advertises nor learns changes. The others keep its routes, so traffic may still flow.
         5
         No zone can reach az6, although all zones learn its subnet.
+        Transit switch ts is protected from deletion. Transit switch ts1 is not protected from deletion.
         ",
     );
     let members = between(&html, "<table class=\"members\">", "</table>").concat();
@@ -265,6 +266,7 @@ fn named(name: &str) -> View {
         name: owned.clone(),
         kind: owned.clone(),
         subnets: vec![owned.clone()],
+        protected: None,
     });
     view.events.push(Event {
         number: 99,
@@ -419,5 +421,6 @@ fn page_without_zones_shows_the_next_step() {
     let mut view = healthy();
     assert!(!render(&view).contains("Next, give"));
     view.zones.clear();
-    assert!(seen(&render(&view)).contains("NB_Global . name=NAME"));
+    let shown = seen(&render(&view));
+    assert!(shown.contains("NB_Global . name=NAME") && shown.contains("ts1 is not protected"));
 }

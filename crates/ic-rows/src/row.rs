@@ -16,6 +16,8 @@ pub enum Row {
         subnets: String,
         /// What has marked it as its own.
         platform: Platform,
+        /// Whether its `external_ids` ask the server not to remove it.
+        is_protected: bool,
     },
     /// `Transit_Switch_Port` or `Transit_Router_Port` of the northbound database.
     PortRequest {

@@ -18,6 +18,8 @@ pub struct Switches {
     switches: BTreeMap<String, SwitchRows>,
     /// The routers of the northbound database.
     routers: BTreeSet<(String, RowId)>,
+    /// The switches and routers of the northbound database that have the key that protects them.
+    protected: BTreeSet<RowId>,
     /// The routers' datapaths, which have no names, each after the northbound row that it names.
     router_datapaths: BTreeSet<(Option<RowId>, RowId)>,
 }
@@ -60,6 +62,11 @@ impl Switches {
                 switch.northbound.remove(&id);
             }
         });
+    }
+
+    /// Sets whether a switch or router of the northbound database has the key that protects it.
+    pub fn set_protected(&mut self, id: RowId, is_protected: bool) {
+        crate::claims::set(&mut self.protected, id, is_protected);
     }
 
     /// Adds the datapath of a switch, or removes it.
@@ -202,6 +209,7 @@ impl Switches {
                 subnets: words(subnets)
                     .map(|subnet| Network::new(subnet).to_string())
                     .collect(),
+                protected: Some(self.protected.contains(&id)),
             })
             .collect();
         switches.sort_by(|a, b| compare_names(&a.name, &b.name).then(a.kind.cmp(&b.kind)));

@@ -16,6 +16,7 @@ pub mod kube_ovn;
 pub mod learning;
 pub mod name_order;
 pub mod ovn_bugs;
+pub mod protection;
 pub mod text;
 pub mod unseen;
 pub mod view;

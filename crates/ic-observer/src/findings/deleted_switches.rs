@@ -107,6 +107,7 @@ impl DeletedSwitches {
                     is_router: false,
                     subnets,
                     platform,
+                    ..
                 }) if *platform != Platform::Incus && !kept.contains(name) => {
                     let former = self.switches.extract_if(.., |it| it.name == *name).next();
                     if self.switches.len() < MAX_SWITCHES {

@@ -48,7 +48,7 @@ use crate::sessions::{shortages, written};
 use crate::time::Time;
 use crate::verdict::acceptances::Acceptances;
 use crate::verdict::tracker::Tracker;
-use crate::verdict::{causes, reservations, sentence};
+use crate::verdict::{causes, protection, reservations, sentence};
 
 /// How long after startup a finding still counts as a continuation of the same finding from the previous run.
 const START_TIME: Duration = Duration::from_secs(60);
@@ -385,6 +385,7 @@ impl Observer {
             guard: self.guard.view(),
         });
         view.notes.extend(view.not_joined_note());
+        protection::add_to(&mut view, self.members.fresh_reports(now));
         view.verdict = sentence::verdict(
             view.time,
             &self.host,

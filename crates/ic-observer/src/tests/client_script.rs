@@ -90,6 +90,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 is_router: false,
                 subnets: String::new(),
                 platform: ic_view::view::Platform::Unknown,
+                is_protected: false,
             };
             let row = Some(switch).filter(|_| *verb == "adds");
             let change = ClientChange {

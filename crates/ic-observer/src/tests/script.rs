@@ -127,6 +127,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 is_router: false,
                 subnets: "169.254.100.0/24".to_owned(),
                 platform: ic_view::view::Platform::KubeOvn,
+                is_protected: false,
             };
             let datapath = Row::Datapath {
                 switch: (*name).to_owned(),

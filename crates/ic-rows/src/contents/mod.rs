@@ -156,10 +156,12 @@ impl Contents {
                 is_router,
                 subnets,
                 platform,
+                is_protected,
             } => {
                 let switches = &mut self.switches;
                 switches.set_platform(name, *platform, is_present);
                 switches.set_switch(id, name, *is_router, subnets, is_present);
+                switches.set_protected(id, *is_protected && is_present);
             }
             Row::Zone { name } => {
                 set(

@@ -1,6 +1,7 @@
 //! Converts database rows into the model's rows, from which the view is built. Columns are looked up by name, once per
 //! schema, because older schemas lack some of them.
 
+use ic_guard::judge::protection;
 use ic_guard::mark::MARK_KEY;
 use ic_view::acceptance;
 use ic_view::hashes::fnv;
@@ -62,6 +63,8 @@ fn table_reader(table: &TableSchema) -> Option<TableReader> {
                     .or_else(|| map_value(row, other_config, SUBNET))
                     .unwrap_or_else(|| incus_subnets(row, external_ids)),
                 platform: platform(row, external_ids),
+                is_protected: map_value(row, external_ids, protection::KEY)
+                    .is_some_and(|value| protection::is_protecting(&value)),
             })
         }
         "Transit_Switch_Port" | "Transit_Router_Port" => {

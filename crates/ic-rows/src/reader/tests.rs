@@ -98,6 +98,7 @@ fn northbound_rows_are_read_in_oldest_and_newest_schema() {
         is_router,
         subnets: subnets.to_owned(),
         platform: Platform::Unknown,
+        is_protected: false,
     };
     let old = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"ts","external_ids":["map",[["subnet","169.254.100.0/24"]]]}},
             {"op":"insert","table":"Transit_Switch","row":{"name":"ts1","other_config":["map",[["subnet","fe80::/112"]]]}}"#;
@@ -125,6 +126,7 @@ fn marks_of_incus_are_read() {
         is_router: false,
         subnets: "169.254.7.16/28,fd42::/64".to_owned(),
         platform: Platform::Incus,
+        is_protected: false,
     };
     assert_eq!(
         rows(IcDatabase::Northbound, SchemaPolicy::Newest, &[switch]),

@@ -86,6 +86,7 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             name: word(1),
             is_router: kind == "router",
             subnets: word(2),
+            is_protected: false,
             platform: match (word(1).as_str(), word(3).as_str()) {
                 (_, "incus") => Platform::Incus,
                 ("ts", _) => Platform::KubeOvn,

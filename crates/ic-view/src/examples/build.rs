@@ -265,6 +265,7 @@ pub fn view(verdict: &str, zones: Vec<Zone>, mut findings: Vec<Finding>) -> View
                 name: name.to_owned(),
                 kind: "switch".to_owned(),
                 subnets: vec![subnet.to_owned()],
+                protected: Some(name == "ts"),
             })
             .into(),
         zones: zones.into_iter().map(Arc::new).collect(),

@@ -294,6 +294,8 @@ pub struct Switch {
     pub kind: String,
     /// Its subnets, as networks.
     pub subnets: Vec<String>,
+    /// Whether the servers refuse to delete or rename it. `None` if that is unknown, as in the view of version 0.9.0.
+    pub protected: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -52,6 +52,23 @@ fn expect_refusal(node: &Node, operations: &[Value]) -> Result<()> {
 }
 
 #[test]
+fn doctor_says_which_switches_are_protected() -> Result<()> {
+    let node = Node::started()?;
+    node.transact("nb", &[insert(SWITCH, "a"), insert(SWITCH, "b")])?;
+    for (value, check) in [
+        (Some("no"), "switch a is protected"),
+        (Some("False"), "switches a and b are not protected"),
+        (Some("true"), "switch b is not protected"),
+        (None, "switches a and b are not protected"),
+    ] {
+        node.transact("nb", &[set(SWITCH, "a", value)])?;
+        let line = format!("ok  Transit {check} from deletion.");
+        node.cli().wait_shown("doctor", &line)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn transaction_fails_only_if_it_removes_a_protected_name() -> Result<()> {
     let node = Node::started()?;
     for (table, other) in [(SWITCH, "Transit_Router"), ("Transit_Router", SWITCH)] {
