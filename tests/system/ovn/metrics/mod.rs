@@ -1,6 +1,7 @@
 //! The metrics, and the files for Prometheus and Grafana that use them.
 
 mod alerts;
+mod dashboard;
 mod scraping;
 
 use std::path::PathBuf;
