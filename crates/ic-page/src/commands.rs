@@ -4,6 +4,10 @@ use maud::{Markup, html};
 
 use crate::elements::{name, visible};
 
+/// Maximum length of a word that fits any line, in bytes. A longer one needs a box within which it can break, and a
+/// browser may part such a box from the comma after it.
+const MAX_UNBROKEN: usize = 24;
+
 /// Returns a command on a line of its own, after where it is typed.
 pub fn command(at: &str, line: &str) -> Markup {
     html! {
@@ -29,7 +33,9 @@ fn words(text: &str) -> Markup {
         code {
             @for (index, word) in visible(text).split(' ').enumerate() {
                 @if index > 0 { " " }
-                @if !word.is_empty() { span { (word) } }
+                @if !word.is_empty() {
+                    @if word.len() > MAX_UNBROKEN { span.long { (word) } } @else { span { (word) } }
+                }
             }
         }
     }

@@ -7,7 +7,8 @@ use maud::{Markup, html};
 use crate::Page;
 use crate::elements::{address, visible};
 use crate::marks::{class, marks};
-use crate::verdict::quorum;
+use crate::policy::short_hash;
+use crate::verdict::{is_joining, quorum};
 
 /// Distance of zero from the upper edge of a curve, which is 32 high.
 const BOTTOM: f64 = 30.0;
@@ -24,6 +25,7 @@ pub fn databases(page: &Page) -> Markup {
                 span.soft.health {
                     @match quorum(&view.databases) {
                         Some(quorum) => { "quorum " (quorum) }
+                        None if is_joining(&view.databases) => { "joining the cluster" }
                         None => { "standalone" }
                     }
                 }
@@ -53,7 +55,7 @@ fn member(page: &Page, member: &Member) -> Markup {
     let heard = member.last_message.map_or("-".to_owned(), format::duration);
     let free = member.disk_free.map_or("-".to_owned(), format::size);
     html! {
-        tr {
+        tr id={ "row-" (short_hash(&member.host)) } {
             th scope="row" {
                 (address(&member.host))
                 (marks(findings.iter().copied()))

@@ -16,7 +16,10 @@ pub fn events(view: &View) -> Markup {
                 h2 #events-heading { "Events" }
                 ol.events {
                     @for event in view.events.iter().rev().take(MAX_EVENTS) {
-                        li { (day_time(view, event.time)) " " p { b { (name(&event.subject)) } " " (sentence(&event.what)) } }
+                        li id={ "event-" (event.number) } {
+                            (day_time(view, event.time)) " "
+                            p { b { (name(&event.subject)) } " " (sentence(&event.what)) }
+                        }
                     }
                 }
             }

@@ -39,7 +39,7 @@ pub fn pending(view: &View) -> Markup {
                 p.soft { (Finding::PENDING) }
                 ul {
                     @for finding in view.pending.iter().take(MAX_LISTED) {
-                        li {
+                        li id={ "pending-" (marks::anchor(&finding.key)) } {
                             h3 { (text(&finding.what)) " " span.soft { (duration(view, finding)) } }
                             p.soft { (text(&finding.remedy)) }
                         }
@@ -91,8 +91,10 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
                     @if let Some(picture) = overlap::picture(finding) { (picture) }
                     @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
                     @for line in &finding.commands { (command(&line.at, &line.line)) }
-                    p { "If it is intended:" }
-                    (command("", &format!("ovn-ic-db doctor accept {}", finding.key)))
+                    @if view.can_accept() {
+                        p { "If it is intended:" }
+                        (command("", &format!("ovn-ic-db doctor accept {}", finding.key)))
+                    }
                 }
             }
         }

@@ -6,6 +6,7 @@ use maud::{Markup, html};
 
 use crate::commands::code;
 use crate::elements::{address, age, ago, name, text};
+use crate::policy::short_hash;
 
 /// Maximum number of zones whose withheld routes are listed.
 const MAX_ZONES: usize = 20;
@@ -28,7 +29,7 @@ pub fn guard(view: &View) -> Markup {
             @if zones.clone().next().is_some() || !guard.refusals.is_empty() {
                 ol.events {
                     @for zone in zones.take(MAX_ZONES) {
-                        li {
+                        li id={ "withheld-" (short_hash(&zone.name)) } {
                             (age(view, zone.withheld_since.unwrap_or(view.time))) " "
                             p {
                                 b { (name(&zone.name)) }
@@ -40,8 +41,9 @@ pub fn guard(view: &View) -> Markup {
                         }
                     }
                     @for refusal in &guard.refusals {
-                        li {
-                            (ago(view, refusal.last)) " "
+                        @let client = format!("{:?} {}", refusal.kind, refusal.host);
+                        li id={ "refused-" (short_hash(&client)) } {
+                            span.soft { (ago(view, refusal.last)) } " "
                             p { b { (address(&refusal.host)) } " " (text(&guard_wording::refusal(refusal))) "." }
                         }
                     }

@@ -3,14 +3,15 @@
 use std::net::IpAddr;
 
 use ic_addresses::parse_subnet;
-use ic_view::format;
 use ic_view::view::{Finding, FindingKind, Subject};
 use maud::{Markup, html};
+
+use crate::elements::{address, name};
 
 /// Length of the whole line, in percent.
 const WHOLE: f64 = 100.0;
 /// Minimum length of the inner subnet, in percent, so that it can be seen.
-const MIN_WIDTH: f64 = 0.5;
+const MIN_WIDTH: f64 = 1.0;
 
 /// A subnet as the range of its addresses.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -65,29 +66,19 @@ pub fn picture(finding: &Finding) -> Option<Markup> {
         None => (other, one, other.2.place_of(&one.2)?),
     };
     let label = |(zone, network, _): &(&String, &String, Range)| {
-        format!("{} {network}", format::short_name(zone))
+        html! { p { (name(zone)) " " (address(network)) } }
     };
     let width = width.max(MIN_WIDTH);
     let start = start.min(WHOLE - width);
-    // The text stands in the inner subnet if that is long enough, and otherwise on the side with more room.
-    let (text, distance, anchor) = match width >= WHOLE / 2.0 {
-        true => (start, 8, "start"),
-        false if start + width <= WHOLE / 2.0 => (start + width, 8, "start"),
-        false => (start, -8, "end"),
-    };
-    let (zone, network, _) = inner;
-    let (outer_zone, outer_network, _) = outer;
-    let described = format!(
-        "{network} of {} lies within {outer_network} of {}",
-        format::short_name(zone),
-        format::short_name(outer_zone)
-    );
+    // The labels are not part of the drawing, which could not wrap them.
     Some(html! {
-        svg.range role="img" aria-label=(described) {
-            rect x="0" y="1" width="100%" height="18" rx="3" {}
-            text x="8" y="14" { (label(outer)) }
-            rect.inner x={ (percent(start)) } y="23" width={ (percent(width)) } height="18" rx="3" {}
-            text x=(percent(text)) dx=(distance) y="36" text-anchor=(anchor) { (label(inner)) }
+        div.range {
+            (label(outer))
+            svg role="img" aria-label="contains" {
+                rect x="0" y="1" width="100%" height="14" rx="3" {}
+                rect.inner x=(percent(start)) y="1" width=(percent(width)) height="14" rx="2" {}
+            }
+            (label(inner))
         }
     })
 }

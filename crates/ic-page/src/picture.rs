@@ -1,6 +1,7 @@
 //! The diagram of which zones learn routes from each other: transit switches as bars, zones as cards or tiles, and
 //! lines between them.
 
+use ic_view::learning::Learned;
 use ic_view::view::{Connection, FindingKind, Port, Subject, Zone};
 use ic_view::{format, learning, protection};
 use maud::{Markup, html};
@@ -14,6 +15,8 @@ use crate::zones::{self, hidden_marks, learned_subnets, port_end, shown_subnets}
 
 /// Maximum number of subnets in a card.
 const MAX_SUBNETS: usize = 4;
+/// Maximum number of subnets in the bar of a switch: one for each IP version.
+const MAX_BAR_SUBNETS: usize = 2;
 /// Maximum number of zones whose cards say what they learn.
 const MAX_LEARNING_CARDS: usize = 4;
 /// Maximum number of ports in a card without lines.
@@ -81,7 +84,8 @@ fn switches(page: &Page) -> Markup {
                     // A bar has one line.
                     b { (name_within(switch, format::NAME_COLUMNS)) }
                     @if is_router(switch) { " " span.soft { "router" } }
-                    @for subnet in subnets(switch) { " " span.addr.soft { (visible(subnet)) } }
+                    @for subnet in subnets(switch).iter().take(MAX_BAR_SUBNETS) { " " span.addr.soft { (visible(subnet)) } }
+                    (more(subnets(switch).len().saturating_sub(MAX_BAR_SUBNETS)))
                     (marks(page.marks.switch(switch).iter().copied()))
                 }
             }
@@ -124,7 +128,7 @@ fn card(page: &Page, zone: &Zone, is_below: bool, has_lines: bool) -> Markup {
         has(own, FindingKind::ZoneTwice),
     );
     html! {
-        li.zone.gone[is_gone].twin[is_twin].down[is_below && has_lines] {
+        li.zone.gone[is_gone].twin[is_twin].down[is_below && has_lines] id={ "card-" (zones::anchor(zone)) } {
             h3 { a href={ "#" (zones::anchor(zone)) } { (name(&zone.name)) } (marks(own.iter().copied())) }
             ul {
                 @for subnet in &shown {
@@ -132,26 +136,33 @@ fn card(page: &Page, zone: &Zone, is_below: bool, has_lines: bool) -> Markup {
                 }
                 @if left_out > 0 { li { (more(left_out)) (marks(hidden_marks(marked, &shown))) } }
             }
+            @if page.view.zones.len() <= MAX_LEARNING_CARDS { (learns(page, zone)) }
             @match (trouble, zone.gateways.as_slice()) {
                 (Some((finding, words)), _) => p.by.what.(class(finding.severity)) { (words) },
                 (None, []) => p.by { "no gateway" },
                 (None, [first, others @ ..]) => p.by { (name(&first.host)) (more(others.len())) },
             }
-            @if page.view.zones.len() <= MAX_LEARNING_CARDS { (learns(page, zone)) }
             @for port in zone.ports.iter().take(MAX_PORTS) { (line(page, zone, port)) }
             @if zone.ports.len() > MAX_PORTS { p.port { span { (more(zone.ports.len() - MAX_PORTS)) } } }
         }
     }
 }
 
-/// Returns what a zone learns, which only wide cards show.
+/// Returns from whom a zone learns. The other cards have the subnets, so they are named only if some are not learned.
+/// Nothing if it learns all subnets of all zones.
 fn learns(page: &Page, zone: &Zone) -> Markup {
     let learned = learning::learned(page.view, zone);
+    let is_whole = |it: &Learned| it.subnets.len() == it.from.subnets.len();
+    let others = page.view.zones.iter().filter(|it| it.name != zone.name);
+    let advertising = others.filter(|it| !it.subnets.is_empty()).count();
+    let learns_all = learned.len() == advertising && learned.iter().all(is_whole);
     html! {
-        @if !learned.is_empty() {
+        @if !learns_all && !learned.is_empty() {
             ul.learns {
-                li { "learns" }
-                @for learned in &learned { li { (name(&learned.from.name)) " " (learned_subnets(learned)) } }
+                li { "learns from" }
+                @for one in &learned {
+                    li { (name(&one.from.name)) @if !is_whole(one) { ": only " (learned_subnets(one)) } }
+                }
             }
         }
     }
@@ -202,7 +213,8 @@ fn group(page: &Page, zones: &[&Zone], place: &Place, has_lines: bool) -> Markup
                 }
             }
             @let left_out = zones.len() - flagged.len().min(MAX_TILES) - tiles;
-            @if left_out > 0 { p.by { (format::count(left_out as u64)) " more" } }
+            // Without any tile, the heading has the number.
+            @if left_out > 0 && left_out < zones.len() { p.by { (format::count(left_out as u64)) " more" } }
             @if has_lines {
                 @for switch in &on {
                     p.port.{ "i" (switch) } {

@@ -6,15 +6,19 @@ const update = (old, now) => {
   if (old.matches('.copy') && now.matches('.copy')) return;
   for (const a of [...old.attributes]) if (a.name !== 'open' && !now.hasAttribute(a.name)) old.removeAttribute(a.name);
   for (const a of now.attributes) if (a.name !== 'open' && old.getAttribute(a.name) !== a.value) old.setAttribute(a.name, a.value);
-  const parts = [...now.childNodes], ids = new Set(parts.map(part => part.id));
-  for (const child of [...old.children]) if (child.id && !ids.has(child.id)) child.remove();
+  /* An element is recognized by its ID, or else by being unchanged, so a new item of a list does not overwrite the next. */
+  const key = node => node.id ? `${node.nodeName} ${node.id}` : node.outerHTML, known = new Map();
+  for (const child of old.children) known.get(key(child))?.push(child) ?? known.set(key(child), [child]);
+  const parts = [...now.childNodes], former = parts.map(part => known.get(key(part))?.shift()), kept = new Set(former);
+  for (const child of [...old.children]) if (child.id && !kept.has(child)) child.remove();
   parts.forEach((part, i) => {
+    const isSpare = node => node && !kept.has(node);
+    if (former[i]) while (isSpare(old.childNodes[i])) old.childNodes[i].remove();
     const at = old.childNodes[i] ?? null;
-    const fits = node => node && node.nodeName === part.nodeName && (node.id || '') === (part.id || '');
-    const same = fits(at) ? at : part.id && [...old.children].find(fits);
+    const same = former[i] ?? (isSpare(at) && !part.id && at.nodeName === part.nodeName && at);
     if (!same) return old.insertBefore(part, at);
     if (same !== at) old.moveBefore ? old.moveBefore(same, at) : old.insertBefore(same, at);
-    update(same, part);
+    if (!same.isEqualNode(part)) update(same, part);
   });
   while (old.childNodes.length > parts.length) old.lastChild.remove();
 };

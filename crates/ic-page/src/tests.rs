@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ic_view::examples::{findings, healthy, many, no_quorum};
+use ic_view::examples::{self, findings, healthy, many, no_quorum};
 use ic_view::text::text;
-use ic_view::view::{Event, FindingKind, Gateway, Port, Severity, Subject, Subnet, Switch, Zone};
+use ic_view::view::{
+    Acceptance, Event, FindingKind, Gateway, Port, Severity, Subject, Subnet, Switch, Zone,
+};
 use sha2::{Digest, Sha256};
 
 use super::*;
@@ -109,7 +111,8 @@ fn what_is_pending_or_unknown_is_neither_green_nor_red() {
 
 #[test]
 fn title_is_the_verdict_and_findings_are_in_order() {
-    for view in [healthy(), findings(), many(), no_quorum(), View::default()] {
+    let views = examples::all().into_iter().map(|(_, view)| view);
+    for view in views.chain([View::default()]) {
         let html = check(&view);
         let verdict = view.verdict.text.to_string().replace('\'', "&#39;");
         let title = between(&html, "<title>", "</title>")
@@ -119,6 +122,7 @@ fn title_is_the_verdict_and_findings_are_in_order() {
         let keys: Vec<&str> = view
             .findings
             .iter()
+            .take(marks::MAX_LISTED)
             .map(|finding| finding.key.as_str())
             .collect();
         let listed = between(&html, "<ol><li id=", "</ol>").concat();
@@ -423,4 +427,65 @@ fn page_without_zones_shows_the_next_step() {
     view.zones.clear();
     let shown = seen(&render(&view));
     assert!(shown.contains("NB_Global . name=NAME") && shown.contains("ts1 is not protected"));
+}
+
+#[test]
+fn first_step_is_omitted_while_zones_are_held_or_missed() {
+    let has_step = |view: &View| render(view).contains("Next, give");
+    assert!(has_step(&examples::cloud_members()), "another warning");
+    let mut view = examples::held();
+    let held = std::mem::take(&mut view.findings);
+    assert!(!has_step(&view), "no finding yet");
+    // An earlier server has only these signs.
+    view.awaits_zones = false;
+    assert!(has_step(&view));
+    for kind in [FindingKind::EmptyDatabase, FindingKind::StaleData] {
+        let mut finding = held[0].clone();
+        finding.kind = kind;
+        let mut views = [(); 4].map(|()| view.clone());
+        views[0].findings.push(finding.clone());
+        views[1].pending.push(finding.clone());
+        views[2].accepted.push(Acceptance {
+            finding: Some(finding),
+            ..Acceptance::default()
+        });
+        views[3].missing_switches.push("ts".to_owned());
+        assert_eq!(views.each_ref().map(has_step), [false; 4], "{kind:?}");
+    }
+}
+
+#[test]
+fn what_would_mislead_is_omitted() {
+    let shown = |view: View| seen(&between(&check(&view), "<body>", "<script>").concat());
+    let joining = shown(examples::joining());
+    assert!(
+        !joining.contains("uorum") && !joining.contains("standalone"),
+        "{joining}"
+    );
+    assert!(shown(no_quorum()).contains("lost, 1 of 3 members"));
+    assert!(!shown(no_quorum()).contains("doctor accept"));
+    assert!(shown(findings()).contains("doctor accept gone-az3"));
+    let large = shown(examples::five_hundred());
+    assert!(large.contains("500 zones on ts1") && !large.contains("500 more"));
+    assert!(
+        shown(self::large(1000)).contains(" more\nts: "),
+        "tiles are counted"
+    );
+}
+
+#[test]
+fn card_says_what_its_zone_learns_unless_that_is_everything() {
+    let learns = |view: View| -> Vec<String> {
+        let html = render(&view);
+        let lists = between(&html, "<ul class=\"learns\">", "</ul>");
+        lists.into_iter().map(seen).collect()
+    };
+    assert!(learns(healthy()).is_empty() && learns(examples::four_zones()).is_empty());
+    assert_lines(
+        &learns(examples::partly_ipv4())[0],
+        "learns from
+        prod-eu-west-2
+        prod-us-east-1
+        staging: only 10.19.0.0/16",
+    );
 }

@@ -99,10 +99,19 @@ fn connected(view: &View) -> String {
     }
 }
 
-/// Returns the state of the quorum. The worse of the databases counts. `None` if no database is clustered.
+/// Returns whether this node has yet to join the cluster of a database.
+pub fn is_joining(databases: &[Database]) -> bool {
+    databases.iter().any(|it| it.clustered && it.voters == 0)
+}
+
+/// Returns the state of the quorum. The worse of the databases counts. `None` if no database is clustered,
+/// or if this node does not know the members yet.
 pub fn quorum(databases: &[Database]) -> Option<String> {
     if databases.iter().any(|database| database.removed) {
         return Some("unknown: not a member".to_owned());
+    }
+    if is_joining(databases) {
+        return None;
     }
     let clustered = databases.iter().filter(|database| database.clustered);
     let worst = clustered.min_by_key(|database| (database.served, database.connected))?;

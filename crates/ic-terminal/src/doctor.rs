@@ -29,7 +29,7 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
     };
     write_paragraph(&mut out, &(summary + &accepted), BOLD);
     write_findings(&mut out, &Vec::from_iter(&view.findings), view.time, true);
-    if !view.findings.is_empty() {
+    if !view.findings.is_empty() && view.can_accept() {
         let hint = "If a finding is intended: ovn-ic-db doctor accept KEY --reason TEXT";
         write_paragraph(&mut out, hint, DIM);
     }

@@ -272,6 +272,29 @@ fn check_copy(browser: &Browser, server: &Standalone, query: &str) -> Result<()>
     Ok(())
 }
 
+/// Checks that a selected event or name stays selected while a new one arrives before it.
+fn check_selection(browser: &Browser, server: &Standalone) -> Result<()> {
+    for (selector, zone) in [
+        ("#events p", "second"),
+        (".tiles li:not(.flagged)", "first"),
+    ] {
+        let select = format!(
+            "getSelection().selectAllChildren(document.querySelector('{selector}')), String(getSelection())"
+        );
+        let selected = browser.value(&select)?;
+        register(server, [zone.to_owned()])?;
+        browser.wait_until(&format!(
+            "['events', 'map'].every(id => document.getElementById(id).textContent.includes('{zone}'))"
+        ))?;
+        let found = browser.value("String(getSelection())")?;
+        ensure!(
+            selected != "" && found == selected,
+            "{selected} became {found}"
+        );
+    }
+    Ok(())
+}
+
 /// Answers with status 503 at the address of a server that was killed, until the page says so.
 fn check_error_status(browser: &Browser, http: SocketAddr) -> Result<()> {
     let listener = wait_for("the port", || Ok(TcpListener::bind(http).ok()))?;
@@ -313,6 +336,7 @@ fn page_fits_a_phone_copies_commands_and_notices_a_failed_server() -> Result<()>
     )?;
     check_layout(&browser)?;
     check_copy(&browser, &server, &query)?;
+    check_selection(&browser, &server)?;
     let console = browser.console()?;
     ensure!(console.is_empty(), "{console:#?}");
 

@@ -60,6 +60,20 @@ impl Observer {
         Vec::from_iter(names)
     }
 
+    /// Returns whether zones may know data that a new northbound database lacks. The findings about that need time to be
+    /// certain, and end while a zone pauses, so this takes any sign.
+    pub(super) fn awaits_zones(&self) -> bool {
+        self.hold.own.as_ref().is_some_and(|hold| {
+            let own = self.visits.report();
+            let others = self.peers.clients().flat_map(|it| &it.visits);
+            let mut visits = own.iter().chain(others);
+            // The zones of a lost cluster leave the leader before it can hold them. Any command leaves a follower.
+            hold.is_of_backup
+                || !self.hold.hosts.is_empty()
+                || visits.any(|it| it.is_at_leader && it.departures > 0)
+        })
+    }
+
     fn lacks_switch(&self) -> bool {
         !self.hold.missing.is_empty()
             || self.contents.missing_switches().next().is_some()

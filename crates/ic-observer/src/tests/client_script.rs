@@ -182,6 +182,11 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 }));
             }
         }
+        ["show", "first", "step"] => {
+            let views = scene.servers.iter().map(|it| it.observer.view(now));
+            let given = views.filter(|view| view.first_step().is_some()).count();
+            writeln!(out, "  given by {given} of {}", scene.servers.len()).expect("a line");
+        }
         ["show", "hold"] => {
             writeln!(out, "  end: {:?}", scene.servers[0].observer.hold_end()).expect("a line");
         }

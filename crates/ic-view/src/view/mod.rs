@@ -56,6 +56,9 @@ pub struct View {
     /// The transit switches and routers that the zones have had, and that a new northbound database lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_switches: Vec<String>,
+    /// Whether there are signs of zones that know data that a new northbound database may lack. They precede a finding.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_zones: bool,
     /// The zones, by name.
     pub zones: Vec<Arc<Zone>>,
     /// When the certificates of the connected `ovn-ic` expire, by common name.
@@ -80,10 +83,11 @@ pub struct View {
 }
 
 impl View {
-    /// Returns what to do with a server that works and has no zones, or `None` for any other.
+    /// Returns what to do with a server that works and has no zones, or `None` for any other. After a loss of data, the
+    /// step would cost the former zones their ports.
     pub fn first_step(&self) -> Option<Text> {
         let is_served = !self.databases.is_empty() && self.databases.iter().all(|it| it.served);
-        (is_served && self.zones.is_empty()).then(|| {
+        (is_served && self.zones.is_empty() && !self.misses_zones()).then(|| {
             text!(
                 "Next, give each zone a name and the addresses of all nodes; a zone without a name connects, but \
                  does not register. With Kube-OVN, set `az-name` and `ic-db-host` in the ConfigMap `ovn-ic-config`. \
@@ -91,6 +95,21 @@ impl View {
                  `--ic-nb-db=tcp:ADDRESS:6645` and `--ic-sb-db=tcp:ADDRESS:6646`, if the ports are the default ones."
             )
         })
+    }
+
+    /// Returns whether zones are held back, or stay away from a database that lacks their data. Version 0.9.0 shows
+    /// that only by its findings and its missing switches.
+    fn misses_zones(&self) -> bool {
+        let findings = self.findings.iter().chain(&self.pending);
+        let mut kinds = findings.chain(self.accepted_findings()).map(|it| it.kind);
+        self.awaits_zones
+            || !self.missing_switches.is_empty()
+            || kinds.any(|it| matches!(it, FindingKind::EmptyDatabase | FindingKind::StaleData))
+    }
+
+    /// Returns whether `doctor accept` can store an acceptance, which is a change of the southbound database.
+    pub fn can_accept(&self) -> bool {
+        self.databases.last().is_none_or(|it| it.served)
     }
 
     /// Returns the number of findings with this severity.
