@@ -14,6 +14,7 @@ pub mod interconnection;
 pub mod make_test;
 pub mod metrics;
 pub mod node_files;
+pub mod page_layout;
 pub mod printed_commands;
 pub mod program;
 pub mod python_idl;
