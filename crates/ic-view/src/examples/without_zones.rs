@@ -7,14 +7,14 @@ use crate::view::{Database, FindingKind, Member, Role, Severity, Subject, View};
 /// Returns a new cluster whose members have a cloud's host names. One of them does not answer.
 pub fn cloud_members() -> View {
     let host = |number| format!("ip-192-0-2-{number}.eu-central-1.compute.internal");
-    let what = format!("ember [{}] does not answer", host(43));
+    let what = format!("[{}] does not answer", host(43));
     let gone = finding(
         Severity::Warning,
         FindingKind::MemberGone,
         &format!("member-{}", host(43)),
         "18T14:06:53",
         [
-            &format!("M{what}"),
+            &format!("Member {what}"),
             "Start ovn-ic-db on that node, or remove the node from the cluster.",
             "",
             "Last connection attempt: connection refused.",
@@ -32,7 +32,7 @@ pub fn cloud_members() -> View {
         note: note.to_owned(),
         ..member(number, role, 40)
     });
-    let verdict = format!("No zone is registered yet, but m{what}.");
+    let verdict = format!("No zone is registered yet, but member {what}.");
     let databases = healthy().databases.into_iter();
     View {
         server: host(41),
@@ -46,7 +46,7 @@ pub fn cloud_members() -> View {
 
 /// Returns a cluster that has lost all data, and holds its former zones back.
 pub fn held() -> View {
-    let what = "he northbound database was created empty or from old data, so ovn-ic at [192.0.2.31] and \
+    let what = "northbound database was created empty or from old data, so ovn-ic at [192.0.2.31] and \
                 [2001:db8:85a3:1a00:1319:8a2e:370:7348] is held back";
     let held = finding(
         Severity::Critical,
@@ -54,7 +54,7 @@ pub fn held() -> View {
         "empty-database",
         "18T14:06:58",
         [
-            &format!("T{what}"),
+            &format!("The {what}"),
             "Do not restart `ovn-ic`: a restart bypasses this protection. Restore a backup from before the loss, or, \
              if no missing switch is needed, run `ovn-ic-db zone release`.",
             "The zones keep their ports for now.",
@@ -65,7 +65,7 @@ pub fn held() -> View {
         ],
         Vec::new(),
     );
-    let verdict = format!("No zone is registered yet, but t{what}.");
+    let verdict = format!("No zone is registered yet, but the {what}.");
     let healthy = healthy();
     View {
         databases: healthy.databases,
