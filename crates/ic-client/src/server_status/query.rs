@@ -1,8 +1,11 @@
 //! Queries all servers in parallel.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use ic_protocol::membership_query::server_row;
 use ic_schemas::IcDatabase;
 use ovsdb::{Schema, Uuid};
@@ -14,6 +17,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::reply::{ReplyContent, ServerReply, ServerRow};
+use super::summary::is_best_source;
 use crate::ServerAddresses;
 
 /// Queries all servers about both databases. Returns the replies in the order of the addresses. A server that does not
@@ -29,6 +33,33 @@ pub async fn query_all(remotes: &ServerAddresses, limit: Duration) -> [Vec<Serve
     });
     let [northbound, southbound] = queries;
     [collect(northbound).await, collect(southbound).await]
+}
+
+/// Queries the servers of one database until a leader or a standalone server replies, so that a silent member causes no
+/// delay. Returns the servers that it has heard from or given up on, and their replies, in the order of the addresses.
+pub async fn query_until_leader(
+    remotes: &ServerAddresses,
+    database: IcDatabase,
+    limit: Duration,
+) -> (Vec<Address>, Vec<ServerReply>) {
+    let remotes = remotes.of(database);
+    let ask = async |at: usize| {
+        (
+            at,
+            query(remotes[at].clone(), database.database(), limit).await,
+        )
+    };
+    let mut queries: FuturesUnordered<_> = (0..remotes.len()).map(ask).collect();
+    let mut replies = BTreeMap::new();
+    while !replies.values().any(is_best_source)
+        && let Some((at, reply)) = queries.next().await
+    {
+        replies.insert(at, reply);
+    }
+    let replies = replies.into_iter();
+    replies
+        .map(|(at, reply)| (remotes[at].clone(), reply))
+        .unzip()
 }
 
 async fn collect(queries: Vec<(JoinHandle<ServerReply>, &Address)>) -> Vec<ServerReply> {

@@ -32,13 +32,14 @@ impl ViewQuery {
     /// # Errors
     /// If no server replies.
     pub async fn interconnection(&self) -> Result<Interconnection, NoReply> {
-        let [_, replies] = query::query_all(&self.servers, self.limit).await;
-        let servers = self.servers.of(IcDatabase::Southbound);
-        let failures = replies.iter().zip(servers).map(failure_of);
+        let database = IcDatabase::Southbound;
+        let (servers, replies) =
+            query::query_until_leader(&self.servers, database, self.limit).await;
+        let failures = replies.iter().zip(&servers).map(failure_of);
         if let Some(failures) = failures.collect() {
             return Err(NoReply::Servers(failures));
         }
-        let southbound = read_database(&self.servers, IcDatabase::Southbound, &replies, self.limit);
+        let southbound = read_database(&servers, database, &replies, self.limit);
         Ok(Interconnection::new(
             &southbound.await.map_err(NoReply::Rows)?.rows,
         ))
@@ -76,22 +77,23 @@ pub async fn read_both(
     [northbound, southbound]: &[Vec<ServerReply>; 2],
     limit: Duration,
 ) -> [RowsResult; 2] {
+    let read = |database, replies| read_database(servers.of(database), database, replies, limit);
     let rows = tokio::join!(
-        read_database(servers, IcDatabase::Northbound, northbound, limit),
-        read_database(servers, IcDatabase::Southbound, southbound, limit),
+        read(IcDatabase::Northbound, northbound),
+        read(IcDatabase::Southbound, southbound),
     );
     rows.into()
 }
 
 async fn read_database(
-    servers: &ServerAddresses,
+    servers: &[Address],
     database: IcDatabase,
     replies: &[ServerReply],
     limit: Duration,
 ) -> RowsResult {
     let name = database.database();
     let mut failure = format!("no server responds for {name}");
-    for server in by_usefulness(replies, servers.of(database)) {
+    for server in by_usefulness(replies, servers) {
         let remote = server.to_string();
         failure = match timeout(limit, read_server(&server, name)).await {
             Ok(Ok(rows)) => return Ok(DatabaseRows { remote, rows }),

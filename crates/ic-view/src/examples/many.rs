@@ -176,7 +176,7 @@ fn findings() -> Vec<Finding> {
             "16T14:07:32",
             [
                 "The certificate of member [192.168.65.4] expires in 12 days",
-                "Replace the member's private key and certificate files. No restart is needed.",
+                "Renew the certificate, and copy it to the member. No restart is needed.",
                 "",
                 "After 30 December 2026, 08:00 UTC, clients and members reject the certificate.",
             ],

@@ -180,6 +180,23 @@ fn doctor_finds_overlapping_subnets() -> Result<()> {
 }
 
 #[test]
+fn silent_server_does_not_delay_ping() -> Result<()> {
+    let program = with_two_zones()?;
+    let silent = TcpListener::bind("127.0.0.1:0")?;
+    let (silent, port) = (silent.local_addr()?, program.port("sb")?);
+    // The shell ends the command long before that would give up on the silent server.
+    let (status, shown) = Cli::new().shell(&format!(
+        "timeout 120 ovn-ic-db ping nowhere --timeout 600 --nb tcp:{silent} --sb tcp:{silent},tcp:127.0.0.1:{port}"
+    ))?;
+    // The command has read the rows, as the message is about them.
+    ensure!(
+        status == 2 && shown.contains("No zone has a gateway"),
+        "{status}: {shown}"
+    );
+    Ok(())
+}
+
+#[test]
 fn missing_servers_are_named() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let directory = directory.path().display().to_string();

@@ -56,20 +56,27 @@ pub fn knows_leader(reply: &ServerReply) -> bool {
     }
 }
 
+/// Returns a key that sorts better sources of rows first, or `None` if the server has not replied.
+fn rank(reply: &ServerReply) -> Option<(bool, bool)> {
+    let leads = match &reply.content {
+        ReplyContent::Report(report) => report
+            .member
+            .as_ref()
+            .is_none_or(|m| m.role == Role::Leader),
+        ReplyContent::Server(row) => row.leader,
+        ReplyContent::Error(_) => return None,
+    };
+    Some((!knows_leader(reply), !leads))
+}
+
+/// Returns whether no other server can be a better source of rows.
+pub fn is_best_source(reply: &ServerReply) -> bool {
+    rank(reply) == Some((false, false))
+}
+
 /// Returns those of the queried `servers` that replied, the best one first: leaders and standalone servers, then
 /// those that know a leader, as their data is newer than that of the others.
 pub fn by_usefulness<S: Clone>(replies: &[ServerReply], servers: &[S]) -> Vec<S> {
-    let rank = |reply: &ServerReply| {
-        let leads = match &reply.content {
-            ReplyContent::Report(report) => report
-                .member
-                .as_ref()
-                .is_none_or(|m| m.role == Role::Leader),
-            ReplyContent::Server(row) => row.leader,
-            ReplyContent::Error(_) => return None,
-        };
-        Some((!knows_leader(reply), !leads))
-    };
     let ranked = replies.iter().zip(servers);
     let mut ranked: Vec<_> = ranked
         .filter_map(|(reply, server)| Some((rank(reply)?, server.clone())))

@@ -15,7 +15,7 @@ use ovsdb_raft::status::{self as raft, MemberStatus, ServerStatus, short_id};
 use ovsdb_server::report::DatabaseStatus;
 
 use super::reply::{ReplyContent, ServerReply};
-pub use facts::{by_usefulness, compaction_failure};
+pub use facts::{by_usefulness, compaction_failure, is_best_source};
 use facts::{
     count_standalone, distinct, is_on_host, knows_leader, leader_of, member_of, newest_committed,
 };
