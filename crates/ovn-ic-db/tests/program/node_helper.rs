@@ -180,6 +180,85 @@ fn second_take_over_follows_a_container_that_was_created_again() -> Result<()> {
 }
 
 #[test]
+fn address_variables_without_a_note_follow_a_new_container() -> Result<()> {
+    let node = Node::new()?;
+    let member = ["NODE_IPS=127.0.0.2", "LOCAL_IP=127.0.0.2"];
+    let container = |more: &[&str]| {
+        json!({"Id": "2", "Path": "bash", "Args": ["start-ic-db.sh"], "State": {"Running": false},
+            "Config": {"Env": ([&member, more].concat())}, "HostConfig": {"NetworkMode": "host"}})
+    };
+    let earlier = "OVN_DBDIR=.\n# taken-from=1\n# derived-from=1\n# derived-listen=0.0.0.0\nOVN_IC_DB_LISTEN=0.0.0.0\n";
+    let bound = ["POD_IP=127.0.0.2"];
+    for (stale, variables, expected) in [
+        ("POD_IP=127.0.0.2", &[][..], "OVN_IC_DB_LISTEN=0.0.0.0"),
+        ("ENABLE_BIND_LOCAL_IP=false", &bound, bound[0]),
+        ("POD_IP=127.0.0.3", &bound, bound[0]),
+    ] {
+        std::fs::write(node.path("file"), format!("{earlier}{stale}\n"))?;
+        let container = container(variables);
+        std::fs::write(node.path("container"), container.to_string())?;
+        let advice = format!("to keep it: ovn-ic-db-node set {stale}");
+        node.cli()
+            .expect("node-helper file adopt <container", 0, &advice)?;
+        let file = take_over(&node, &container, "")?;
+        ensure!(!file.contains(stale) && file.contains(expected), "{file}");
+
+        let own = format!("node-helper file set {stale} <container");
+        node.cli().expect(&own, 0, "")?;
+        let file = take_over(&node, &container, "the new server listens at")?;
+        ensure!(file.contains(stale), "{file}");
+    }
+    Ok(())
+}
+
+#[test]
+fn second_take_over_derives_keys_and_ports_again() -> Result<()> {
+    let mut node = Node::started()?;
+    node.stop()?;
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
+    let migrate = |keys: &str, port: u16| -> Result<String> {
+        let options = ["nb", "sb"].map(|db| {
+            let files = ["key", "cert", "ca-cert"]
+                .map(|it| format!("--ovn-ic-{db}-db-ssl-{it}=/{keys}/{it}"));
+            format!(
+                "--db-ic-{db}-create-insecure-remote=yes {}",
+                files.join(" ")
+            )
+        });
+        let options = options.join(" ");
+        let input = format!("OVN_CTL_OPTS=\"{options} --db-ic-nb-port={port}\"\n");
+        std::fs::write(node.path("input"), input)?;
+        node.cli()
+            .expect("node-helper file migrate <input", 0, "")?;
+        Ok(std::fs::read_to_string(node.path("file"))?)
+    };
+    let set = |setting: &str| {
+        let line = format!("node-helper file set {setting} </dev/null");
+        node.cli().expect(&line, 0, "").map(drop)
+    };
+    set("OVN_IC_DB_PLAINTEXT=refuse")?;
+    let file = migrate("first", 7001)?;
+    ensure!(
+        file.contains("CA_CERT=/first/") && file.contains("NB_PORT=7001"),
+        "{file}"
+    );
+    set("OVN_IC_DB_PRIVATE_KEY=/copy")?;
+    let file = migrate("second", 6645)?;
+    ensure!(
+        !file.contains("/first/") && !file.contains("NB_PORT"),
+        "{file}"
+    );
+    ensure!(
+        file.contains("CA_CERT=/second/") && file.contains("KEY=/copy"),
+        "{file}"
+    );
+    set("ENABLE_SSL=true")?;
+    let file = migrate("third", 6645)?;
+    ensure!(file.contains("CA_CERT=/second/"), "{file}");
+    Ok(())
+}
+
+#[test]
 fn refusal_without_a_port_suggests_renaming_a_container() -> Result<()> {
     let mut node = Node::new()?.set("TS_NAME", "");
     node.start()?;

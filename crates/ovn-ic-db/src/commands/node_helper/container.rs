@@ -15,7 +15,7 @@ use super::start::IMAGE;
 use crate::command_line::{self, Command};
 
 /// The note with the ID of the container whose settings the file has got. Later changes of the file then count.
-const ADOPTED: &str = "taken-from";
+pub const TAKEN_FROM: &str = "taken-from";
 
 pub struct Container(Value);
 
@@ -179,12 +179,13 @@ impl Container {
             return Ok(());
         }
         let id = self.text("/Id");
-        if file.note(ADOPTED) == Some(id) {
+        if file.note(TAKEN_FROM) == Some(id) {
             return Ok(());
         }
         let mut own = self.settings()?;
         if !self.is_own() {
-            derived::replace_adopted(file, &own);
+            let warnings = derived::replace_adopted(file, &own);
+            warnings.iter().for_each(|it| super::warn(it));
         }
         let present = file.values();
         if let Some(other) = own.remove(CONFIG).filter(|it| Path::new(it) != path) {
@@ -221,7 +222,7 @@ impl Container {
             conflicts.join(" ")
         );
         own.iter().for_each(|(name, value)| file.set(name, value));
-        file.set_note(ADOPTED, id);
+        file.set_note(TAKEN_FROM, id);
         Ok(())
     }
 }

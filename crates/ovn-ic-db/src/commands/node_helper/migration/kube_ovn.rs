@@ -15,11 +15,10 @@ use ovsdb_util::text;
 use super::access::{ListenAddress, Listener, Machine, OldServer, Source, listen_value, widest};
 use super::options::Options;
 use super::seen_port::{SeenPort, addresses, narrowed_by_other_row, narrowed_by_other_script};
-use super::settings::LISTEN;
+use super::settings::{LISTEN, PORTS};
 use super::sockets::Socket;
 use crate::commands::node_helper::edit;
 
-const PORT_VARIABLES: [&str; 2] = ["OVN_IC_DB_NB_PORT", "OVN_IC_DB_SB_PORT"];
 const ADDRESS_VARIABLES: [&str; 4] = ["NODE_IPS", "LOCAL_IP", "POD_IP", "ENABLE_BIND_LOCAL_IP"];
 const NO_SOCKETS: &str =
     "the sockets of the old servers were not found, so their addresses are unknown";
@@ -79,7 +78,7 @@ impl Script {
 
 /// Returns the two client ports that a container's variables select.
 pub fn ports(variables: &Values) -> [u16; 2] {
-    let settings = edit::resolve(&only(variables, &PORT_VARIABLES)).ok();
+    let settings = edit::resolve(&only(variables, &PORTS)).ok();
     IcDatabase::BOTH.map(|database| {
         settings
             .as_ref()
@@ -163,8 +162,8 @@ pub fn options(
         if is_running {
             script.follow(&seen, machine);
         } else {
-            let addresses = script.assume_addresses(container, selected, &edited, machine);
-            script.listeners = ports.map(|port| plain_listeners(port, &addresses));
+            let addresses = script.assume_addresses(container, &selected, &edited, machine);
+            script.listeners = assumed_listeners(&seen, &addresses, &selected, machine);
         }
     }
     options.script = Some(script);
@@ -236,11 +235,11 @@ impl Script {
     fn assume_addresses(
         &mut self,
         container: &OldContainer,
-        selected: ListenAddress,
+        selected: &ListenAddress,
         variables: &Values,
         machine: &dyn Machine,
     ) -> Vec<ListenAddress> {
-        let derived = container.derived_addresses(&selected, machine);
+        let derived = container.derived_addresses(selected, machine);
         if container.mount.is_some() {
             return derived;
         }
@@ -257,7 +256,7 @@ impl Script {
         let next = if self.is_default_chosen {
             &self.default
         } else {
-            &selected
+            selected
         };
         if next.host == all_addresses()
             && !variables.contains_key(LISTEN)
@@ -268,8 +267,30 @@ impl Script {
                  uses IPv6, run \"ovn-ic-db-node set {LISTEN}=0.0.0.0\", and start again"
             ));
         }
-        vec![selected]
+        vec![selected.clone()]
     }
+}
+
+/// Returns the listeners of stopped servers. As with a socket, an address that only a row explains is the row's, and may
+/// be a virtual one.
+fn assumed_listeners(
+    ports: &[SeenPort; 2],
+    addresses: &[ListenAddress],
+    selected: &ListenAddress,
+    machine: &dyn Machine,
+) -> [Vec<Listener>; 2] {
+    let is_of_row = |address: &ListenAddress| {
+        !address.is_wildcard()
+            && !address.is_same(selected)
+            && ports.iter().any(|it| it.has_plain_row(address, machine))
+    };
+    ports.each_ref().map(|port| {
+        let mut listeners = plain_listeners(port.number, addresses);
+        for listener in listeners.iter_mut().filter(|it| is_of_row(&it.address)) {
+            *listener = port.narrowed_to(&listener.address, machine);
+        }
+        listeners
+    })
 }
 
 fn plain_listeners(port: u16, addresses: &[ListenAddress]) -> Vec<Listener> {

@@ -62,19 +62,23 @@ impl SeenPort {
         }
     }
 
-    /// Returns a listener of this port at an address that a row has given the other one.
-    pub fn narrowed_to(&self, address: &ListenAddress, machine: &dyn Machine) -> Listener {
+    /// Returns whether a row asks for plaintext at exactly this address.
+    pub fn has_plain_row(&self, address: &ListenAddress, machine: &dyn Machine) -> bool {
         let mut hosts = self
             .rows
             .iter()
             .filter(|it| !it.is_tls)
             .filter_map(|it| it.host.as_ref());
-        let has_row = hosts.any(|it| machine.resolve(it) == address.ip);
+        hosts.any(|it| machine.resolve(it) == address.ip)
+    }
+
+    /// Returns a listener of this port at an address that a row has given one of the two ports.
+    pub fn narrowed_to(&self, address: &ListenAddress, machine: &dyn Machine) -> Listener {
         Listener {
             port: self.number,
             address: address.clone(),
             is_tls: false,
-            source: if has_row {
+            source: if self.has_plain_row(address, machine) {
                 Source::Row
             } else {
                 Source::OtherRow

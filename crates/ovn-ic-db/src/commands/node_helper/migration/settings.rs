@@ -26,6 +26,7 @@ pub const ENABLE_SSL: &str = "ENABLE_SSL";
 pub const CA_CERT: &str = "OVN_IC_DB_CA_CERT";
 const CERTIFICATE: &str = "OVN_IC_DB_CERTIFICATE";
 pub const KEYS: [&str; 3] = ["OVN_IC_DB_PRIVATE_KEY", CERTIFICATE, CA_CERT];
+pub const PORTS: [&str; 2] = ["OVN_IC_DB_NB_PORT", "OVN_IC_DB_SB_PORT"];
 /// Settings that belong together. If the operator has set one of a group, the others are left alone too.
 const GROUPS: [[&str; 3]; 2] = [
     ["NODE_IPS", "LOCAL_IP", "POD_IP"],
@@ -87,6 +88,7 @@ impl<'a> Migration<'a> {
             }
         } else {
             migration.warn_of_changed_listeners();
+            migration.warn_of_kept_settings();
         }
         for server in servers {
             if server.database == IcDatabase::Northbound
@@ -397,6 +399,39 @@ impl<'a> Migration<'a> {
         };
         let is_complete = self.old.iter().flat_map(|it| it.at_port()).all(is_kept);
         (is_complete && !addresses.is_empty()).then(|| without_those_of_rows(addresses, &self.old))
+    }
+
+    /// Names settings that differ from the old servers. They count as the operator's, but may be an earlier take-over's.
+    fn warn_of_kept_settings(&mut self) {
+        if let Some(ca) = self.present.get(CA_CERT).filter(|_| self.has_own_keys()) {
+            for (name, own) in self.with_other_ca(ca) {
+                self.warnings.push(format!(
+                    "{name} trusted the CA in {own}, but {CA_CERT} is {}",
+                    text::value(ca)
+                ));
+            }
+        }
+        for old in self.old.iter().filter(|it| !it.listeners.is_empty()) {
+            let setting = variable(old.server.database, "PORT");
+            let port = self.get(&setting).and_then(|it| it.parse::<u16>().ok());
+            if let Some(port) = port.filter(|it| *it != old.port) {
+                let (name, own) = (old.name(), old.port);
+                self.warnings
+                    .push(format!("{name} had port {own}, but {setting} is {port}"));
+            }
+        }
+        if let Some(script) = &self.options.script
+            && script.is_default_chosen
+            && !self.present.contains_key(LISTEN)
+            && self.old_addresses().any(|it| !it.is_same(&script.default))
+        {
+            self.warnings.push(format!(
+                "the new server listens at {} instead of {}, because POD_IP, ENABLE_BIND_LOCAL_IP or the node's \
+                 addresses differ between the settings and the container",
+                script.default.host,
+                listen_value(&widest(self.old_addresses()))
+            ));
+        }
     }
 
     fn warn_of_changed_listeners(&mut self) {
