@@ -1,6 +1,6 @@
 //! Reads the rows of a database by the names of tables and columns, whichever schema it has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use ovsdb::{Atom, Uuid};
 use ovsdb_engine::{Row, Version};
@@ -22,6 +22,20 @@ pub fn rows<'a>(version: &'a Version, table: &str) -> impl Iterator<Item = Named
             .rows()
             .map(move |row| NamedRow { table, row })
     })
+}
+
+/// Returns each transit switch or router in a table, with its ports.
+pub fn rows_with_ports<'a>(
+    version: &'a Version,
+    table: &str,
+) -> Vec<(NamedRow<'a>, Vec<NamedRow<'a>>)> {
+    let ports = rows(version, &format!("{table}_Port"));
+    let ports: HashMap<Uuid, _> = ports.map(|it| (it.uuid(), it)).collect();
+    let all = rows(version, table).map(|row| {
+        let own = row.references("ports").filter_map(|it| ports.get(&it));
+        (row, own.copied().collect())
+    });
+    all.collect()
 }
 
 impl NamedRow<'_> {

@@ -42,7 +42,7 @@ fn lose(node: &mut Node, databases: &[&str]) -> Result<()> {
 
 #[test]
 fn ports_without_a_binding_are_announced() -> Result<()> {
-    let both = ["ports p1, p2 of transit switch ts"];
+    let both = ["ports p1 of transit switch ts, p2 of transit switch ts"];
     let mut node = server_with_ports()?;
     for sound in [
         "new",
@@ -141,5 +141,58 @@ fn only_nb_is_advised_unless_the_southbound_database_was_lost() -> Result<()> {
     ensure!(!is_advised(&node)?, "a held zone has registered");
     node.cli().wait("zone release", 0, "All zones are served")?;
     ensure!(is_advised(&node)?, "the zones have filled the new database");
+    Ok(())
+}
+
+#[test]
+fn loss_is_recognized_without_a_global_row() -> Result<()> {
+    let mut node = Node::started()?;
+    node.add_switch("ts")?;
+    register(&node, DATAPATH, &[])?;
+    node.insert("sb", "Availability_Zone", &json!({"name": "az2"}))?;
+    node.cli().expect("backup copy", 0, "")?;
+    let is_advised = |node: &Node| -> Result<bool> {
+        let said = node
+            .cli()
+            .expect("restore --dry-run copy", 0, "adds zone az2")?;
+        Ok(said.contains("--only nb"))
+    };
+    node.transact(
+        "sb",
+        &[json!({"op": "delete", "table": "Availability_Zone", "where": []})],
+    )?;
+    lose(&mut node, &["nb"])?;
+    ensure!(is_advised(&node)?, "a datapath has outlived the zones");
+    lose(&mut node, &["nb", "sb"])?;
+    ensure!(!is_advised(&node)?, "both were lost");
+    register(&node, DATAPATH, &[])?;
+    ensure!(!is_advised(&node)?, "a held zone has registered");
+    node.cli().wait("zone release", 0, "All zones are served")?;
+    ensure!(is_advised(&node)?, "the zones have filled the new database");
+    node.transact(
+        "sb",
+        &[json!({"op": "delete", "table": "Availability_Zone", "where": []})],
+    )?;
+    ensure!(is_advised(&node)?, "the only zone was removed");
+    Ok(())
+}
+
+#[test]
+fn ports_of_many_switches_do_not_crowd_out_other_warnings() -> Result<()> {
+    let node = Node::started()?;
+    node.cli().expect("backup old", 0, "")?;
+    register(&node, DATAPATH, &[])?;
+    for number in 0..25 {
+        let name = format!("ts{number}");
+        node.insert("nb", "Transit_Switch", &json!({"name": name}))?;
+        add_port(&node, "Transit_Switch", &name, &format!("p{number}"))?;
+    }
+    let said = node
+        .cli()
+        .expect("restore --dry-run --only sb old", 0, "removes zone az1")?;
+    ensure!(
+        said.contains("and 5 more without a southbound binding"),
+        "{said}"
+    );
     Ok(())
 }

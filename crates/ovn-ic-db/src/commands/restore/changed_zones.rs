@@ -3,12 +3,12 @@
 //! The zones own the southbound rows, and build a tunnel to every gateway there. An old row thus readmits a zone that
 //! was removed, even if the guard keeps its `ovn-ic` away.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use ic_guard::judge::registered_zones;
 use ovsdb_engine::Version;
 
-use super::live_values::SB_GLOBAL;
+use super::live_values::{DATAPATHS, SB_GLOBAL, ZONES};
 use crate::commands::named_rows::rows;
 
 /// Compares two southbound databases by the names of their zones, and returns a warning for each difference.
@@ -37,13 +37,16 @@ pub fn warnings(present: &Version, backup: &Version, are_zones_held: bool) -> Ve
 
 /// Returns whether the server has lost the southbound database of the backup, and the zones have not filled the new one.
 ///
-/// The global row keeps its UUID for as long as a database exists. Zones in the new database prove nothing while they
-/// are held, as those before OVN 26.03 register nevertheless.
+/// The global row keeps its UUID for as long as a database exists. If the backup has none, any of its zones or
+/// datapaths shows that the database is the old one. Other zones prove nothing while they are held, as those before
+/// OVN 26.03 register nevertheless.
 fn is_lost(present: &Version, backup: &Version, are_zones_held: bool) -> bool {
-    let global = |version| rows(version, SB_GLOBAL).next().map(|row| row.uuid());
-    let is_new = match global(backup) {
-        Some(saved) => global(present) != Some(saved),
-        None => present.row_count() == 0,
-    };
-    is_new && (are_zones_held || registered_zones(present).is_empty())
+    let uuids =
+        |version, table| -> HashSet<_> { rows(version, table).map(|it| it.uuid()).collect() };
+    let is_replaced = |table| uuids(backup, table).is_disjoint(&uuids(present, table));
+    if rows(backup, SB_GLOBAL).next().is_some() {
+        is_replaced(SB_GLOBAL) && (are_zones_held || registered_zones(present).is_empty())
+    } else {
+        present.row_count() == 0 || (are_zones_held && is_replaced(ZONES) && is_replaced(DATAPATHS))
+    }
 }

@@ -10,7 +10,7 @@ use ovsdb_engine::Version;
 
 use super::counters::{self, Counters};
 use super::into_server::RestoreTarget;
-use super::unbound_ports::{Bindings, without_northbound, without_southbound};
+use super::unbound_ports;
 use crate::commands::preview::present_rows;
 
 /// Maximum time to find the server of a database that is not restored. A restore must also work while that one is down.
@@ -71,21 +71,20 @@ impl Databases {
         Counters::read(northbound?, southbound?)?.correction(saved)
     }
 
-    pub fn port_warnings(&self) -> Vec<String> {
-        let present = self.present(IcDatabase::Southbound);
-        match IcDatabase::BOTH.map(|it| self.restored(it)) {
-            [Some(northbound), Some(southbound)] => Bindings::of(southbound).warnings(northbound),
-            [Some(northbound), None] => Vec::from_iter(without_southbound(northbound)),
-            [None, restored] => {
-                let both = present.zip(restored);
-                Vec::from_iter(both.and_then(|(old, new)| without_northbound(old, new)))
-            }
+    pub fn port_warning(&self) -> Option<String> {
+        let southbound = self.restored(IcDatabase::Southbound);
+        match self.restored(IcDatabase::Northbound) {
+            Some(northbound) => unbound_ports::warning(northbound, southbound),
+            None => unbound_ports::without_northbound(
+                self.present(IcDatabase::Southbound)?,
+                southbound?,
+            ),
         }
     }
 }
 
 /// Returns the rows of a database that is not restored, or `None` if it does not answer.
-async fn live_rows(query: &ViewQuery, database: IcDatabase) -> Option<Version> {
+pub async fn live_rows(query: &ViewQuery, database: IcDatabase) -> Option<Version> {
     let server = query.connect(database, LeaderRequirement::Leader);
     let server = tokio::time::timeout(OTHER_DATABASE_TIMEOUT, server).await;
     present_rows(query, &mut server.ok()?.ok()?).await.ok()

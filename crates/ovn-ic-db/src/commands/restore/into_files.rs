@@ -11,8 +11,7 @@ use ovsdb_engine::Version;
 
 use super::backup_file::BackupFile;
 use super::live_rules::rules_of;
-use super::unbound_ports::{Bindings, without_southbound};
-use super::{live_values, tunnel_keys};
+use super::{live_values, tunnel_keys, unbound_ports};
 use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
 use crate::commands::preview::Preview;
 
@@ -26,7 +25,7 @@ pub fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> any
         }
     }
     let mut preview = Preview::default();
-    preview.effects.harms = port_warnings(backups, to);
+    preview.effects.harms.extend(port_warning(backups, to));
     if !dry_run {
         preview.confirm(false)?;
         create_directory(to)?;
@@ -68,19 +67,14 @@ pub fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> any
     Ok(())
 }
 
-/// Returns the warnings of ports that have no binding in the files that `to` has after the restore.
-fn port_warnings(backups: &[BackupFile], to: &Path) -> Vec<String> {
+/// Returns the warning of ports that have no binding in the files that `to` has after the restore.
+fn port_warning(backups: &[BackupFile], to: &Path) -> Option<String> {
     let rows = |database| -> Option<Version> {
         match backups.iter().find(|it| it.database == database) {
             Some(backup) => Some(backup.version.clone()),
             None => inspect(&backup_path(to, database), &|_| {}).ok()?.version,
         }
     };
-    let Some(northbound) = rows(IcDatabase::Northbound) else {
-        return Vec::new();
-    };
-    match rows(IcDatabase::Southbound) {
-        Some(southbound) => Bindings::of(&southbound).warnings(&northbound),
-        None => Vec::from_iter(without_southbound(&northbound)),
-    }
+    let northbound = rows(IcDatabase::Northbound)?;
+    unbound_ports::warning(&northbound, rows(IcDatabase::Southbound).as_ref())
 }

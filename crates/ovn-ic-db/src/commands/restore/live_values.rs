@@ -20,7 +20,7 @@ use crate::commands::named_rows::{NamedRow, rows};
 pub const NB_GLOBAL: &str = "IC_NB_Global";
 pub const SB_GLOBAL: &str = "IC_SB_Global";
 pub const ZONES: &str = "Availability_Zone";
-const DATAPATHS: &str = "Datapath_Binding";
+pub const DATAPATHS: &str = "Datapath_Binding";
 pub const PORTS: &str = "Port_Binding";
 
 /// Returns the data of a backup in the live schema and with the live values, and the keys that change nevertheless.

@@ -10,7 +10,7 @@ use ovsdb::Uuid;
 use ovsdb_engine::Version;
 
 use super::tunnel_keys::KeyChange;
-use crate::commands::named_rows::rows;
+use crate::commands::named_rows::rows_with_ports;
 use crate::commands::preview::listed;
 
 #[derive(Debug, Clone)]
@@ -85,12 +85,11 @@ impl LostSwitches {
 
 /// Returns the UUID and the port names of each switch or router in a table, by its name.
 fn with_ports(version: &Version, table: &str) -> HashMap<String, (Uuid, BTreeSet<String>)> {
-    let ports = rows(version, &format!("{table}_Port"));
-    let names: HashMap<Uuid, String> = ports.map(|it| (it.uuid(), it.text("name"))).collect();
-    let all = rows(version, table).map(|row| {
-        let ports = row.references("ports");
-        let ports = ports.filter_map(|it| names.get(&it).cloned()).collect();
-        (row.text("name"), (row.uuid(), ports))
-    });
+    let all = rows_with_ports(version, table)
+        .into_iter()
+        .map(|(row, ports)| {
+            let ports = ports.iter().map(|it| it.text("name")).collect();
+            (row.text("name"), (row.uuid(), ports))
+        });
     all.collect()
 }

@@ -27,6 +27,7 @@ use ic_schemas::IcDatabase;
 
 use crate::command_line::{DatabaseFilter, RestoreFlags};
 pub use backup_file::BackupFile;
+pub use databases::live_rows;
 pub use into_server::{RestoreTarget, restore_one};
 pub use live_rules::RulesSource;
 pub use live_values::{NB_GLOBAL, SB_GLOBAL, switch_names};
@@ -84,7 +85,7 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
             .target(IcDatabase::Northbound)
             .map(|it| LostSwitches::between(it.present(), &it.backup().version))
             .unwrap_or_default();
-        let losses = lost.warnings().chain(databases.port_warnings());
+        let losses = databases.port_warning().into_iter().chain(lost.warnings());
         preview.effects.harms.splice(..0, losses);
         let mut targets = databases.targets;
         for target in &mut targets {

@@ -6,18 +6,17 @@
 use std::collections::{BTreeSet, HashMap};
 
 use ic_guard::judge::protection;
-use ovsdb::Uuid;
 use ovsdb_engine::Version;
 
 use super::live_values::PORTS;
-use crate::commands::named_rows::{NamedRow, rows};
+use crate::commands::named_rows::{NamedRow, rows, rows_with_ports};
 use crate::commands::preview::listed;
 
 const SETTINGS: &str = "such as port security or gateway chassis";
 
 /// The port bindings of a southbound database.
 #[derive(Default)]
-pub struct Bindings {
+struct Bindings {
     /// The zone of each binding, by the names of its switch or router and of its port.
     zones: HashMap<(String, String), String>,
     /// The zone of each gateway, by its name.
@@ -25,7 +24,7 @@ pub struct Bindings {
 }
 
 impl Bindings {
-    pub fn of(southbound: &Version) -> Bindings {
+    fn of(southbound: &Version) -> Bindings {
         let zone = |row: &NamedRow<'_>| row.text("availability_zone");
         let names = |row: &NamedRow<'_>| (row.text("transit_switch"), row.text("logical_port"));
         let gateways = rows(southbound, "Gateway").map(|it| (it.text("name"), zone(&it)));
@@ -43,39 +42,31 @@ impl Bindings {
         let expected = self.gateways.get(&port.text("chassis"));
         bound.is_some_and(|bound| expected.is_none_or(|it| it == bound))
     }
-
-    /// Returns a warning for each switch or router that has ports without a binding.
-    pub fn warnings(&self, northbound: &Version) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for (table, kind) in protection::TABLES {
-            let ports = rows(northbound, &format!("{table}_Port"));
-            let ports: HashMap<Uuid, _> = ports.map(|it| (it.uuid(), it)).collect();
-            for parent in rows(northbound, table) {
-                let name = parent.text("name");
-                let own = parent.references("ports").filter_map(|it| ports.get(&it));
-                let unbound = own.filter(|it| !self.has(&name, it));
-                let unbound = BTreeSet::from_iter(unbound.map(|it| it.text("name")));
-                let (noun, them) = match unbound.len() {
-                    0 => continue,
-                    1 => ("port", "it"),
-                    _ => ("ports", "them"),
-                };
-                let unbound = listed(&Vec::from_iter(unbound)).join(", ");
-                warnings.push(format!(
-                    "the restore leaves {noun} {unbound} of {kind} {name} without a southbound binding: the zones \
-                     create {them} anew, without their settings, {SETTINGS}"
-                ));
-            }
-        }
-        warnings.sort();
-        warnings
-    }
 }
 
-/// Returns the warning for a restored northbound database whose bindings cannot be read. `None` if it needs none.
-pub fn without_southbound(northbound: &Version) -> Option<String> {
-    let needs_bindings = !Bindings::default().warnings(northbound).is_empty();
-    needs_bindings.then(|| unknown("southbound"))
+/// Returns the warning for the databases that a restore leaves, if they need one. `southbound` is `None` if it cannot
+/// be read. All ports share one warning, so that they do not crowd out the others.
+pub fn warning(northbound: &Version, southbound: Option<&Version>) -> Option<String> {
+    let bindings = southbound.map(Bindings::of).unwrap_or_default();
+    let mut unbound = BTreeSet::new();
+    for (table, kind) in protection::TABLES {
+        for (parent, ports) in rows_with_ports(northbound, table) {
+            let name = parent.text("name");
+            let ports = ports.iter().filter(|it| !bindings.has(&name, it));
+            unbound.extend(ports.map(|it| format!("{} of {kind} {name}", it.text("name"))));
+        }
+    }
+    let (noun, them) = match unbound.len() {
+        0 => return None,
+        _ if southbound.is_none() => return Some(unknown("southbound")),
+        1 => ("port", "it"),
+        _ => ("ports", "them"),
+    };
+    let unbound = listed(&Vec::from_iter(unbound)).join(", ");
+    Some(format!(
+        "the restore leaves {noun} {unbound} without a southbound binding: the zones create {them} anew, without \
+         their settings, {SETTINGS}"
+    ))
 }
 
 /// Returns the warning for a restored southbound database whose ports cannot be read. `None` if it loses no binding.
