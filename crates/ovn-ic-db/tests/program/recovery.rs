@@ -322,6 +322,28 @@ fn mark_that_cannot_be_removed_is_logged_once() -> Result<()> {
     Ok(())
 }
 
+/// Returns the databases in the order in which a command has decided for them.
+fn order_of_joining(said: &str) -> Vec<&str> {
+    let lines = said
+        .lines()
+        .filter_map(|it| it.split_once(": joining the other cluster"));
+    lines.map(|(database, _)| database).collect()
+}
+
+#[test]
+fn keep_this_begins_northbound_while_zones_are_served() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    force_recovery(&mut cluster)?;
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    cluster.wait(2, "zone release", 0, "All zones are served")?;
+    let said = cluster.expect(0, "cluster keep-this", 0, "joining the other cluster")?;
+    ensure!(
+        order_of_joining(&said) == ["OVN_IC_Northbound", "OVN_IC_Southbound"],
+        "{said}"
+    );
+    Ok(())
+}
+
 #[test]
 fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
     let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
@@ -340,10 +362,15 @@ fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
         .node(2)
         .transact("nb", &[protection::set("Transit_Switch", "red", None)])?;
     // These shells lack the variables of their nodes.
-    cluster
+    let said = cluster
         .node(0)
         .cli()
         .expect("cluster keep-this", 0, "joining the other cluster")?;
+    // The recovered cluster holds back the zones.
+    ensure!(
+        order_of_joining(&said) == ["OVN_IC_Southbound", "OVN_IC_Northbound"],
+        "{said}"
+    );
     cluster
         .node(1)
         .cli()

@@ -6,10 +6,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use ic_client::view_query::record;
+use ic_client::view_query::{ViewQuery, record};
 use ic_client::waiting::{SILENCE, announce, reply_of};
 use ic_client::{ServerAddresses, call_once, exit, local_socket};
 use ic_files::backup::before_conversion;
+use ic_files::hold_mark;
 use ic_files::inspection::inspect;
 use ic_protocol::control::{JOIN_OTHER, NOTHING_TO_UNDO, OTHER_SERVERS, UNDO_RECOVERY};
 use ic_schemas::IcDatabase;
@@ -21,7 +22,7 @@ use ovsdb_net::client::{CallError, source};
 use tokio::time::{Instant, sleep};
 
 use crate::command_line::{DatabaseFilter, DecisionFlags};
-use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, restore_one};
+use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, live_rows, restore_one};
 use crate::commands::{backup, run_directory};
 
 /// Pause before the server is queried again, as it may have been started just now.
@@ -94,7 +95,14 @@ async fn decide_all(
     limit: Duration,
 ) -> anyhow::Result<Option<anyhow::Error>> {
     let (mut has_decided, mut has_undone, mut failure) = (false, false, None);
-    for &database in databases {
+    let mut databases = databases.to_vec();
+    if decision == Decision::KeepThis
+        && databases.len() > 1
+        && is_southbound_first(directory, limit).await.unwrap_or(false)
+    {
+        databases.sort_by_key(|it| *it == IcDatabase::Northbound);
+    }
+    for database in databases {
         let name = database.database();
         let waiting = run_control_command(directory, database, OTHER_SERVERS, limit).await;
         if decision == Decision::KeepThis {
@@ -135,6 +143,31 @@ async fn decide_all(
         program::print(AFTER_UNDO);
     }
     Ok(failure.filter(|_| !has_decided && !has_undone))
+}
+
+/// Returns whether the other cluster holds back the zones. The northbound write ends that, and the zones must then find
+/// the bindings of their ports. Fails if that write would be refused, which must happen before anything is changed.
+async fn is_southbound_first(directory: &Path, limit: Duration) -> anyhow::Result<bool> {
+    let database = IcDatabase::Northbound;
+    let reply = run_control_command(directory, database, OTHER_SERVERS, limit).await?;
+    let UndecidedDatabase {
+        file,
+        servers,
+        keys,
+        ..
+    } = parse_reply(database, &reply)?;
+    if servers.is_empty() {
+        return Ok(false);
+    }
+    let backup = read_file(database, &file)?;
+    let servers = ServerAddresses::from_addresses(servers, &keys, &Environment::of_process())?;
+    let query = ViewQuery { servers, limit };
+    let rows = live_rows(&query, database).await;
+    if rows.as_ref().and_then(hold_mark::value).is_none() {
+        return Ok(false);
+    }
+    RestoreTarget::prepare(backup, RulesSource::Live, &query.servers, limit).await?;
+    Ok(true)
 }
 
 /// Adds the decision to the events of the other cluster, which this server joins.
