@@ -181,7 +181,7 @@ fn doctor_finds_overlapping_subnets() -> Result<()> {
 
 #[test]
 fn silent_server_does_not_delay_ping() -> Result<()> {
-    let program = with_two_zones()?;
+    let program = Node::started()?;
     let silent = TcpListener::bind("127.0.0.1:0")?;
     let (silent, port) = (silent.local_addr()?, program.port("sb")?);
     // The shell ends the command long before that would give up on the silent server.
