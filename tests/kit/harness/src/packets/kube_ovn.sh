@@ -35,6 +35,17 @@ await_round() {
     done
 }
 
+# Holds the controller between two rounds. A signal would stop it in the middle of one, whose programs would run on.
+hold_controller() {
+    rm -f held
+    touch hold
+    await test -e held
+}
+
+release_controller() {
+    rm hold
+}
+
 start_pod() {
     setsid bash -c controller </dev/null >>controller.log 2>&1 &
     echo $! >controller.pid
@@ -227,6 +238,7 @@ is_up_to_date() {
 controller() {
     local applied='' known='' pauses
     while true; do
+        while [ -e hold ]; do : >held && sleep 0.5; done
         echo >round-began
         reconcile && pauses=9 || pauses=1
         : >round
