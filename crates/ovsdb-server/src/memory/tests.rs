@@ -1,6 +1,7 @@
 use tracing::Span;
 
 use super::*;
+use crate::outbox::Outbox;
 
 const MIB: usize = 1 << 20;
 
@@ -110,4 +111,25 @@ async fn reply_waits_for_earlier_replies_but_not_for_a_greedy_client() {
     drop(replies);
     let _greedy = holding(&session(&memory), 80 * MIB);
     assert!(!waits().await);
+}
+
+#[test]
+fn sessions_queue_one_copy_of_a_new_zones_update() {
+    const UPDATE: usize = 4 << 10;
+    const ZONES: usize = 100;
+    let memory = memory(512 * MIB);
+    let shared = memory.shared_account(&Span::none());
+    let mut outboxes: Vec<_> = (0..ZONES)
+        .map(|_| Outbox::of_session(&session(&memory)))
+        .collect();
+    for _ in 0..ZONES {
+        let update = SharedBuffer::new(vec![b' '; UPDATE], &shared);
+        for outbox in &mut outboxes {
+            outbox.share_counted(&update);
+        }
+    }
+    assert!(outboxes.iter().all(|it| it.len() == ZONES * UPDATE));
+    assert!((ZONES * UPDATE..2 * ZONES * UPDATE).contains(&memory.used()));
+    drop(outboxes);
+    assert_eq!(memory.used(), 0);
 }
