@@ -15,6 +15,10 @@ use serde_json::{Value, json};
 pub const TABLE: &str = "IC_NB_Global";
 const COLUMN: &str = "external_ids";
 pub const KEY: &str = "ovn-ic-db-created-empty";
+/// The key with the last transaction of a backup that was restored under the mark. See [`restored_value`].
+pub const RESTORED_KEY: &str = "ovn-ic-db-restored";
+/// All keys that end with the hold.
+pub const KEYS: [&str; 2] = [KEY, RESTORED_KEY];
 /// How the value begins if the database was created from a backup.
 const BACKUP_PREFIX: &str = "backup-";
 /// The global row of a database that had none when it got the mark.
@@ -103,20 +107,37 @@ pub fn is_of_backup(version: &Version) -> bool {
     value(version).is_some_and(|value| value.starts_with(BACKUP_PREFIX))
 }
 
-/// Returns the same contents without the mark.
+/// Returns the value of [`RESTORED_KEY`]. It names the mark, because an earlier release ends a hold without removing
+/// this key, and a later mark stands for other contents.
+pub fn restored_value(mark: &str, transaction: Uuid) -> String {
+    format!("{transaction} {mark}")
+}
+
+/// Returns the last transaction of the backup that was restored under the present mark, or `None` if there is none.
+pub fn restored_transaction(version: &Version) -> Option<Uuid> {
+    let restored = global_row(version)?.1.map_value(RESTORED_KEY)?;
+    let (transaction, mark) = restored.split_once(' ')?;
+    Uuid::try_parse(transaction)
+        .ok()
+        .filter(|_| value(version) == Some(mark))
+}
+
+/// Returns the same contents without the [`KEYS`].
 pub fn removed_from(version: &Version) -> anyhow::Result<Version> {
-    match other_pairs(version).filter(|_| value(version).is_some()) {
+    let ids = global_row(version).map(|(_, ids)| ids);
+    let has_key = ids.is_some_and(|ids| KEYS.iter().any(|key| ids.map_value(key).is_some()));
+    match other_pairs(version).filter(|_| has_key) {
         Some((row, others)) => applied(version, &record_of(row, &others)),
         None => Ok(version.clone()),
     }
 }
 
-/// Returns the global row, and its keys without the mark.
+/// Returns the global row, and its keys without the [`KEYS`].
 fn other_pairs(version: &Version) -> Option<(Uuid, Vec<(&str, &str)>)> {
     let (row, ids) = global_row(version)?;
     let pairs = ids.pairs().iter();
     let pairs = pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()));
-    Some((row, pairs.filter(|(key, _)| *key != KEY).collect()))
+    Some((row, pairs.filter(|(key, _)| !KEYS.contains(key)).collect()))
 }
 
 fn global_row(version: &Version) -> Option<(Uuid, &Datum)> {

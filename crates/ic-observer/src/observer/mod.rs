@@ -376,6 +376,8 @@ impl Observer {
             not_joined: self.members.not_joined(),
             switches: self.contents.switches(),
             missing_switches: self.missing_switches(),
+            lost_switches: Vec::new(),
+            silent_hosts: Vec::new(),
             awaits_zones: self.awaits_zones(),
             zones: self.zones.to_vec(),
             zone_certificates: zone_certificates::ends(&self.members, now),

@@ -56,6 +56,12 @@ pub struct View {
     /// The transit switches and routers that the zones have had, and that a new northbound database lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_switches: Vec<String>,
+    /// Those of them on which a zone has a port. While there is one, an `ovn-ic` that restarts is held back too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost_switches: Vec<String>,
+    /// The held hosts that have seen other data and run OVN 26.03 or later, which does not show its switches.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub silent_hosts: Vec<String>,
     /// Whether there are signs of zones that know data that a new northbound database may lack. They precede a finding.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub awaits_zones: bool,
