@@ -162,7 +162,7 @@ fn names_stay_text_in_suggested_commands() -> Result<()> {
     );
 
     // A person fills in the hosts of the visible names.
-    let filled = r#"guard suggest | grep -vF "\$'" | sed -n 's/^# \(ovn-ic-db guard zone.*\)NETWORK/\1::2/p' | sh -e"#;
+    let filled = r#"guard suggest | grep -v printf | sed -n 's/^# \(ovn-ic-db guard zone.*\)NETWORK/\1::2/p' | sh -e"#;
     program.cli().expect(filled, 0, "")?;
     let rules = stored(&program, "sb")?;
     let keys: Vec<&str> = (0..5)

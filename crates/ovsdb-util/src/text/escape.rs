@@ -38,7 +38,7 @@ pub fn lines(text: &str) -> Cow<'_, str> {
 }
 
 /// Returns a JSON text without PEM content, in which invisible characters are written as `\uXXXX`.
-/// It parses to the same value.
+/// It parses to the same value, except for the strings with such content.
 pub fn json(text: String) -> String {
     let text = redact::redact(&text).into_owned();
     // Controls are escaped already. Other invisible characters occur only inside strings, so replacing them is safe.
@@ -80,6 +80,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::text::awkward::name;
 
     #[test]
     fn invisible_characters_are_escaped() {
@@ -102,6 +103,16 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn json_keeps_its_structure(names in prop::collection::vec(name(), 1..6)) {
+            let text = json(serde_json::to_string_pretty(&names)?);
+            let parsed: Vec<String> = serde_json::from_str(&text)?;
+            prop_assert_eq!(parsed.len(), names.len());
+            for (name, parsed) in names.iter().zip(&parsed) {
+                prop_assert!(parsed == name || parsed.contains("(PEM text)"), "{}", text);
+            }
+        }
+
         #[test]
         fn no_invisible_character_is_left(text: String) {
             prop_assert!(!line(&text).contains(is_invisible));

@@ -6,6 +6,8 @@
 //! replaced by a placeholder ([`value`], [`path`]). [`to_utf8`] reads files in the encodings that
 //! editors save.
 
+#[cfg(test)]
+mod awkward;
 mod encoding;
 mod escape;
 mod os_error;

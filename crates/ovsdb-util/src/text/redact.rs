@@ -15,63 +15,85 @@ const END: &str = "-----END ";
 const BEGIN_IN_BASE64: &str = "LS0tLS1CRUdJTi";
 /// [`BEGIN`] as a list of bytes, as some libraries print data that they cannot parse.
 const BEGIN_AS_BYTES: &str = "[45, 45, 45, 45, 45, ";
+/// A line feed in JSON and in a format of `printf`.
+const ESCAPED_LINE_FEED: &str = "\\n";
 /// The placeholder for PEM content.
 const PLACEHOLDER: &str = "(PEM text)";
 /// The minimum number of base64 characters that are taken for a key. The smallest keys have 64.
 const MIN_KEY_LENGTH: usize = 60;
 
 /// Returns a text with [`PLACEHOLDER`] in place of each key and certificate.
+///
+/// A name can look like one too. So a section contains neither a quotation mark nor a part of an
+/// escape, and JSON and shell commands keep their structure.
 pub(crate) fn redact(text: &str) -> Cow<'_, str> {
-    let find_section = |text: &str| {
-        let starts = [BEGIN, BEGIN_IN_BASE64, BEGIN_AS_BYTES];
-        let found = starts.iter().filter_map(|start| text.find(start));
-        found.chain(find_base64(text)).min()
-    };
-    let Some(mut start) = find_section(text) else {
-        return Cow::Borrowed(text);
-    };
     let mut out = String::new();
-    let mut rest = text;
-    loop {
-        out.push_str(&rest[..start]);
-        out.push_str(PLACEHOLDER);
-        rest = after_section(&rest[start..]);
-        match find_section(rest) {
-            Some(next) => start = next,
-            None => break,
+    let mut copied = 0;
+    for (start, _) in text.match_indices(['-', 'L', '[', 'M']) {
+        if start >= copied
+            && let Some(rest) = after_section(&text[..start], &text[start..])
+        {
+            out.push_str(&text[copied..start]);
+            out.push_str(PLACEHOLDER);
+            copied = text.len() - rest.len();
         }
     }
-    out.push_str(rest);
-    Cow::Owned(out)
-}
-
-/// Returns the text after the section at its beginning. A section without an end extends to the end
-/// of the text.
-fn after_section(text: &str) -> &str {
-    if text.starts_with(BEGIN) {
-        // PEM text has no quotation marks. In JSON, the closing mark of the string ends a section
-        // that was cut off.
-        let limit = text.find('"').unwrap_or(text.len());
-        let last = text[..limit].find(END).map(|end| end + END.len());
-        let end = last.and_then(|last| Some(last + text[last..limit].find("-----")? + 5));
-        return &text[end.unwrap_or(limit)..];
+    if copied == 0 {
+        return Cow::Borrowed(text);
     }
-    let is_in_section = |c: char| {
-        if text.starts_with(BEGIN_AS_BYTES) {
-            c.is_ascii_digit() || "[, ]".contains(c)
-        } else {
-            is_base64(c) || c == '\n'
-        }
-    };
-    text.trim_start_matches(is_in_section)
+    Cow::Owned(out + &text[copied..])
 }
 
-/// Returns the offset of the first key or certificate in base64 that lacks its `BEGIN` line.
-fn find_base64(text: &str) -> Option<usize> {
-    let offsets = text.match_indices('M').map(|(offset, _)| offset);
+/// Returns the rest of a text after the section at its beginning, or `None` if none begins there.
+fn after_section<'a>(before: &str, text: &'a str) -> Option<&'a str> {
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '+';
-    let mut starts = offsets.filter(|offset| !text[..*offset].ends_with(is_word));
-    starts.find(|start| starts_with_der(&text[*start..]))
+    let starts_word = || !before.ends_with(is_word) || before.ends_with(ESCAPED_LINE_FEED);
+    if let Some(body) = after_boundary(BEGIN, text) {
+        Some(after_body(body))
+    } else if text.starts_with(BEGIN_AS_BYTES) {
+        Some(text.trim_start_matches(|c: char| c.is_ascii_digit() || "[, ]".contains(c)))
+    } else if text.starts_with(BEGIN_IN_BASE64) || (starts_word() && starts_with_der(text)) {
+        Some(after_base64(text))
+    } else {
+        None
+    }
+}
+
+/// Returns the rest of a text that begins with a line such as `-----BEGIN CERTIFICATE-----`.
+fn after_boundary<'a>(boundary: &str, text: &'a str) -> Option<&'a str> {
+    let is_in_label = |c: char| c.is_ascii_alphanumeric() || " #._".contains(c);
+    let label = text.strip_prefix(boundary)?;
+    label.trim_start_matches(is_in_label).strip_prefix("-----")
+}
+
+/// Returns the text after the `END` line. A section that was cut off extends to the next quotation
+/// mark, which PEM text does not have, or to the end of the text.
+fn after_body(body: &str) -> &str {
+    let mut chars = body.chars();
+    loop {
+        let rest = chars.as_str();
+        if let Some(after) = after_boundary(END, rest) {
+            return after;
+        }
+        let next = match chars.next() {
+            Some('\\') => chars.next(),
+            other => other,
+        };
+        if matches!(next, None | Some('"' | '\'')) {
+            return rest;
+        }
+    }
+}
+
+/// Returns the text after the lines of base64 at its beginning.
+fn after_base64(mut text: &str) -> &str {
+    loop {
+        text = text.trim_start_matches(|c: char| is_base64(c) || c == '\n');
+        match text.strip_prefix(ESCAPED_LINE_FEED) {
+            Some(rest) => text = rest,
+            None => return text,
+        }
+    }
 }
 
 /// Returns whether a text begins with the base64 form of a DER sequence (0x30) of at least 32
@@ -148,6 +170,24 @@ mod tests {
         ] {
             assert_eq!(crate::text::line(&text), shown);
         }
+    }
+
+    #[test]
+    fn key_is_replaced_in_json_and_in_a_command() {
+        let body = format!("{KEY}\nsecret");
+        let pem = format!("-----BEGIN PRIVATE KEY-----\n{body}\n-----END PRIVATE KEY-----\n");
+        for key in [format!("x\n{body}"), body, pem] {
+            for quoted in [format!("{key:?}"), crate::text::shell_word(&key)] {
+                let shown = redact(&quoted);
+                assert!(!shown.contains(KEY) && !shown.contains("secret"), "{shown}");
+            }
+        }
+    }
+
+    #[test]
+    fn name_without_a_complete_first_line_is_kept() {
+        let name = "-----BEGIN a\"b-----";
+        assert_eq!(redact(name), name);
     }
 
     #[test]

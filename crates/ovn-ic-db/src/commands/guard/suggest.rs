@@ -159,8 +159,8 @@ impl Shell {
         script
     }
 
-    /// Returns whether a command is complete, and every shell reads it as it is meant. Zones choose their names, and
-    /// only some shells have quotes for invisible characters.
+    /// Returns whether a command is complete, and every shell reads it as it is meant. Zones choose their names, so
+    /// one with invisible characters is left to a person.
     fn is_runnable(&self, suggestion: &Suggestion) -> bool {
         let command = self.command(suggestion);
         !suggestion.rule.hosts.is_empty()
