@@ -5,6 +5,7 @@
 #   docker compose down --volumes
 #
 #   IMAGE   the image [ovn-ic-db:latest]
+#   TS_NUM  the number of transit switches [none: `ts` is created, and no switch is deleted]
 #   SUBNET  the first three bytes of the nodes' addresses, which end in .11, .12 and .13 [172.30.65]
 #
 # docker/compose.yaml has these nodes for an image that exists, and a single node on the host's network.
@@ -24,7 +25,8 @@ x-node: &node
   tmpfs: ["/var/run/ovn:uid=65534,gid=65534,mode=0755", "/var/log/ovn:uid=65534,gid=65534,mode=0755"]
 
 x-cluster: &cluster
-  TS_NUM: ${TS_NUM:-1}
+  # From the shell, if it is set there. A default would delete the switches beyond it.
+  TS_NUM:
   NODE_IPS: ${SUBNET:-172.30.65}.11,${SUBNET:-172.30.65}.12,${SUBNET:-172.30.65}.13
 
 services:

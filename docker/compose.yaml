@@ -26,7 +26,8 @@ x-member: &member
   tmpfs: ["/var/run/ovn:uid=65534,gid=65534,mode=0755", "/var/log/ovn:uid=65534,gid=65534,mode=0755"]
 
 x-cluster: &cluster
-  TS_NUM: ${TS_NUM:-1}
+  # From the shell, if it is set there. A default would delete the switches beyond it.
+  TS_NUM:
   NODE_IPS: ${SUBNET:-172.30.65}.11,${SUBNET:-172.30.65}.12,${SUBNET:-172.30.65}.13
 
 services:
@@ -35,7 +36,7 @@ services:
     profiles: [one]
     network_mode: host
     environment:
-      TS_NUM: ${TS_NUM:-1}
+      TS_NUM:
     volumes:
       - ${FOLDERS:-}/etc/ovn:/etc/ovn
       - ${FOLDERS:-}/var/run/ovn:/var/run/ovn

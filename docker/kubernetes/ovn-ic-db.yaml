@@ -1,5 +1,5 @@
 # Three nodes of ovn-ic-db on the hosts' network, in place of Kube-OVN's ovn-ic-server.
-# Before `kubectl apply -f`: set NODE_IPS to the addresses of the three hosts, label these hosts
+# Before `kubectl apply -f`: set TS_NUM, set NODE_IPS to the addresses of the three hosts, label these hosts
 # kube-ovn/role=master, and let them have the image. docs/user/reference/packaging.md says more.
 #
 # Generated from packaging/chart: UPDATE_EXPECT=1 cargo test -p ovn-ic-db-tests helm_chart::manifest

@@ -14,6 +14,7 @@ imagePullPolicy: ""
 imagePullSecrets: []
 
 # Number of transit switches: ts, ts1, ts2, ... If unset: as in the running Deployment, or 3 in a new installation.
+# This value and tls are required where Helm cannot look at the cluster: `helm template`, Argo CD.
 transitSwitches:
 
 # Whether clients may use TLS, with the keys of the secret kube-ovn-tls. If unset: as in the running Deployment, or false.

@@ -11,10 +11,27 @@
 {{- end -}}
 
 {{/*
+Fails if a value is unset and Helm cannot look at the cluster, where it would see the running one. Without a cluster, each
+lookup is empty; with one, a list is returned even if it has no items. That is tried last, as it needs another permission.
+*/}}
+{{- define "ovn-ic-db.requireValuesWithoutCluster" -}}
+{{- $unset := list -}}
+{{- range $name := list "transitSwitches" "tls" -}}
+  {{- if kindIs "invalid" (index $.Values $name) }}{{ $unset = append $unset $name }}{{ end -}}
+{{- end -}}
+{{- if $unset -}}
+  {{- if not (or (lookup "v1" "ServiceAccount" .Release.Namespace "default") (lookup "v1" "ServiceAccount" .Release.Namespace "")) -}}
+    {{- fail (printf "set %s: Helm cannot look up the running values, as in `helm template`, Argo CD or --dry-run=client, and a default could delete transit switches or turn TLS off. For a new installation, use --set transitSwitches=3,tls=false" (join " and " $unset)) -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
 TS_NUM and ENABLE_SSL, as a JSON list of a container's variables. Where the value is unset, the variable stays as it is in
 the running Deployment, even if it is absent there: a default would delete transit switches, or turn TLS off.
 */}}
 {{- define "ovn-ic-db.inheritedVariables" -}}
+{{- include "ovn-ic-db.requireValuesWithoutCluster" . -}}
 {{- $present := list (dict "name" "TS_NUM" "value" "3") (dict "name" "ENABLE_SSL" "value" "false") -}}
 {{- $account := lookup "v1" "ServiceAccount" .Release.Namespace "ovn-ic-server" -}}
 {{- with dig "metadata" "annotations" "ovn-ic-db/variables" "" $account }}{{ $present = fromJsonArray . }}{{ end -}}

@@ -45,7 +45,8 @@ fn node_names_place_pods_without_lookup() -> Result<()> {
     with_masters(5, |release| {
         let (plane, hosts) = (&release.plane, [0, 2, 4]);
         let names = "--set=nodeNames={host0,host2,host4}";
-        let rendered = plane.run(&["helm", "template", CHART, &nodes(&hosts), names])?;
+        let values = "--set=transitSwitches=3,tls=false";
+        let rendered = plane.run(&["helm", "template", CHART, &nodes(&hosts), names, values])?;
         fs::write(plane.path("rendered.yaml"), rendered)?;
         plane.run(&["kubectl", "apply", "--filename=rendered.yaml"])?;
         release.wait_for_rollout(&hosts)?;

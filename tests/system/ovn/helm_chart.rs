@@ -20,7 +20,7 @@ const MANIFEST: &str = concat!(
 
 const MANIFEST_HEAD: &str = "\
 # Three nodes of ovn-ic-db on the hosts' network, in place of Kube-OVN's ovn-ic-server.
-# Before `kubectl apply -f`: set NODE_IPS to the addresses of the three hosts, label these hosts
+# Before `kubectl apply -f`: set TS_NUM, set NODE_IPS to the addresses of the three hosts, label these hosts
 # kube-ovn/role=master, and let them have the image. docs/user/reference/packaging.md says more.
 #
 # Generated from packaging/chart: UPDATE_EXPECT=1 cargo test -p ovn-ic-db-tests helm_chart::manifest
@@ -44,7 +44,16 @@ fn render(values: &Value, revision: u32) -> Result<String> {
     render_in("kube-system", values, revision)
 }
 
+/// Renders `values`, with those of a new installation for the two that are required without a cluster.
 fn render_in(namespace: &str, values: &Value, revision: u32) -> Result<String> {
+    let mut all = json!({"transitSwitches": 3, "tls": false});
+    for (name, value) in values.as_object().context("an object")? {
+        all[name] = value.clone();
+    }
+    render_only(namespace, &all, revision)
+}
+
+fn render_only(namespace: &str, values: &Value, revision: u32) -> Result<String> {
     let output = Command::new(python_environment()?)
         .args(["-c", RENDER, CHART])
         .args([values.to_string(), revision.to_string()])
@@ -89,6 +98,24 @@ fn chart_with_one_node_is_no_cluster() -> Result<()> {
     ensure!(variables(&pods, "OVN_IC_DB_HTTP") == ["192.168.65.3:6649"]);
     ensure!(variables(&pods, "ENABLE_SSL") == ["true"]);
     ensure!(variables(&pods, "TS_NUM") == ["0"]);
+    Ok(())
+}
+
+/// The running values are unknown then, and a default would delete transit switches or turn TLS off.
+#[test]
+fn inherited_values_are_required_without_a_cluster() -> Result<()> {
+    for (values, cause) in [
+        (json!({"nodes": THREE}), "set transitSwitches and tls:"),
+        (
+            json!({"nodes": THREE, "tls": false}),
+            "set transitSwitches:",
+        ),
+        (json!({"nodes": THREE, "transitSwitches": 0}), "set tls:"),
+    ] {
+        let error = render_only("kube-system", &values, 1).err();
+        let error = error.context(cause)?.to_string();
+        ensure!(error.contains(cause), "{error}");
+    }
     Ok(())
 }
 

@@ -76,6 +76,32 @@ fn top_level_file_has_the_nodes_of_profile_three() -> Result<()> {
     Ok(())
 }
 
+/// A default would delete the switches of an installation that was started in another shell.
+#[test]
+fn number_of_switches_comes_only_from_the_shell() -> Result<()> {
+    for name in ["compose.yaml", "docker/compose.yaml"] {
+        let file = format!("--file={}", test_harness::repository().join(name).display());
+        for (variable, passed) in [("--unset=TS_NUM", Value::Null), ("TS_NUM=5", json!("5"))] {
+            let line = [
+                variable,
+                "docker-compose",
+                &file,
+                "--profile=one",
+                "--profile=three",
+                "config",
+            ];
+            let config: Value = serde_saphyr::from_str(&run("env", "coreutils", &line)?)?;
+            for service in config["services"].as_object().context("services")?.values() {
+                ensure!(
+                    service["environment"]["TS_NUM"] == passed,
+                    "{name}: {service}"
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
 #[test]
 fn three_nodes_tolerate_one_failure() -> Result<()> {
     let sandbox = Sandbox::new()?;
