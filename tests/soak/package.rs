@@ -91,8 +91,7 @@ fn drop_in_leads_back_after_apt_has_removed_our_package() -> Result<()> {
 fn printed_way_back_starts_nothing_while_apt_has_no_candidate() -> Result<()> {
     DebianHost::test("bookworm-ovn", |host| {
         migrate(host)?;
-        // With this setting, our server would start empty.
-        host.run("ovn-ic-db-node set OVN_DBDIR=/etc/ovn && ovn-ic-nbctl ts-add newer")?;
+        host.run("ovn-ic-nbctl ts-add newer")?;
         host.run("rm /var/lib/apt/lists/*Packages*")?;
         let follow = "ovn-ic-db-node roll-back | grep '^  ' | DEBIAN_FRONTEND=noninteractive sh";
         let output = host.run(&format!("! {{ {follow}; }}"))?;

@@ -94,11 +94,13 @@ impl Host {
             return Decision::Start;
         };
         let has_databases = self.files.own_databases().next().is_some();
+        // Images and old units name the default directory too, so that does not show a wish to start empty.
+        let is_deliberate = self.is_apart() || self.is_chosen && has_databases;
         let is_refused = match starter {
-            Starter::Server if self.is_chosen => return Decision::Start,
+            Starter::Server if is_deliberate => return Decision::Start,
             // A server with databases always starts, so that no reboot fails.
             Starter::Server => !has_databases,
-            Starter::Operator => !self.is_chosen,
+            Starter::Operator => !is_deliberate,
             Starter::Installer => true,
         };
         if is_refused {
@@ -108,13 +110,17 @@ impl Host {
         }
     }
 
+    /// Returns whether a setting names another directory than the default one.
+    fn is_apart(&self) -> bool {
+        self.is_chosen && !is_same_directory(&self.files.directory, DEFAULT_DIRECTORY)
+    }
+
     /// Returns the files that may have later data than the directory, or `None` if there are none.
     fn conflict(&self) -> Option<Conflict> {
         let files = &self.files;
         let contents = self.contents();
         // Another directory may be that of a second pair of servers. But if it is empty, a rollback may have cleared it.
-        let is_apart = self.is_chosen && files.directory != Path::new(DEFAULT_DIRECTORY);
-        if is_apart && contents != Contents::Nothing {
+        if self.is_apart() && contents != Contents::Nothing {
             return None;
         }
         let (own, rivals): (Vec<&HostFile>, Vec<&HostFile>) = match contents {
@@ -157,6 +163,12 @@ impl Host {
             others,
         })
     }
+}
+
+/// Returns whether two paths are equal, or lead to one directory. Blocks.
+pub fn is_same_directory(one: &Path, other: impl AsRef<Path>) -> bool {
+    let other: &Path = other.as_ref();
+    one == other || matches!((one.canonicalize(), other.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
 
 #[cfg(test)]

@@ -78,7 +78,12 @@ fn files_decide_who_may_start_the_server() {
         ("etc/sb@5 lib/nb@1 lib/sb@5", ONLY_SERVER),
         ("etc/sb@5 etc/zones@5 lib/nb@1", START),
         // A setting names the directory.
-        ("chosen=/etc/ovn lib/nb@1", NO_INSTALLER),
+        ("chosen=/etc/ovn", START),
+        ("chosen=/etc/ovn lib/nb@1", REFUSE),
+        ("chosen=/etc//ovn/. local/sb@1", REFUSE),
+        ("chosen=/etc/ovn etc/ovn_ic_nb.db@1", REFUSE),
+        ("chosen=/etc/ovn etc/zones@1 lib/nb@2", REFUSE),
+        ("chosen=/etc/ovn etc/aside-1@3 lib/nb@2", START),
         ("chosen=/etc/ovn/ etc/nb@1 lib/nb@2", NO_INSTALLER),
         ("chosen=/srv lib/nb@1", NO_INSTALLER),
         ("chosen=/srv srv/zones@1 lib/nb@2", START),
