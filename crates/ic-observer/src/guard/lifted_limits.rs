@@ -1,5 +1,5 @@
 //! Finds the zones that a change of the rules frees. A rule without prefixes or without a limit allows more than any
-//! other, and a command that replaces a whole rule drops them by omission.
+//! other, and `guard apply` drops them by omission.
 
 use std::collections::BTreeMap;
 

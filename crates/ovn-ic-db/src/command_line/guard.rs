@@ -25,7 +25,7 @@ pub struct GuardFlags {
 pub enum GuardCommand {
     /// Print suggested commands that create rules for the current zones, hosts and routes; makes no changes
     Suggest(QueryFlags),
-    /// Create, replace or edit a zone's rule
+    /// Create or edit a zone's rule; what you omit keeps its value
     Zone(Box<GuardZoneFlags>),
     /// Move a rule to a zone's new name; this does not rename the zone itself
     Rename(GuardRenameFlags),
@@ -139,9 +139,9 @@ fn own_certificate(flag: Arg) -> Arg {
 /// The flags of `guard zone`.
 #[derive(Debug, Args)]
 #[command(mut_arg("certificate", own_certificate))]
-#[command(mut_arg("from", |flag| flag.required_unless_present_any(["common_name", "edit", "max_prefixes"])))]
-#[command(group(ArgGroup::new("whole").multiple(true).args(["from", "common_name"])))]
-#[command(group(ArgGroup::new("edit").multiple(true).conflicts_with("whole")))]
+#[command(mut_arg("from", |flag| flag.required_unless_present_any(["set", "edit", "max_prefixes"])))]
+#[command(group(ArgGroup::new("set").multiple(true).args(["from", "common_name", "prefixes", "switches"])))]
+#[command(group(ArgGroup::new("edit").multiple(true).conflicts_with("set")))]
 pub struct GuardZoneFlags {
     /// Zone name; the zone does not have to be registered yet
     #[arg(value_name = "NAME")]
@@ -149,14 +149,14 @@ pub struct GuardZoneFlags {
     /// The zone's clients.
     #[command(flatten)]
     pub hosts: HostFlags,
-    /// Address ranges the zone may advertise routes for [default: anything outside other zones' prefixes]
-    #[arg(long, value_name = "NETWORK,...", value_parser = Networks::parse, requires = "whole")]
+    /// Address ranges the zone may advertise routes for; without any, all outside other zones' prefixes
+    #[arg(long, value_name = "NETWORK,...", value_parser = Networks::parse)]
     pub prefixes: Vec<Networks>,
-    /// Maximum number of distinct prefixes the zone may advertise [default: no limit]
+    /// Maximum number of distinct prefixes the zone may advertise; a new rule has no limit
     #[arg(long, value_name = "NUMBER", value_parser = parse_limit)]
     pub max_prefixes: Option<u32>,
-    /// Transit switches the zone may create and delete; * and ? are wildcards [default: none]
-    #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', value_parser = typed::name, requires = "whole")]
+    /// Transit switches the zone may create and delete; * and ? are wildcards
+    #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', value_parser = typed::name)]
     pub switches: Vec<String>,
     /// Add client networks to the zone's existing rule
     #[arg(long, group = "edit", value_name = "NETWORK,...", value_parser = Networks::parse)]

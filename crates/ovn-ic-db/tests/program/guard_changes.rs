@@ -121,18 +121,58 @@ fn harm_is_confirmed_in_a_terminal() -> Result<()> {
 }
 
 #[test]
+fn parts_of_a_rule_that_the_flags_omit_keep_their_values() -> Result<()> {
+    let program = Node::started()?;
+    let zone = |flags: &str, status, text: &str| {
+        let line = format!("guard zone az1 {flags}");
+        program.cli().expect(&line, status, text)?;
+        anyhow::Ok(stored(&program, "sb")?[0][1].clone())
+    };
+    zone("--prefixes 10.1.0.0/16", 1, "az1 has no rule")?;
+    zone(
+        "--from ::1 --prefixes 10.1.0.0/16 --max-prefixes 9 --switches a",
+        0,
+        "",
+    )?;
+    let rest = "prefixes=10.1.0.0/16 max-prefixes=9 switches=a";
+    ensure!(zone("--from ::2", 0, "")? == format!("from=::2 {rest}"));
+    let rule = zone(
+        "--certificate az1",
+        0,
+        "also admits ::2 without a certificate",
+    )?;
+    ensure!(rule == format!("from=::2 certificate=az1 {rest}"), "{rule}");
+    ensure!(zone("--from ::3", 0, "")? == format!("from=::3 certificate=az1 {rest}"));
+    let rule = zone("--prefixes 10.2.0.0/16 --switches b", 0, "")?;
+    ensure!(rule == "from=::3 certificate=az1 prefixes=10.2.0.0/16 max-prefixes=9 switches=b");
+
+    // The repair of a broken rule drops no restriction either, not even an unreadable one.
+    let broken = "from=x prefixes=10.1.0.0/16 max-prefixes=many";
+    let row = json!({"external_ids": ["map", [["guard.zone.az1", broken]]]});
+    let update = json!({"op": "update", "table": "IC_SB_Global", "where": [], "row": row});
+    program.transact("sb", &[update])?;
+    ensure!(zone("--from ::1", 1, "max-prefixes \"many\" is not a number")? == broken);
+    let rule = zone("--from ::1 --max-prefixes 5", 0, "")?;
+    ensure!(
+        rule == "from=::1 prefixes=10.1.0.0/16 max-prefixes=5",
+        "{rule}"
+    );
+    Ok(())
+}
+
+#[test]
 fn rule_that_loses_its_prefixes_or_limit_is_confirmed_only_in_a_terminal() -> Result<()> {
     test_harness::programs::require("script", "bsdutils")?;
     let program = Node::started()?;
     let cli = program.cli();
     let whole = "guard zone az1 --from ::1 --prefixes 10.1.0.0/16 --max-prefixes 9";
     let (prefixes, limit) = ("all prefixes of az1", "limit (max-prefixes) of az1");
-    std::fs::write(program.path("rules"), "zone az1 from=::1 max-prefixes=9")?;
-    for (line, words) in [
-        ("zone az1 --certificate az1", prefixes),
-        ("zone az1 --from ::2 --prefixes 10.1.0.0/16", limit),
-        ("apply rules", prefixes),
+    let line = "apply rules";
+    for (rule, words) in [
+        ("max-prefixes=9", prefixes),
+        ("prefixes=10.1.0.0/16", limit),
     ] {
+        std::fs::write(program.path("rules"), format!("zone az1 from=::1 {rule}"))?;
         cli.expect(whole, 0, "")?;
         let before = stored(&program, "sb")?;
         let (status, said) = cli.shell(&format!(

@@ -7,7 +7,7 @@ use anyhow::{bail, ensure};
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_guard::rules::{MODE_KEY, Mode, Rules};
-use ic_observer::guard::{RuleChange, bypassed_certificate, lifted_limits, revision, rule_changes};
+use ic_observer::guard::{RuleChange, bypassed_certificate, revision, rule_changes};
 use ic_schemas::IcDatabase;
 use ic_view::format::{sentence_list, short_name};
 use ic_view::view::GuardMode;
@@ -64,14 +64,9 @@ impl<'a> Change<'a> {
         }
         if let Ok(stored) = edit::set_zone(rules, &name, flags) {
             let new = Rules::parse(stored);
-            self.notes.extend(bypassed_certificate(&new, &name));
-            if !flags.hosts.hosts().is_empty() && !lifted_limits(rules, &new).is_empty() {
-                self.notes.push(
-                    "--from and --certificate replace the whole rule; to keep its prefixes and its limit, repeat \
-                     --prefixes and --max-prefixes"
-                        .to_owned(),
-                );
-            }
+            let bypassed = bypassed_certificate(&new, &name);
+            self.notes
+                .extend(bypassed.or_else(|| edit::kept_addresses(&new, &name, flags)));
         }
         self.apply_to_copies(copies, |copy| edit::set_zone(&copy.rules, &name, flags))
             .await

@@ -74,31 +74,25 @@ fn check_overlaps(
     }
 }
 
-/// Returns the rules with the rule for a zone that the flags describe: a whole one, or a change of the present one.
+/// Returns the rules with a zone's rule as the flags set or edit it. What the flags omit keeps its value.
 pub fn set_zone(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> anyhow::Result<StoredRules> {
-    let (hosts, present) = (flags.hosts.hosts(), rules.zones().get(zone));
-    let (rule, accepted) = if hosts.is_empty() {
-        let missing = || {
-            format!(
-                "{} has no rule that parses; set one with --from or --certificate",
-                short_name(zone)
-            )
-        };
-        (
-            edited(present.with_context(missing)?, flags)?,
-            overlaps(rules, Some(zone)),
-        )
+    let given = ZoneRule {
+        hosts: flags.hosts.hosts(),
+        prefixes: Networks::all(&flags.prefixes),
+        max_prefixes: flags.max_prefixes,
+        switches: flags.switches.clone(),
+        former_names: Vec::new(),
+    };
+    ensure!(
+        !given.hosts.is_empty() || rules.zones().contains_key(zone),
+        "{} has no rule that parses; set one with --from or --certificate",
+        short_name(zone)
+    );
+    let rule = edited(&with_parts(rules, zone, &given)?, flags)?;
+    let accepted = if given.prefixes.is_empty() {
+        overlaps(rules, Some(zone))
     } else {
-        let rule = ZoneRule {
-            hosts,
-            prefixes: Networks::all(&flags.prefixes),
-            max_prefixes: flags.max_prefixes,
-            switches: flags.switches.clone(),
-            former_names: present
-                .map(|it| it.former_names.clone())
-                .unwrap_or_default(),
-        };
-        (rule, BTreeSet::new())
+        BTreeSet::new()
     };
     let mut stored = rules.stored().clone();
     stored.insert(zone_key(zone), rule.to_value());
@@ -106,6 +100,40 @@ pub fn set_zone(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> anyhow::Re
         check_overlaps(&stored, Some(zone), &accepted)?;
     }
     Ok(stored)
+}
+
+/// Returns a zone's rule with the parts that `given` has in place of its own.
+///
+/// This works on the stored words, so that the repair of a broken rule keeps its other parts too. It fails if one of
+/// those does not parse, as that part may have been meant to restrict the zone.
+fn with_parts(rules: &Rules, zone: &str, given: &ZoneRule) -> anyhow::Result<ZoneRule> {
+    fn part(word: &str) -> &str {
+        word.split_once('=').map_or(word, |(name, _)| name)
+    }
+    let (key, given) = (zone_key(zone), given.to_value());
+    let replaced: Vec<&str> = given.split_whitespace().map(part).collect();
+    let present = rules.stored().get(&key).map_or("", String::as_str);
+    let kept = present.split_whitespace();
+    let kept = kept.filter(|word| !replaced.contains(&part(word)));
+    let value = Vec::from_iter(kept.chain([given.as_str()])).join(" ");
+    let merged = Rules::parse([(key, value)]);
+    merged.zones().get(zone).cloned().with_context(|| {
+        let error = merged.broken().first().map_or("", |it| &it.error);
+        format!(
+            "the rest of the rule of {} does not parse: {}; set that part too, or first run \"guard remove\"",
+            short_name(zone),
+            ovsdb_util::text::line(error)
+        )
+    })
+}
+
+/// Returns a sentence if the flags name only certificates, and the rule keeps addresses, which admit clients without one.
+pub fn kept_addresses(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> Option<String> {
+    let from = &rules.zones().get(zone)?.hosts.from;
+    (flags.hosts.hosts().has_only_certificates() && !from.is_empty()).then(|| {
+        let networks = Vec::from_iter(from.iter().map(network_text)).join(",");
+        format!("the rule also admits {networks} without a certificate; --remove-from {networks} ends that")
+    })
 }
 
 fn edit_list<T: Ord + Clone + ToString>(
@@ -146,7 +174,6 @@ fn edited(present: &ZoneRule, flags: &GuardZoneFlags) -> anyhow::Result<ZoneRule
         &flags.add_switches,
         &flags.remove_switches,
     )?;
-    rule.max_prefixes = flags.max_prefixes.or(rule.max_prefixes);
     ensure!(
         !rule.hosts.is_empty(),
         "the rule would have no host; \"guard remove\" removes a rule"
