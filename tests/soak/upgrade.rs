@@ -9,6 +9,7 @@ use test_harness::programs::{Program, earlier_ovn_ic_db, executable};
 use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
 use crate::ovn::cluster::hand_over::moves::only_an_answered_ovn_ic_at_a_follower_moves;
+use crate::ovn::cluster::hold::restarted_ovn_ic_is_held_by_the_leader;
 use crate::ovn::cluster::old_follower::check_seeds;
 use crate::ovn::cluster::takeover::migrate_both_ways;
 use crate::ovn::cluster::world::zones_stay_current_in_an_upgrade_from;
@@ -32,6 +33,16 @@ fn ovn_ic_moves_away_from_a_follower_of_the_earlier_version() -> Result<()> {
         kinds: vec![Kind::OvnIcDb, Kind::EarlierOvnIcDb, Kind::EarlierOvnIcDb],
         ..Options::steady()
     })
+}
+
+#[test]
+#[ignore = "needs the program of an earlier version: make upgrade-test"]
+fn restarted_ovn_ic_is_held_beside_members_of_the_earlier_version() -> Result<()> {
+    let options = Options {
+        kinds: vec![Kind::OvnIcDb, Kind::EarlierOvnIcDb, Kind::EarlierOvnIcDb],
+        ..Options::steady()
+    };
+    restarted_ovn_ic_is_held_by_the_leader(&options, &[0])
 }
 
 #[test]

@@ -131,7 +131,12 @@ impl HasTimes for ClientReport {
         rejections
             .chain(failures)
             .chain(changes)
-            .chain(self.held.iter_mut().map(|it| &mut it.last))
+            .chain(
+                self.held
+                    .iter_mut()
+                    .chain(&mut self.waiting)
+                    .map(|it| &mut it.last),
+            )
             .for_each(&mut *change);
         for visits in &mut self.visits {
             let times = [&mut visits.first, &mut visits.last].into_iter();

@@ -62,6 +62,7 @@ impl Peers {
                 clients.visits.truncate(visits::MAX_HOSTS);
                 clients.failures.truncate(failures::MAX_HOSTS);
                 clients.held.truncate(crate::hold::MAX_HELD_HOSTS);
+                clients.waiting.truncate(crate::hold::MAX_HELD_HOSTS);
                 clients.changes.truncate(MAX_CHANGES);
             }
             // The first 0.1.0 release reports every client that monitors the zones. A real ovn-ic stays only on the

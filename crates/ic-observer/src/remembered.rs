@@ -30,12 +30,15 @@ pub struct SavedState {
     pub deleted_switches: Vec<DeletedSwitch>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub withdrawals: Vec<Withdrawal>,
-    /// `None` unless the northbound database was created empty and has not been filled.
+    /// `None` if an earlier release has saved the state of a northbound database without the hold's mark.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<KnownTransactions>,
-    /// The transit switches that such a database lacks, and that the zones have had.
+    /// The transit switches that a database with that mark lacks, and that the zones have had.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_switches: Vec<String>,
+    /// The switches and routers that it lacks, and that have had a datapath under the mark.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_datapaths: Vec<String>,
 }
 
 impl Default for SavedState {
@@ -48,6 +51,7 @@ impl Default for SavedState {
             withdrawals: Vec::new(),
             transactions: None,
             missing_switches: Vec::new(),
+            missing_datapaths: Vec::new(),
         }
     }
 }

@@ -106,6 +106,11 @@ impl Switches {
             .is_some_and(|it| !it.northbound.is_empty())
     }
 
+    /// Returns whether a row of either database names a switch or router.
+    pub fn has_rows(&self, name: &str) -> bool {
+        self.switches.contains_key(name)
+    }
+
     /// Returns whether the northbound database has neither a switch nor a router.
     pub fn is_empty(&self) -> bool {
         self.switches.values().all(|it| it.northbound.is_empty())

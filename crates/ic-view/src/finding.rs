@@ -213,16 +213,18 @@ pub fn update_command(table: &str, name: &str, column: &str, values: &[String]) 
         _ => json!(["set", values]),
     };
     let update: Value = json!({"op": "update", "table": table, "where": [["name", "==", name]], "row": {column: value}});
-    transact_command(&update)
+    transact_command([update])
 }
 
 /// Returns the command that adds a named row to the northbound database, for the same tables as [`update_command`].
 pub fn insert_command(table: &str, name: &str) -> Command {
-    transact_command(&json!({"op": "insert", "table": table, "row": {"name": name}}))
+    transact_command([json!({"op": "insert", "table": table, "row": {"name": name}})])
 }
 
-fn transact_command(operation: &Value) -> Command {
-    let transaction = shell_argument(&json!(["OVN_IC_Northbound", operation]).to_string());
+/// Returns the command that sends operations to the northbound database with `ovsdb-client`.
+pub fn transact_command(operations: impl IntoIterator<Item = Value>) -> Command {
+    let params = std::iter::once(json!("OVN_IC_Northbound")).chain(operations);
+    let transaction = shell_argument(&Value::from_iter(params).to_string());
     let socket = "unix:${OVN_RUNDIR:-/var/run/ovn}/ovn_ic_nb_db.sock";
     let line = format!("ovsdb-client --no-leader-only transact {socket} {transaction}");
     Command::new("", line)

@@ -9,13 +9,13 @@ mod replicated;
 
 pub use leadership::{CommitOutcome, ExecutedTransaction};
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{self, AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use ovsdb::Error;
+use ovsdb::{Error, Uuid};
 use ovsdb_engine::{Changes, Commit, History, RowFilter, Version};
 use ovsdb_util::blocking::block_if_many_rows;
 use parking_lot::Mutex;
@@ -32,6 +32,9 @@ use crate::memory::SharedReservation;
 use crate::policy::Policy;
 use crate::report::{Rate, Recent};
 use crate::table_log::TableLog;
+
+/// Maximum number of transaction IDs that a database keeps. The oldest ones are dropped.
+pub const MAX_TRANSACTION_IDS: usize = 2_048;
 
 /// Callback for each new committed version.
 pub type Watcher = Box<dyn Fn() + Send + Sync>;
@@ -74,6 +77,8 @@ pub struct Database {
     /// `None` if the database has no clients.
     old_versions: Mutex<Option<OldVersions>>,
     history: Mutex<History>,
+    /// See [`Database::take_transaction_ids`].
+    untaken_ids: Mutex<VecDeque<Uuid>>,
     first_sequence: u64,
     commit_log: Box<dyn CommitLog>,
     watcher: Watcher,
@@ -165,6 +170,7 @@ impl Database {
             committed: ArcSwap::new(Committed::new(version)),
             old_versions: Mutex::default(),
             history: Mutex::new(commit_log.history()),
+            untaken_ids: Mutex::default(),
             commit_log,
             watcher,
             policy: OnceLock::new(),
@@ -210,6 +216,20 @@ impl Database {
     /// Calls `read` with the history of recent commits.
     pub fn with_history<T>(&self, read: impl FnOnce(&History) -> T) -> T {
         read(&self.history.lock())
+    }
+
+    /// Returns the IDs of the versions that were committed since the last call, oldest first, up to the last
+    /// [`MAX_TRANSACTION_IDS`]. The history cannot replace this, as it is short and a conversion clears it.
+    pub fn take_transaction_ids(&self) -> VecDeque<Uuid> {
+        std::mem::take(&mut self.untaken_ids.lock())
+    }
+
+    fn keep_transaction_id(&self, id: Uuid) {
+        let mut ids = self.untaken_ids.lock();
+        if ids.len() == MAX_TRANSACTION_IDS {
+            ids.pop_front();
+        }
+        ids.push_back(id);
     }
 
     /// Returns the sequence number of the database's initial version. Commits in the history up to this number were

@@ -8,15 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ic_files::hold_mark;
 use ic_files::repair::pending_hold;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_server::database_handles::DatabaseHandle;
-use ovsdb_server::own_transaction;
 use ovsdb_util::blocking::run_blocking;
-use serde_json::{Value, json};
 
-use super::{Hold, NORTHBOUND};
+use super::state::MarkChange;
+use super::{Hold, NORTHBOUND, mark_changes};
 
 /// Pause before the member is looked up again, or a failed transaction is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -91,14 +89,5 @@ async fn add_mark(context: &ServerContext) -> bool {
     let Some(database) = context.service.database(NORTHBOUND.database()) else {
         return false;
     };
-    let version = database.committed().version.clone();
-    let mut params = vec![json!(NORTHBOUND.database())];
-    params.extend(hold_mark::operations(&version));
-    params.push(json!({"op": "comment", "comment": "ovn-ic-db repair"}));
-    let results =
-        own_transaction::execute(&database, &version, Value::from(params).to_string()).await;
-    matches!(
-        results.and_then(|it| own_transaction::first_error(&it)),
-        Ok(None)
-    )
+    mark_changes::commit(&database, MarkChange::Addition, "ovn-ic-db repair").await
 }

@@ -7,14 +7,17 @@
 use std::path::Path;
 
 use ic_files::{hold_mark, repair};
+use ovsdb_server::database::MAX_TRANSACTION_IDS;
 use ovsdb_server::standalone::DatabaseFile;
 
-use super::state::MAX_TRANSACTIONS;
+use super::known::{self, StartFile};
+use super::state::switch_names;
 use super::{Hold, NORTHBOUND};
+use crate::clock::timestamp;
 use crate::zones_file;
 
 impl Hold {
-    /// Replaces an incomplete tail by a new mark, and learns the transaction IDs of a marked file. `path` is the file's
+    /// Replaces an incomplete tail by a new mark, and learns the file's transaction IDs. `path` is the file's
     /// name in the database directory. Blocks.
     ///
     /// # Errors
@@ -27,20 +30,30 @@ impl Hold {
         if !self.is_enabled {
             return Ok(file);
         }
-        let former_mark = hold_mark::value(file.version()).map(str::to_owned);
         let file = mark_if_torn(path, file)?;
-        let Some(mark) = hold_mark::value(file.version()) else {
-            return Ok(file);
+        let transactions = file.transaction_ids(MAX_TRANSACTION_IDS)?;
+        let start = StartFile {
+            mark: hold_mark::value(file.version()).unwrap_or_default(),
+            ids: &transactions.ids,
+            switches: &switch_names(file.version()).map(str::to_owned).collect(),
         };
-        let ids = file.transaction_ids(MAX_TRANSACTIONS)?;
         let known = {
             let mut state = self.state.lock();
-            state.learn_from_file(former_mark.as_deref(), mark, &ids);
-            state.known.clone()
+            let is_related = known::learn_from_file(&mut state.known, &start);
+            // Sound zones have other IDs if a cluster has served these rows, or if another program has rewritten the file.
+            // The last release has saved none without a mark.
+            if !is_related && (!transactions.has_own_snapshot || self.lacks_saved_ids) {
+                state.trust_unknown_ids(timestamp());
+            }
+            let is_marked = state.is_marked();
+            let known = state.known.clone();
+            (is_marked || is_related).then_some(known)
         };
         // A conversion to another schema or to a cluster removes the IDs from the file, and this start may still fail
         // before the view has saved them.
-        if let Err(error) = zones_file::set_transactions(path, known) {
+        if let Some(known) = known
+            && let Err(error) = zones_file::set_transactions(path, known)
+        {
             let (db, name) = (NORTHBOUND.short(), path.display());
             tracing::warn!(db, "{name}: cannot save its transaction IDs: {error:#}");
         }

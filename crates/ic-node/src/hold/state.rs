@@ -1,40 +1,65 @@
-//! Tracks a marked database: its transaction IDs, the switches that clients add, and the held hosts.
+//! Tracks the northbound database: its mark, the switches that clients add and delete, and the held hosts.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ic_files::hold_mark;
-use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS, MAX_SWITCHES};
+use ic_observer::hold::admission::{LossEvidence, Reason, Situation, Transaction};
+use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS, MAX_SWITCHES, add_switches};
 use ic_observer::reports::clients::HeldHost;
-use ic_observer::reports::member::KnownTransactions;
+use ic_observer::reports::member::{KnownTransactions, UnknownTransaction};
 use ic_view::view::Timestamp;
 use ovsdb::{ColumnId, Uuid};
-use ovsdb_engine::{History, Row, Version};
+use ovsdb_engine::{Row, Version};
 
+use super::known::{self, short_id};
+use crate::clock::milliseconds;
 use crate::transit_switches::plan::generated_uuid;
 
-/// Maximum number of transaction IDs that are kept. The oldest ones are dropped.
-pub(super) const MAX_TRANSACTIONS: usize = 2_048;
+const SWITCH_TABLES: [&str; 2] = ["Transit_Switch", "Transit_Router"];
+/// Time for which unknown IDs start no hold, once there is a harmless explanation for them.
+const TRUST_TIME: Duration = Duration::from_secs(600);
 
-/// The state for one mark.
+/// A change of the mark that this server is committing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MarkChange {
+    Addition,
+    Removal,
+}
+
 #[derive(Default)]
 pub(super) struct HoldState {
-    /// The database's own history is not enough: it holds at most 100 commits, and is reset by a conversion, by a
-    /// member's snapshot, and when a single node becomes a cluster.
     pub(super) known: KnownTransactions,
+    pub(super) own_change: Option<MarkChange>,
+    /// Whether `known` has a change that must be saved at once.
+    pub(super) has_news: bool,
+    /// See [`HoldReport::held`] and [`HoldReport::waiting`].
     held: BTreeMap<String, HeldHost>,
+    waiting: BTreeMap<String, HeldHost>,
+    evidence: Option<LossEvidence>,
+    /// The end of the [`TRUST_TIME`], or 0 if there was none.
+    trusts_until: Timestamp,
     /// The version at the last report.
     reported: Option<Version>,
     last_addition: Option<Timestamp>,
 }
 
-/// Returns the part of a transaction's ID that is kept.
-pub(super) fn short_id(id: Uuid) -> u64 {
-    id.as_u64_pair().1
-}
-
 fn name_of(row: &Row, column: Option<ColumnId>) -> Option<&str> {
     row.get(column?).atoms().first()?.as_str()
+}
+
+/// Returns the names of the transit switches and routers.
+pub(super) fn switch_names(version: &Version) -> impl Iterator<Item = &str> {
+    let schema = version.schema();
+    let tables = SWITCH_TABLES.into_iter().filter_map(|it| schema.find(it));
+    tables.flat_map(|id| {
+        let column = schema.table(id).find("name");
+        version
+            .table(id)
+            .rows()
+            .filter_map(move |row| name_of(row, column))
+    })
 }
 
 impl HoldState {
@@ -45,84 +70,130 @@ impl HoldState {
         }
     }
 
-    /// Adds the IDs of a history, and that of the committed version.
-    pub(super) fn learn(&mut self, history: &History, committed: Uuid) {
-        let ids = &mut self.known.ids;
-        if ids.last() == Some(&short_id(committed)) {
-            return;
-        }
-        let oldest = history.backwards().last().map(|(_, before)| before);
-        let all = oldest.into_iter().chain(history.iter().map(|it| it.id));
-        for id in all.chain([committed]).map(short_id) {
-            if !ids.contains(&id) {
-                ids.push(id);
+    pub(super) fn is_marked(&self) -> bool {
+        !self.known.mark.is_empty()
+    }
+
+    pub(super) fn has_silent_zone(&self) -> bool {
+        self.known.unknown.iter().any(|it| it.is_silent)
+    }
+
+    pub(super) fn trust_unknown_ids(&mut self, now: Timestamp) {
+        self.trusts_until = now.saturating_add(milliseconds(TRUST_TIME));
+    }
+
+    /// Follows the mark of the committed version. Returns whether the IDs of its history must be learned again.
+    pub(super) fn follow_mark(&mut self, now: Timestamp, version: &Version) -> bool {
+        let mark = hold_mark::value(version).unwrap_or_default();
+        let has_changed = self.known.mark != mark;
+        if has_changed {
+            let former = std::mem::take(self);
+            (self.own_change, self.has_news) = (former.own_change, true);
+            if mark.is_empty() {
+                (self.known, self.reported) = (former.known, former.reported);
+                known::end_hold(&mut self.known);
+                // A release also covers the zones that have not made their first attempt.
+                if self.own_change != Some(MarkChange::Removal) {
+                    self.trust_unknown_ids(now);
+                }
+            } else {
+                // Any other new mark may stand for other contents.
+                if self.own_change == Some(MarkChange::Addition) {
+                    (self.known, self.held) = (former.known, former.held);
+                }
+                (self.known.mark, self.known.is_new) = (mark.to_owned(), true);
             }
         }
-        ids.drain(..ids.len().saturating_sub(MAX_TRANSACTIONS));
-    }
-
-    /// Adds a standalone file's transaction IDs, oldest first. The file had `former_mark` when it was opened, and now has
-    /// `mark`.
-    pub(super) fn learn_from_file(&mut self, former_mark: Option<&str>, mark: &str, ids: &[Uuid]) {
-        let known = &mut self.known;
-        let in_file: HashSet<u64> = ids.iter().copied().map(short_id).collect();
-        if former_mark != Some(&known.mark) {
-            *known = KnownTransactions::default();
-        } else if mark != known.mark {
-            // The IDs after the file's last one belong to its dropped tail.
-            let last = known.ids.iter().rposition(|id| in_file.contains(id));
-            known.ids.truncate(last.map_or(0, |last| last + 1));
+        if let Some(restored) = hold_mark::restored_transaction(version) {
+            known::admit(&mut self.known, short_id(restored));
         }
-        mark.clone_into(&mut known.mark);
-        known.ids.retain(|id| !in_file.contains(id));
-        known.ids.extend(ids.iter().copied().map(short_id));
-        known
-            .ids
-            .drain(..known.ids.len().saturating_sub(MAX_TRANSACTIONS));
+        has_changed
     }
 
-    /// Adds another member's IDs of the same database. They count as older, so they never displace this member's own.
-    pub(super) fn learn_from(&mut self, other: &KnownTransactions) {
-        if other.mark != self.known.mark {
-            return;
+    pub(super) fn transaction(&self, since: Option<Uuid>) -> Transaction {
+        match since {
+            None => Transaction::Missing,
+            Some(id) if known::has_had(&self.known, short_id(id)) => Transaction::Known,
+            Some(_) => Transaction::Unknown,
         }
-        let own: HashSet<u64> = self.known.ids.iter().copied().collect();
-        let room = MAX_TRANSACTIONS.saturating_sub(self.known.ids.len());
-        let unknown = other.ids.iter().rev().filter(|id| !own.contains(id));
-        let unknown: Vec<u64> = unknown.take(room).copied().collect();
-        self.known.ids.splice(..0, unknown.into_iter().rev());
     }
 
-    pub(super) fn has_had(&self, transaction: u64) -> bool {
-        self.known.ids.contains(&transaction)
+    /// A cluster needs no check without a mark: a member catches up, and zones compare the log index.
+    pub(super) fn situation(&self, now: Timestamp, is_standalone: bool) -> Situation<'_> {
+        if !self.is_marked() && self.own_change != Some(MarkChange::Addition) {
+            let knows_transactions = is_standalone && now >= self.trusts_until;
+            return Situation::Unmarked { knows_transactions };
+        }
+        Situation::Marked {
+            is_new: self.known.is_new,
+            has_silent_zone: self.has_silent_zone(),
+            evidence: self.evidence.as_ref(),
+        }
     }
 
-    /// Records a closed session. Returns whether it is the first one of its host.
-    pub(super) fn hold(&mut self, attempt: HeldHost) -> bool {
-        if let Some(held) = self.held.get_mut(&attempt.host) {
+    /// Records the decision about an `ovn-ic`. Returns whether it is the first one of its kind for the host.
+    pub(super) fn record(&mut self, attempt: HeldHost, reason: Option<Reason>) -> bool {
+        let hosts = match (reason, attempt.transaction) {
+            (Some(Reason::OtherData), Some(id)) => {
+                let (host, is_silent) = (attempt.host.clone(), attempt.is_silent);
+                let transaction = UnknownTransaction {
+                    id,
+                    host,
+                    is_silent,
+                };
+                self.has_news |= known::add_unknown(&mut self.known, transaction);
+                &mut self.held
+            }
+            (Some(Reason::Loss), _) => &mut self.waiting,
+            (None, None) => return self.waiting.remove(&attempt.host).is_some(),
+            _ => return false,
+        };
+        if let Some(held) = hosts.get_mut(&attempt.host) {
             held.merge(&attempt);
             return false;
         }
-        let has_room = self.held.len() < MAX_HELD_HOSTS;
+        let has_room = hosts.len() < MAX_HELD_HOSTS;
         if has_room {
-            self.held.insert(attempt.host.clone(), attempt);
+            hosts.insert(attempt.host.clone(), attempt);
         }
         has_room
     }
 
-    /// Returns what the observer needs to know.
-    pub(super) fn report(&mut self, now: Timestamp, version: &Version) -> HoldReport {
-        // Release hosts that were held only because this member lagged and did not know their transaction yet.
-        let is_own = |id| self.known.ids.contains(&id);
+    /// Takes the observer's evidence, unless it belongs to another mark.
+    pub(super) fn set_evidence(&mut self, mark: &str, evidence: &LossEvidence) {
+        if mark == self.known.mark {
+            self.known.is_new &= !evidence.has_met_zones;
+            self.evidence = Some(evidence.clone());
+        }
+    }
+
+    /// Forgets the deleted switches that have left no rows. Under a mark, they stay while there is room, because a zone
+    /// that was cut off may yet write their rows.
+    pub(super) fn forget_deletions(&mut self, has_rows: impl Fn(&str) -> bool) {
+        if !self.is_marked() || self.known.deleted_switches.len() >= MAX_SWITCHES {
+            self.known.deleted_switches.retain(|it| has_rows(it));
+        }
+    }
+
+    /// Returns what the observer needs to know, or `None` if the database has no mark.
+    pub(super) fn report(&mut self, now: Timestamp, version: &Version) -> Option<HoldReport> {
+        // Release hosts that were held only because this member lagged, or whose backup has been restored.
+        let is_own = |id| known::has_had(&self.known, id);
         self.held
             .retain(|_, it| !it.transaction.is_some_and(is_own) && !it.is_expired(now));
+        self.waiting.retain(|_, it| !it.is_expired(now));
         self.follow_switches(now, version);
-        HoldReport {
+        let silent = self.known.unknown.iter().filter(|it| it.is_silent);
+        self.is_marked().then(|| HoldReport {
+            mark: self.known.mark.clone(),
+            is_new: self.known.is_new,
             held: self.held.values().cloned().collect(),
+            waiting: self.waiting.values().cloned().collect(),
+            silent_hosts: silent.map(|it| it.host.clone()).collect(),
             last_addition: self.last_addition,
             is_of_backup: hold_mark::is_of_backup(version),
             deleted_switches: self.known.deleted_switches.clone(),
-        }
+        })
     }
 
     /// Records when a client last added a switch or router. Rows that exist at startup count as added at startup. So
@@ -132,10 +203,8 @@ impl HoldState {
         let before = self.reported.replace(version.clone());
         let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
         let (mut has_any, mut has_new) = (hold_mark::is_of_backup(version), before.is_none());
-        for name in ["Transit_Switch", "Transit_Router"] {
-            let Some(id) = schema.find(name) else {
-                continue;
-            };
+        let mut deleted = BTreeSet::new();
+        for id in SWITCH_TABLES.into_iter().filter_map(|it| schema.find(it)) {
             let column = schema.table(id).find("name");
             let is_of_client = |row: &Arc<Row>| {
                 name_of(row, column).is_none_or(|name| generated_uuid(name) != row.uuid())
@@ -144,12 +213,18 @@ impl HoldState {
             has_any |= table.rows().any(is_of_client);
             for change in before.iter().flat_map(|it| it.table(id).changes_to(table)) {
                 has_new |= change.old.is_none() && change.new.iter().any(is_of_client);
-                let deleted = &mut self.known.deleted_switches;
-                if change.new.is_none() && deleted.len() < MAX_SWITCHES {
-                    let names = change.old.iter().filter_map(|row| name_of(row, column));
-                    deleted.extend(names.map(str::to_owned));
-                }
+                // For the zones, a new name deletes the switch too.
+                let names = change.old.iter().filter_map(|row| name_of(row, column));
+                deleted.extend(names.map(str::to_owned));
             }
+        }
+        if !deleted.is_empty() || !self.known.deleted_switches.is_empty() {
+            for name in switch_names(version) {
+                deleted.remove(name);
+                self.has_news |= self.known.deleted_switches.remove(name);
+            }
+            self.has_news |= self.is_marked() && !deleted.is_empty();
+            add_switches(&mut self.known.deleted_switches, deleted);
         }
         let unchanged = self.last_addition.filter(|_| !has_new);
         self.last_addition = has_any.then(|| unchanged.unwrap_or(now));
@@ -171,9 +246,16 @@ mod tests {
         Version::empty(Arc::new(schema.expect("a schema")))
     }
 
+    fn marked() -> HoldState {
+        HoldState::new(KnownTransactions {
+            mark: "a".to_owned(),
+            ..KnownTransactions::default()
+        })
+    }
+
     #[test]
     fn only_switches_of_clients_count_as_additions() {
-        let (mut state, mut version) = (HoldState::default(), empty());
+        let (mut state, mut version) = (marked(), empty());
         let [blue, red] = [1, 2].map(Uuid::from_u128);
         for (now, uuid, row, expected) in [
             (1, generated_uuid("ts"), json!({"name": "ts"}), None),
@@ -182,59 +264,61 @@ mod tests {
             (4, red, json!({"name": "red"}), Some(4)),
             (5, red, json!(null), Some(4)),
             (6, blue, json!(null), None),
+            (7, generated_uuid("red"), json!({"name": "red"}), None),
         ] {
             let record = json!({"Transit_Switch": {uuid.to_string(): row}});
             let record = Document::parse(record.to_string()).expect("JSON");
             let replayed = replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4);
             version = replayed.expect("a record").0;
-            assert_eq!(state.report(now, &version).last_addition, expected);
+            assert_eq!(
+                state.report(now, &version).and_then(|it| it.last_addition),
+                expected
+            );
         }
         let mut restarted = HoldState::new(state.known);
-        let deleted = restarted.report(7, &version).deleted_switches;
-        assert_eq!(Vec::from_iter(deleted), ["blue", "red"]);
-    }
-
-    #[test]
-    fn member_learns_the_transactions_of_its_own_database_only() {
-        let known = |mark: &str, ids: &[u64]| KnownTransactions {
-            mark: mark.to_owned(),
-            ids: ids.to_vec(),
-            ..KnownTransactions::default()
-        };
-        let mut state = HoldState::new(known("a", &[3, 4]));
-        state.learn_from(&known("b", &[9]));
-        state.learn_from(&known("a", &[1, 2, 3]));
-        assert_eq!(state.known.ids, [1, 2, 3, 4]);
-        state.learn_from(&known("a", &Vec::from_iter(10..10_000)));
-        assert_eq!(state.known.ids.len(), MAX_TRANSACTIONS);
-        assert!(state.has_had(1) && state.has_had(9_999));
-    }
-
-    #[test]
-    fn saved_transactions_stay_known_unless_they_were_dropped() {
-        for (former_mark, mark, in_file, expected) in [
-            (Some("a"), "a", [8, 9], &[1, 2, 3, 8, 9][..]),
-            (Some("a"), "b", [2, 9], &[1, 2, 9]),
-            (Some("a"), "b", [8, 9], &[8, 9]),
-            (Some("b"), "b", [2, 9], &[2, 9]),
-            (None, "b", [2, 9], &[2, 9]),
-        ] {
-            let mut state = HoldState::default();
-            state.learn_from_file(None, "a", &[1, 2, 3].map(Uuid::from_u128));
-            state.learn_from_file(former_mark, mark, &in_file.map(Uuid::from_u128));
-            assert_eq!((&*state.known.mark, &*state.known.ids), (mark, expected));
-        }
+        let deleted = restarted
+            .report(8, &version)
+            .expect("a mark")
+            .deleted_switches;
+        assert_eq!(Vec::from_iter(deleted), ["blue"]);
     }
 
     #[test]
     fn host_is_no_longer_held_when_its_transaction_arrives() {
-        let (mut state, id) = (HoldState::default(), Uuid::from_u128(7));
-        state.hold(HeldHost {
+        let (mut state, id) = (marked(), Uuid::from_u128(7));
+        let attempt = HeldHost {
             transaction: Some(short_id(id)),
+            is_silent: true,
             ..HeldHost::default()
-        });
-        assert_eq!(state.report(1, &empty()).held.len(), 1);
-        state.learn(&History::default(), id);
-        assert_eq!(state.report(2, &empty()).held, []);
+        };
+        state.record(attempt, Some(Reason::OtherData));
+        let counts = |state: &mut HoldState| {
+            let report = state.report(1, &empty()).expect("a mark");
+            (report.held.len(), report.silent_hosts.len())
+        };
+        assert_eq!(counts(&mut state), (1, 1));
+        known::learn(&mut state.known, [id]);
+        assert_eq!(counts(&mut state), (0, 0));
+    }
+
+    #[test]
+    fn only_a_release_admits_zones_that_come_later() {
+        let checks = |state: &HoldState, now| {
+            matches!(
+                state.situation(now, true),
+                Situation::Unmarked {
+                    knows_transactions: true
+                }
+            )
+        };
+        for own_change in [None, Some(MarkChange::Removal)] {
+            let mut state = HoldState {
+                own_change,
+                ..marked()
+            };
+            state.follow_mark(1, &empty());
+            assert_eq!(checks(&state, 2), own_change.is_some());
+            assert!(checks(&state, 1 + milliseconds(TRUST_TIME)));
+        }
     }
 }

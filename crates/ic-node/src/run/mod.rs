@@ -321,13 +321,8 @@ fn install_hold_and_fence(
     settings: &Settings,
     zones_file: &ZonesFile,
 ) -> (Arc<Hold>, Arc<Fence>) {
-    let known = zones_file.contents().and_then(|it| it.transactions.clone());
     let (_, northbound) = &databases[0];
-    let hold = Hold::install(
-        northbound,
-        settings.protects_zones,
-        known.unwrap_or_default(),
-    );
+    let hold = Hold::install(northbound, settings.protects_zones, zones_file.contents());
     let fence = Fence::new(
         databases,
         settings.transit_switches.clone(),

@@ -60,9 +60,10 @@ impl Files {
             return;
         };
         self.has_logged_hang = false;
-        let is_due = zones == SaveZones::Now || (zones == SaveZones::IfDue && file.is_due(now));
+        let is_due = zones == SaveZones::Now
+            || (zones == SaveZones::IfDue && (file.is_due(now) || hold.has_news()));
         let remembered = is_due.then(|| SavedState {
-            transactions: hold.known_transactions(),
+            transactions: hold.state_to_save(),
             ..observer.remembered()
         });
         if is_due {

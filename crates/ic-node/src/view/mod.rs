@@ -294,7 +294,7 @@ impl Driver {
                     if let Some(known) = report.transactions_of_hold.take()
                         && self.members.contains(&host)
                     {
-                        self.hold.learn_from_member(&known);
+                        self.hold.learn_from_member(known);
                     }
                     observer.report(now, *report);
                 }
@@ -304,6 +304,8 @@ impl Driver {
         let events = observer.tick(now);
         let view = observer.view(now);
         let hold_end = observer.hold_end();
+        self.hold
+            .learn_from_observer(&observer, !self.served.contains(&false));
         drop(observer);
 
         self.hold.end_if_due(hold_end);
@@ -396,7 +398,7 @@ impl Driver {
             .iter()
             .filter_map(|it| it.address.rsplit(':').next()?.parse::<u16>().ok());
         report.ports = self.client_ports.into_iter().chain(raft_ports).collect();
-        report.transactions_of_hold = self.hold.known_transactions();
+        report.transactions_of_hold = self.hold.state_to_share();
         // The name of a standalone server must not be looked up.
         let own = Host::parse(&self.host).filter(|_| !others.is_empty());
         let loopback = own.and_then(|own| own_name::loopback_address(&own, self.aliases.hosts()));

@@ -1,14 +1,16 @@
 //! The finding about zones that are held back.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ic_paths::analysis::Analysis;
-use ic_paths::findings::switches::recreate_switch;
+use ic_paths::findings::switches::{recreate_switch, reinsert_switches};
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Subject};
 
 use crate::findings::disconnected_zones::listed;
+use crate::wording;
 
 /// The key of the finding about held zones.
 pub const HELD_KEY: &str = "empty-database";
@@ -16,12 +18,66 @@ pub const HELD_KEY: &str = "empty-database";
 const GRACE: Duration = Duration::from_secs(10);
 /// Maximum number of switches that get a command. Further ones get theirs once these have been created.
 const MAX_COMMANDS: usize = 20;
+/// Maximum number of hosts that are named for each reason.
+const MAX_HOSTS: usize = 100;
+
+/// The hosts that are held, by the reason. Each list is sorted.
+#[derive(Debug, Default)]
+pub struct HeldHosts {
+    /// Those that resume from an unknown transaction, and show their switches.
+    pub other_data: Vec<String>,
+    /// Those that have done so, and cannot show them.
+    pub silent: Vec<String>,
+    /// Those that name no transaction while a loss is known.
+    pub waiting: Vec<String>,
+}
+
+impl HeldHosts {
+    /// Returns all hosts, sorted.
+    pub fn all(&self) -> Vec<String> {
+        let all = self
+            .other_data
+            .iter()
+            .chain(&self.silent)
+            .chain(&self.waiting);
+        BTreeSet::from_iter(all).into_iter().cloned().collect()
+    }
+
+    fn evidence(&self) -> Text {
+        let reasons = [
+            (
+                &self.other_data,
+                "resumes from a transaction that is unknown to this database",
+            ),
+            (
+                &self.silent,
+                "has seen other data and runs OVN 26.03 or later, which does not show its switches while it is held",
+            ),
+            (
+                &self.waiting,
+                "has restarted or is new, and may have a missing switch; an ovn-ic-nbctl before OVN 23.03 looks the same",
+            ),
+        ];
+        let mut evidence = Text::new();
+        for (hosts, reason) in reasons.into_iter().filter(|it| !it.0.is_empty()) {
+            let shown = hosts
+                .iter()
+                .take(MAX_HOSTS)
+                .map(|it| text!("{:address}", it));
+            let more = (hosts.len() > MAX_HOSTS).then(|| text!("{} more", hosts.len() - MAX_HOSTS));
+            let hosts = wording::list(Text::new(), shown.chain(more), "and");
+            let space = if evidence.is_empty() { "" } else { " " };
+            evidence = text!("{}{}The ovn-ic at {} {}.", evidence, space, hosts, reason);
+        }
+        evidence
+    }
+}
 
 /// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
-pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue {
+pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issue {
     let what = text!(
         "The northbound database was created empty or from old data, so ovn-ic at {} is held back",
-        listed(hosts, |it| text!("{:address}", it), "and")
+        listed(&hosts.all(), |it| text!("{:address}", it), "and")
     );
     let names = listed(switches, |it| text!("{:name}", it), "and");
     let missing = match switches.len() {
@@ -29,40 +85,68 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
         1 => text!("the missing transit switch {}", names),
         _ => text!("the missing transit switches {}", names),
     };
+    let way_out = if hosts.silent.is_empty() {
+        text!(
+            "Otherwise restore a backup from before the loss, create {}, or, if no missing switch \
+             is needed, run `ovn-ic-db zone release`.",
+            missing
+        )
+    } else {
+        text!(
+            "Otherwise restore a backup from before the loss. If zones stay held, create {}, check \
+             that each zone lists no other, and run `ovn-ic-db zone release`.",
+            missing
+        )
+    };
     let remedy = text!(
-        "Do not restart `ovn-ic`: a restart bypasses this protection, and the zone could lose \
-         its ports. If the server was started without its data volume or settings such as \
-         `NODE_IPS` or `TS_NUM`, fix its configuration. Otherwise restore a backup from before \
-         the loss, create {}, or, if no missing switch is needed, run `ovn-ic-db zone release`.",
-        missing
+        "If the server was started without its data volume or settings such as `NODE_IPS` or \
+         `TS_NUM`, fix its configuration. {}",
+        way_out
     );
     let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(
-        "The zones keep their ports for now. Once released, they delete every transit switch that \
-         is missing here, along with their ports on it.",
+        "The zones keep their ports, but get no updates. Once released, they delete every transit \
+         switch that is missing here, along with their ports on it.",
     );
-    issue.evidence = Text::from(
-        "These clients are trying to resume from a transaction that is unknown to this database.",
-    );
-    let named = switches.iter().take(MAX_COMMANDS);
+    issue.evidence = hosts.evidence();
+    let named = &switches[..switches.len().min(MAX_COMMANDS)];
     issue.commands = vec![restore()];
+    if !hosts.silent.is_empty() {
+        issue.commands.extend(listings());
+    }
     issue
         .commands
-        .extend(named.clone().map(|it| recreate_switch(contents, it)));
+        .extend(named.iter().map(|it| recreate_switch(contents, it)));
+    issue
+        .commands
+        .extend(reinsert_switches(contents, named).map(|mut command| {
+            command.line += "  # instead, if ovn-ic-nbctl is from before OVN 23.03";
+            command
+        }));
     issue.commands.push(release());
-    issue.subjects = named.cloned().map(Subject::Switch).collect();
+    issue.subjects = named.iter().cloned().map(Subject::Switch).collect();
     if switches.is_empty() {
         issue.grace = GRACE;
     }
     issue
 }
 
+/// Returns the commands that list a zone's transit switches and routers.
+pub fn listings() -> [Command; 2] {
+    [
+        ("Logical_Switch", "other_config:interconn-ts"),
+        ("Logical_Router", "options:interconn-tr"),
+    ]
+    .map(|(table, key)| {
+        let line =
+            format!("ovn-nbctl --bare --columns=name find {table} '{key}!=\"\"'  # in each zone");
+        Command::new("", line)
+    })
+}
+
 pub fn restore() -> Command {
-    Command::new(
-        "",
-        "ovn-ic-db restore BACKUP-DIRECTORY  # add --with-rules if the guard's rules were lost too",
-    )
+    Command::new("", "ovn-ic-db restore BACKUP-DIRECTORY")
 }
 
 pub fn release() -> Command {

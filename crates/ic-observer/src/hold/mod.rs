@@ -2,10 +2,12 @@
 //! decides when the hold ends.
 //!
 //! The hold never ends by itself while a switch is known to be missing, even one without ports: a zone that has not
-//! returned yet may use it.
+//! returned yet may use it. Nor does it once a zone that cannot show its switches has seen other data.
 
+pub mod admission;
 pub mod decision;
 pub mod issue;
+pub(crate) mod losses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,6 +16,7 @@ use ic_rows::contents::Contents;
 use ic_rows::row::{Row, RowChange};
 use ic_view::view::Timestamp;
 
+use self::losses::LossWatch;
 use crate::reports::clients::HeldHost;
 
 /// The database counts as filled this long after a switch was last added.
@@ -27,14 +30,34 @@ pub const MAX_SWITCHES: usize = 1_024;
 /// What a server knows of a northbound database that was created empty or from older data.
 #[derive(Debug, Clone, Default)]
 pub struct HoldReport {
-    /// The hosts whose sessions it has closed.
+    /// The value of the mark.
+    pub mark: String,
+    /// See [`crate::reports::member::KnownTransactions::is_new`].
+    pub is_new: bool,
+    /// The hosts whose sessions it has closed because they resumed from an unknown transaction.
     pub held: Vec<HeldHost>,
+    /// The hosts whose sessions it has closed because a loss is known. They have named no transaction.
+    pub waiting: Vec<HeldHost>,
+    /// The [silent](HeldHost::is_silent) hosts that have resumed from a transaction that is still unknown, at any member
+    /// and at any time under this mark.
+    pub silent_hosts: BTreeSet<String>,
     /// When a client or a backup last added a transit switch. `None` if neither has created one.
     pub last_addition: Option<Timestamp>,
     /// Whether the database was created from a backup, or by a recovery or repair.
     pub is_of_backup: bool,
     /// The switches that were deleted from this database, also before a restart.
     pub deleted_switches: BTreeSet<String>,
+}
+
+impl HoldReport {
+    pub(crate) fn has_deleted(&self, switch: &str) -> bool {
+        self.deleted_switches.contains(switch)
+    }
+
+    /// Returns whether the database lacks a switch or router that nobody has deleted from it.
+    pub(crate) fn misses(&self, contents: &Contents, switch: &str) -> bool {
+        !contents.has_switch(switch) && !self.has_deleted(switch)
+    }
 }
 
 /// Why zones need not be held back any longer.
@@ -51,6 +74,11 @@ pub enum HoldEnd {
 pub(crate) struct HoldWatch {
     /// `None` if the database holds no zone back.
     pub(crate) own: Option<HoldReport>,
+    /// The mark that this state belongs to, also after its removal. Empty before the first report.
+    pub(crate) mark: String,
+    pub(crate) losses: LossWatch,
+    /// The hosts that any member has lately held back without a transaction ID.
+    pub(crate) waiting: BTreeSet<String>,
     /// The held hosts, each with [`HostEvidence::served`].
     pub(crate) hosts: BTreeMap<String, (HeldHost, usize)>,
     /// The missing switches that the zones are known to have had. The rows that reveal them do not last: a new zone
@@ -71,9 +99,21 @@ pub(crate) struct HoldWatch {
 }
 
 impl HoldWatch {
+    /// Sets the server's report. The timers of an earlier mark do not count for a new one.
+    pub(crate) fn set_report(&mut self, report: Option<HoldReport>) {
+        if let Some(report) = report.as_ref().filter(|it| it.mark != self.mark) {
+            let former = std::mem::take(self);
+            if former.own.is_some() || former.mark.is_empty() {
+                (self.missing, self.losses.datapaths) = (former.missing, former.losses.datapaths);
+            }
+            self.mark.clone_from(&report.mark);
+        }
+        self.own = report;
+    }
+
     /// Notes the datapaths of missing switches in a commit.
     pub(crate) fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
-        if self.own.is_none() || self.hosts.is_empty() {
+        if self.own.is_none() {
             return;
         }
         for (_, row) in rows {
@@ -84,16 +124,38 @@ impl HoldWatch {
             }) = row
                 && !contents.has_switch(switch)
             {
-                self.add_missing([switch.clone()]);
+                add_switches(&mut self.losses.datapaths, [switch.clone()]);
+                if !self.hosts.is_empty() {
+                    add_switches(&mut self.missing, [switch.clone()]);
+                }
             }
         }
     }
 
-    pub(crate) fn add_missing(&mut self, names: impl IntoIterator<Item = String>) {
-        for name in names {
-            if self.missing.len() < MAX_SWITCHES {
-                self.missing.insert(name);
-            }
+    /// See [`ic_view::view::View::lost_switches`].
+    pub(crate) fn lost_switches(&self) -> Vec<String> {
+        self.own
+            .iter()
+            .flat_map(|_| &self.losses.lost)
+            .cloned()
+            .collect()
+    }
+
+    /// See [`ic_view::view::View::silent_hosts`].
+    pub(crate) fn silent_hosts(&self) -> Vec<String> {
+        self.own
+            .iter()
+            .flat_map(|it| &it.silent_hosts)
+            .cloned()
+            .collect()
+    }
+}
+
+/// Adds names to a set, up to [`MAX_SWITCHES`].
+pub fn add_switches(switches: &mut BTreeSet<String>, names: impl IntoIterator<Item = String>) {
+    for name in names {
+        if switches.len() < MAX_SWITCHES {
+            switches.insert(name);
         }
     }
 }

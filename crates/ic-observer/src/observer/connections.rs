@@ -40,7 +40,14 @@ impl Observer {
                 .iter()
                 .flat_map(|it| it.held.clone())
                 .collect(),
+            waiting: self
+                .hold
+                .own
+                .iter()
+                .flat_map(|it| it.waiting.clone())
+                .collect(),
             missing_switches: self.hold.missing.iter().cloned().collect(),
+            missing_datapaths: self.hold.losses.datapaths.iter().cloned().collect(),
             lock_owner: self.writers.lock_owner().map(str::to_owned),
         }
     }

@@ -8,8 +8,11 @@ use ic_view::text::text;
 use ic_view::view::{Connection, FindingKind, Subject, Timestamp};
 
 use super::Observer;
+use crate::hold::admission::LossEvidence;
 use crate::hold::decision::{HoldEvidence, HostEvidence, RECONNECT_TIME};
-use crate::hold::{FILL_TIME, HoldEnd, HoldReport, HoldWatch, issue};
+use crate::hold::issue::HeldHosts;
+use crate::hold::losses::LossInput;
+use crate::hold::{FILL_TIME, HoldEnd, HoldReport, HoldWatch, add_switches, issue};
 use crate::reports::clients::{HeldHost, Side};
 use crate::reports::member::Sighting;
 use crate::sessions::presence::Northbound;
@@ -26,7 +29,18 @@ impl Observer {
     /// Sets the state of the northbound database: `None` unless it was created empty or from a backup and has not been
     /// filled.
     pub fn set_hold_report(&mut self, hold_report: Option<HoldReport>) {
-        self.hold.own = hold_report;
+        self.hold.set_report(hold_report);
+    }
+
+    /// Returns the mark and what is known of a loss under it, as of the last tick. `None` without a mark.
+    pub fn loss_evidence(&self) -> Option<(&str, &LossEvidence)> {
+        let report = self.hold.own.as_ref()?;
+        Some((&report.mark, &self.hold.losses.evidence))
+    }
+
+    /// Returns whether a row of either database names a switch or router.
+    pub fn has_rows_of(&self, switch: &str) -> bool {
+        self.contents.switches.has_rows(switch)
     }
 
     /// Returns why the hold is to end, as of the last tick. `None` if it continues, or if there is none.
@@ -35,7 +49,9 @@ impl Observer {
             start.is_some_and(|start| self.hold.last_tick.since(start) >= time)
         };
         let report: &HoldReport = self.hold.own.as_ref()?;
-        if self.lacks_switch() {
+        // A member of the last release reports its silent hosts only as held ones.
+        let holds_silent = self.hold.hosts.values().any(|(it, _)| it.is_silent);
+        if self.lacks_switch() || holds_silent || !report.silent_hosts.is_empty() {
             return None;
         }
         let has_looked = has_lasted(self.hold.southbound_since, SETTLE_TIME);
@@ -52,11 +68,16 @@ impl Observer {
 
     /// Returns the switches and routers that keep the hold from ending, as far as their names are known.
     pub(super) fn missing_switches(&self) -> Vec<String> {
-        if self.hold.own.is_none() {
+        let Some(report) = &self.hold.own else {
             return Vec::new();
-        }
+        };
         let mut names: BTreeSet<String> = self.hold.missing.clone();
-        names.extend(self.contents.missing_switches().map(|it| it.0.to_owned()));
+        let present = self.contents.missing_switches().map(|it| it.0);
+        names.extend(
+            present
+                .filter(|it| !report.has_deleted(it))
+                .map(str::to_owned),
+        );
         Vec::from_iter(names)
     }
 
@@ -70,14 +91,13 @@ impl Observer {
             // The zones of a lost cluster leave the leader before it can hold them. Any command leaves a follower.
             hold.is_of_backup
                 || !self.hold.hosts.is_empty()
+                || !self.hold.waiting.is_empty()
                 || visits.any(|it| it.is_at_leader && it.departures > 0)
         })
     }
 
     fn lacks_switch(&self) -> bool {
-        !self.hold.missing.is_empty()
-            || self.contents.missing_switches().next().is_some()
-            || self.contents.lacks_used_switch()
+        !self.missing_switches().is_empty() || self.contents.switches.lacks_router()
     }
 
     /// Brings the hold up to date, and returns its issue.
@@ -92,29 +112,14 @@ impl Observer {
             .iter()
             .any(|it| Side::Southbound.is_named(&it.name) && it.served);
         self.hold.southbound_since = is_served.then(|| self.hold.southbound_since.unwrap_or(now));
-        // A member that was down has not seen the rows that revealed these switches.
-        let reported = self.peers.clients().flat_map(|it| &it.missing_switches);
-        self.hold.add_missing(reported.cloned());
-        self.hold.missing.retain(|it| !self.contents.has_switch(it));
-        // After the first tick, and without held zones, such rows belong to a switch that a client has just deleted.
-        let is_first_tick = std::mem::replace(&mut self.hold.last_tick, now) == 0;
-        let is_holding = !self.hold.hosts.is_empty();
-        if is_first_tick || is_holding {
-            // An absent zone keeps its rows for a deleted switch, so a restart can find them too.
-            let own = self.hold.own.as_ref();
-            let was_deleted = |name: &str| own.is_some_and(|it| it.deleted_switches.contains(name));
-            let present = self.contents.missing_switches().map(|it| it.0);
-            let lost = present.filter(|name| is_holding || !was_deleted(name));
-            self.hold
-                .add_missing(Vec::from_iter(lost.map(str::to_owned)));
-        }
+        self.update_missing(now, sightings);
         let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
         let serves_all = is_visible && self.are_all_zones_connected();
         self.hold.all_served_since = serves_all.then(|| self.hold.all_served_since.unwrap_or(now));
         if self.hold.hosts.is_empty() {
             self.hold.held_since = None;
             (self.hold.watched_since, self.hold.complete_since) = (None, None);
-            return None;
+            return self.hold_issue(Vec::new());
         }
         self.hold.watched_since = is_visible.then(|| self.hold.watched_since.unwrap_or(now));
         let evidence = self.hold_evidence(now, sightings);
@@ -127,8 +132,74 @@ impl Observer {
         let hosts: Vec<_> = hosts.map(|((it, _), _)| it.host.clone()).collect();
         self.hold.held_since = (!hosts.is_empty()).then(|| self.hold.held_since.unwrap_or(now));
         self.hold.all_served_since.take_if(|_| !hosts.is_empty());
-        let issue = || issue::held(&hosts, &self.missing_switches(), &self.contents);
-        (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue()))
+        self.hold_issue(hosts)
+    }
+
+    /// Updates which switches are missing, and which of them are lost.
+    fn update_missing(&mut self, now: Timestamp, sightings: &[Sighting]) {
+        let hold = &mut self.hold;
+        let Some(report) = &hold.own else {
+            return;
+        };
+        // A member that was down has not seen the rows that revealed these switches.
+        for other in self.peers.clients() {
+            add_switches(&mut hold.missing, other.missing_switches.iter().cloned());
+            add_switches(
+                &mut hold.losses.datapaths,
+                other.missing_datapaths.iter().cloned(),
+            );
+        }
+        // After the first tick, and without held zones, such rows may belong to a switch whose deletion this member has
+        // yet to learn of.
+        if std::mem::replace(&mut hold.last_tick, now) == 0 || !hold.hosts.is_empty() {
+            let present = self.contents.missing_switches().map(|it| it.0.to_owned());
+            add_switches(&mut hold.missing, present);
+        }
+        hold.missing.retain(|it| report.misses(&self.contents, it));
+        let input = LossInput {
+            report,
+            contents: &self.contents,
+            is_southbound_served: hold.southbound_since.is_some(),
+            zones: &Vec::from_iter(self.zones.iter()),
+            presence: &self.presence,
+            sightings,
+        };
+        hold.losses.update(now, &input);
+        let others = self.peers.clients().flat_map(|it| &it.waiting);
+        let waiting = report.waiting.iter().chain(others);
+        let waiting = waiting.filter(|it| now.since(it.last) <= MAX_PAUSE);
+        hold.waiting = waiting.map(|it| it.host.clone()).collect();
+    }
+
+    /// Returns the issue about the waiting hosts, and about `resuming`, which are held for their transaction ID.
+    fn hold_issue(&self, resuming: Vec<String>) -> Option<Issue> {
+        let silent_hosts = &self.hold.own.as_ref()?.silent_hosts;
+        let losses = &self.hold.losses.evidence;
+        let is_held = |host: &String| {
+            !silent_hosts.is_empty()
+                || losses.is_switch_lost && !losses.unaffected_hosts.contains(host)
+        };
+        let (waiting, freed): (Vec<_>, Vec<_>) =
+            self.hold.waiting.iter().cloned().partition(is_held);
+        if resuming.is_empty() && waiting.is_empty() {
+            return self.released(freed.iter());
+        }
+        let is_other = |host: &String| !silent_hosts.contains(host);
+        let hosts = HeldHosts {
+            other_data: resuming.into_iter().filter(is_other).collect(),
+            silent: self.hold.silent_hosts(),
+            waiting: waiting.into_iter().filter(is_other).collect(),
+        };
+        let issue = issue::held(&hosts, &self.missing_switches(), &self.contents);
+        Some(self.with_zones_at(&hosts.all(), issue))
+    }
+
+    /// Returns the issue about those of `hosts` that have not reconnected, if there are any.
+    fn released<'a>(&self, hosts: impl Iterator<Item = &'a String>) -> Option<Issue> {
+        let served = std::cell::LazyCell::new(|| self.northbound_sessions());
+        let hosts = BTreeSet::from_iter(hosts.filter(|it| !served.contains_key(it.as_str())));
+        let hosts = Vec::from_iter(hosts.into_iter().cloned());
+        (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue::released(&hosts)))
     }
 
     /// Returns whether zones are registered, and each is connected to both databases. Only a northbound session shows
@@ -168,17 +239,10 @@ impl Observer {
     }
 
     fn after_hold(&mut self, now: Timestamp) -> Option<Issue> {
-        if self.hold.hosts.is_empty() || now.since(self.hold.last_tick) > RECONNECT_TIME {
+        if now.since(self.hold.last_tick) > RECONNECT_TIME || self.hold.last_tick == 0 {
             self.hold = HoldWatch::default();
-            return None;
         }
-        let served = self.northbound_sessions();
-        let hosts = self.hold.hosts.keys();
-        let hosts: Vec<_> = hosts
-            .filter(|it| !served.contains_key(it.as_str()))
-            .cloned()
-            .collect();
-        (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue::released(&hosts)))
+        self.released(self.hold.hosts.keys().chain(&self.hold.waiting))
     }
 
     /// Returns the hosts that any member holds back.
@@ -225,7 +289,6 @@ impl Observer {
         let southbound = self.southbound_sessions(sightings);
         let hosts = self.hold.hosts.values().map(|(held, served)| HostEvidence {
             transaction: held.transaction,
-            is_silent: held.is_silent,
             zones: zones.get(held.host.as_str()).copied().unwrap_or(0),
             southbound: southbound.get(held.host.as_str()).copied().unwrap_or(0),
             served: *served,
@@ -234,9 +297,6 @@ impl Observer {
             hosts: hosts.collect(),
             duration: now.since(self.hold.watched_since.unwrap_or(now)),
             has_datapaths: self.contents.has_datapaths(),
-            has_only_older_rows: zones.is_empty()
-                && self.zones.iter().next().is_some()
-                && self.northbound_sessions().is_empty(),
         }
     }
 

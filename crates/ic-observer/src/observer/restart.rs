@@ -7,6 +7,7 @@ use crate::clock_step::HasTimes;
 use crate::events::finding_events::FindingEvents;
 use crate::events::history::{History, HistoryChange};
 use crate::events::log::EventLog;
+use crate::hold::add_switches;
 use crate::remembered::{MAX_ZONES, SavedState, VERSION};
 use crate::sessions::presence::RememberedZone;
 
@@ -38,6 +39,7 @@ impl Observer {
             deleted_switches: self.deleted_switches.switches.clone(),
             withdrawals: self.withdrawals.all.clone(),
             missing_switches: self.hold.missing.iter().cloned().collect(),
+            missing_datapaths: self.hold.losses.datapaths.iter().cloned().collect(),
             ..SavedState::default()
         })
     }
@@ -58,7 +60,11 @@ impl Observer {
             self.presence.restore(zone);
         }
         self.former_findings = remembered.findings;
-        self.hold.add_missing(remembered.missing_switches);
+        add_switches(&mut self.hold.missing, remembered.missing_switches);
+        add_switches(
+            &mut self.hold.losses.datapaths,
+            remembered.missing_datapaths,
+        );
         self.deleted_switches.restore(remembered.deleted_switches);
         self.withdrawals.replace(remembered.withdrawals);
     }

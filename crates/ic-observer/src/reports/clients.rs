@@ -165,9 +165,15 @@ pub struct ClientReport {
     pub withdrawals: Option<Vec<Withdrawal>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldHost>,
+    /// See [`crate::hold::HoldReport::waiting`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<HeldHost>,
     /// The switches that the zones are known to have had, and that keep the hold from ending.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_switches: Vec<String>,
+    /// See [`crate::remembered::SavedState::missing_datapaths`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_datapaths: Vec<String>,
 }
 
 /// A host whose `ovn-ic` is held back from a northbound database that was created empty.
@@ -178,7 +184,7 @@ pub struct HeldHost {
     /// When its last session was closed.
     pub last: Timestamp,
     /// Part of the ID of its last transaction, which identifies its copy of the rows. `None` if it has sent different
-    /// IDs.
+    /// IDs, or none.
     pub transaction: Option<u64>,
     /// Whether it writes nothing without a northbound session, like releases from OVN 26.03 on.
     pub is_silent: bool,

@@ -131,13 +131,36 @@ impl MemberReport {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KnownTransactions {
-    /// The value that identifies the database.
+    /// The value of the hold's mark, which identifies the database. Empty if it has none.
     pub mark: String,
     /// The last 64 bits of each ID, oldest first.
     pub ids: Vec<u64>,
     /// The transit switches and routers that these transactions have deleted.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub deleted_switches: BTreeSet<String>,
+    /// The transit switches and routers after the last of them. Only the saved state has them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub switches: BTreeSet<String>,
+    /// The transactions of other databases from which held zones have resumed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unknown: BTreeSet<UnknownTransaction>,
+    /// Those whose hold has ended, and the last ones of restored backups. They count as known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub admitted: Vec<u64>,
+    /// Whether the mark is so new that running zones may not have connected yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
+}
+
+/// A transaction that a zone has seen, and that the database never had. This is a storage format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UnknownTransaction {
+    /// See [`KnownTransactions::ids`].
+    pub id: u64,
+    pub host: String,
+    /// See [`super::clients::HeldHost::is_silent`].
+    pub is_silent: bool,
 }
 
 /// An election that replaced a lost leader, as opposed to a leadership transfer.

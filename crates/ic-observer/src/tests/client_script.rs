@@ -187,6 +187,28 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             let given = views.filter(|view| view.first_step().is_some()).count();
             writeln!(out, "  given by {given} of {}", scene.servers.len()).expect("a line");
         }
+        [host, "waits", silent @ ..] => {
+            let waiting = HeldHost {
+                host: (*host).to_owned(),
+                last: now,
+                ..HeldHost::default()
+            };
+            scene.servers[0].observer.set_hold_report(Some(HoldReport {
+                waiting: vec![waiting],
+                silent_hosts: silent.iter().skip(1).map(|it| (*it).to_owned()).collect(),
+                last_addition: Some(DAY),
+                ..HoldReport::default()
+            }));
+        }
+        ["show", "losses"] => {
+            for server in &scene.servers {
+                let (_, evidence) = server.observer.loss_evidence().expect("a mark");
+                let mut hosts = Vec::from_iter(&evidence.unaffected_hosts);
+                hosts.sort();
+                let lost = server.observer.view(now).lost_switches;
+                writeln!(out, "  lost: {lost:?}, unaffected: {hosts:?}").expect("a line");
+            }
+        }
         ["show", "hold"] => {
             writeln!(out, "  end: {:?}", scene.servers[0].observer.hold_end()).expect("a line");
         }

@@ -1,9 +1,10 @@
 //! Transit switches on which the two databases disagree.
 
 use ic_rows::contents::zone_rows::uuid;
-use ic_view::finding::{Issue, column_argument, insert_command, key};
+use ic_view::finding::{Issue, column_argument, insert_command, key, transact_command};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
+use serde_json::json;
 
 use super::MISSING_GRACE;
 use super::named_zones::{NamedZone, text_key};
@@ -113,6 +114,28 @@ pub fn recreate_switch(analysis: &Analysis, name: &str) -> Command {
     if analysis.switches.has_router_ports(name) {
         return insert_command("Transit_Router", name);
     }
+    let (subnets, is_marked) = former_switch(analysis, name);
+    create_switch(name, &subnets, is_marked)
+}
+
+/// Returns one command that makes the switches among `names` again without `ovn-ic-nbctl`, or `None` if all are routers.
+pub fn reinsert_switches(analysis: &Analysis, names: &[String]) -> Option<Command> {
+    let insertion = |name: &String| {
+        let (subnets, is_marked) = former_switch(analysis, name);
+        let subnets = (!subnets.is_empty()).then_some(["subnet", subnets.as_str()]);
+        let mark = is_marked.then_some(["vendor", "kube-ovn"]);
+        let ids = Vec::from_iter(subnets.into_iter().chain(mark));
+        json!({"op": "insert", "table": "Transit_Switch", "row": {"name": name, "external_ids": ["map", ids]}})
+    };
+    let switches = names
+        .iter()
+        .filter(|it| !analysis.switches.has_router_ports(it));
+    let insertions = Vec::from_iter(switches.map(insertion));
+    (!insertions.is_empty()).then(|| transact_command(insertions))
+}
+
+/// Returns the subnets of a switch's remaining ports, and whether it needs Kube-OVN's mark.
+fn former_switch(analysis: &Analysis, name: &str) -> (String, bool) {
     let ports = analysis.topology.switches.get(name).into_iter();
     let ports = ports.flat_map(|it| it.routed.values()).flatten();
     let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());
@@ -121,7 +144,7 @@ pub fn recreate_switch(analysis: &Analysis, name: &str) -> Command {
     // Incus names its ports as Kube-OVN does.
     let mut zones = ports.clone().map(|it| NamedZone::new(analysis, it.zone));
     let is_marked = !name.starts_with("ts-incus-") && zones.any(|it| it.platform.may_be_kube_ovn());
-    create_switch(name, &subnets.join(","), is_marked)
+    (subnets.join(","), is_marked)
 }
 
 fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Text) -> Issue {

@@ -317,11 +317,6 @@ impl Contents {
         self.switches.without_switch()
     }
 
-    /// Returns whether the northbound database lacks a transit router, or a switch that has ports.
-    pub fn lacks_used_switch(&self) -> bool {
-        self.switches.lacks_router() || self.missing_switches().any(|(_, ports)| ports > 0)
-    }
-
     /// Returns whether any switch of the northbound database has a datapath.
     pub fn has_datapaths(&self) -> bool {
         self.switches

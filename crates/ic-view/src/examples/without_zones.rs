@@ -55,14 +55,11 @@ pub fn held() -> View {
         "18T14:06:58",
         [
             &format!("The {what}"),
-            "Do not restart `ovn-ic`: a restart bypasses this protection. Restore a backup from before the loss, or, \
-             if no missing switch is needed, run `ovn-ic-db zone release`.",
-            "The zones keep their ports for now.",
+            "Restore a backup from before the loss, or, if no missing switch is needed, run `ovn-ic-db zone release`.",
+            "The zones keep their ports, but get no updates.",
             "These clients are trying to resume from a transaction that is unknown to this database.",
         ],
-        &[
-            "$ ovn-ic-db restore BACKUP-DIRECTORY  # add --with-rules if the guard's rules were lost too",
-        ],
+        &["$ ovn-ic-db restore BACKUP-DIRECTORY"],
         Vec::new(),
     );
     let verdict = format!("No zone is registered yet, but the {what}.");

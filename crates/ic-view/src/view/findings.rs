@@ -168,13 +168,12 @@ finding_kinds! {
     /// wrong port, or `stale data` if the cluster was rebuilt.
     ///
     /// Fix: Correct a wrong port. After a rebuild, **first restore a backup or recreate the transit switches**, and
-    /// then restart `ovn-ic`. A restarted `ovn-ic` deletes its zone's copy of any missing switch.
+    /// then restart `ovn-ic`. These clients leave before they can be held back.
     StaleData,
     /// Sessions: The server [started empty or from old data](files.md#starting-with-an-empty-database), and blocks the
     /// earlier zones so that they do not delete their transit switches.
     ///
-    /// Fix: Restore a backup or recreate the switches. **Until then, do not restart any `ovn-ic`**, because it would no
-    /// longer be blocked. To let the zones use the empty database, run `zone release`.
+    /// Fix: Restore a backup or recreate the switches. To let the zones use the database as it is, run `zone release`.
     EmptyDatabase,
     /// Sessions: A row keeps being rewritten, or a port flaps between gateways.
     ///

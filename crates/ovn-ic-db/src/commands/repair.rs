@@ -31,7 +31,7 @@ pub fn main(flags: &RepairFlags) -> ExitCode {
 const NOT_DAMAGED: &str = "needs no repair; nothing was changed";
 const REMOVED_INCOMPLETE: &str = "removed an incomplete record";
 const HOLD_NOTE: &str = "\n  Zones that have seen newer data are held back. Start the server, and restore a backup or add the \
-                         missing transit switches. Do not restart any ovn-ic before that, or its zone loses its ports on them.";
+                         missing transit switches.";
 
 fn repair(path: &Path) -> anyhow::Result<String> {
     let found = std::fs::metadata(path).context("cannot be accessed")?;

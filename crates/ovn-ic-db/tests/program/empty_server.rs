@@ -17,22 +17,56 @@ const NB: &str = "OVN_IC_Northbound";
 pub const ZERO: &str = "00000000-0000-0000-0000-000000000000";
 pub const FOREIGN: &str = "11111111-1111-4111-8111-111111111111";
 
-/// Asks for the changes since a transaction. Returns the ID of the last one, or `None` if the session is closed.
-fn resume_with(mut client: Client, monitor: &Value, since: &str) -> Result<Option<String>> {
-    let tables = json!({"Transit_Switch": [{"columns": ["name"]}]});
-    let id = client.request("monitor_cond_since", json!([NB, monitor, tables, since]))?;
-    while let Some(reply) = client.receive_or_end()? {
-        if reply["id"] == id {
-            let last = reply["result"][1].as_str().context("no transaction ID")?;
-            return Ok(Some(last.to_owned()));
+/// A client of Open vSwitch's library.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Program {
+    OvnIc,
+    /// An `ovn-ic` of OVN 26.03 or later.
+    SilentOvnIc,
+    Command,
+}
+
+/// Asks for the changes since a transaction as the library does. Returns the reply, or `None` if the session is closed.
+pub fn resume_with(mut client: Client, program: Program, since: &str) -> Result<Option<Value>> {
+    let mut tables = json!({"Transit_Switch": [{"columns": ["name"]}]});
+    if program == Program::SilentOvnIc {
+        tables["Transit_Router"] = tables["Transit_Switch"].clone();
+    }
+    let monitor = json!(["monid", NB]);
+    let mut id = client.request("monitor_cond_since", json!([NB, monitor, tables, since]))?;
+    if program != Program::Command {
+        client.request("set_db_change_aware", json!([true]))?;
+    }
+    while let Some(mut reply) = client.receive_or_end()? {
+        if reply["id"] == id && reply["error"].is_null() {
+            return Ok(Some(reply["result"].take()));
+        } else if reply["id"] == id {
+            id = client.request("monitor_cond", json!([NB, monitor, tables]))?;
         }
     }
     Ok(None)
 }
 
-/// Does the same as an `ovn-ic`.
+/// Does the same as an `ovn-ic`. Returns the ID of the last transaction, or `None` if it is held.
 pub fn resume(node: &Node, since: &str) -> Result<Option<String>> {
-    resume_with(node.client("nb")?, &json!(["monid", NB]), since)
+    let reply = resume_with(node.client("nb")?, Program::OvnIc, since)?;
+    let id = |reply: Value| Ok(reply[1].as_str().context("no transaction ID")?.to_owned());
+    reply.map(id).transpose()
+}
+
+/// Returns the transaction from which a zone that is connected now would resume.
+pub fn last_transaction(node: &Node) -> Result<String> {
+    let params = json!([NB, null, {"Transit_Switch": [{}]}, ZERO]);
+    let reply = node.client("nb")?.call("monitor_cond_since", params)?;
+    Ok(reply[1].as_str().context("no transaction ID")?.to_owned())
+}
+
+/// Waits until the server has saved a text in its file of zones.
+pub fn wait_until_saved(node: &mut Node, text: &str) -> Result<()> {
+    node.wait("the file of zones", |node| {
+        let saved = std::fs::read_to_string(node.path("db/ovn_ic_zones.json"));
+        Ok(saved.is_ok_and(|it| it.contains(text)).then_some(()))
+    })
 }
 
 fn wait_until_served(node: &mut Node, skipped_ms: &str) -> Result<String> {
@@ -45,14 +79,14 @@ fn wait_until_served(node: &mut Node, skipped_ms: &str) -> Result<String> {
 #[test]
 fn zone_of_a_lost_database_is_held_until_a_restore() -> Result<()> {
     let mut node = Node::started()?;
-    let last = resume(&node, ZERO)?.context("a new zone is held")?;
+    let last = last_transaction(&node)?;
     node.cli().expect("backup saved", 0, "")?;
     node.stop()?;
     // The file of zones stays, with the transactions of the lost database.
     std::fs::remove_file(node.file("nb"))?;
     node.start()?;
     ensure!(resume(&node, &last)?.is_none());
-    ensure!(resume_with(node.client("nb")?, &json!("tool"), &last)?.is_some());
+    ensure!(resume_with(node.client("nb")?, Program::Command, &last)?.is_some());
     kill_and_start(&mut node)?;
     node.cli().wait("health", 0, "healthy")?;
     for line in ["restore --dry-run saved", "restore --only sb saved"] {
@@ -60,6 +94,8 @@ fn zone_of_a_lost_database_is_held_until_a_restore() -> Result<()> {
         ensure!(resume(&node, &last)?.is_none(), "{line}");
     }
     node.cli().expect("restore saved", 0, "")?;
+    eventually(|| resume(&node, &last)?.context("still held"))?;
+    wait_until_saved(&mut node, "admitted")?;
     kill_and_start(&mut node)?;
     ensure!(resume(&node, &last)?.is_some());
 
@@ -68,6 +104,7 @@ fn zone_of_a_lost_database_is_held_until_a_restore() -> Result<()> {
     node.start()?;
     ensure!(resume(&node, FOREIGN)?.is_none(), "the copy holds no zone");
     node.cli().wait("zone release", 0, "All zones are served")?;
+    wait_until_saved(&mut node, r#""mark":"""#)?;
     kill_and_start(&mut node)?;
     ensure!(resume(&node, FOREIGN)?.is_some());
     Ok(())
@@ -82,7 +119,7 @@ fn cluster_from_a_backup_holds_zones() -> Result<()> {
     node.cli().expect("restore --to db saved", 0, "")?;
     let mut node = node.single_member()?;
     node.start()?;
-    eventually(|| resume(&node, ZERO)?.context("a new zone is held"))?;
+    eventually(|| last_transaction(&node))?;
     ensure!(resume(&node, FOREIGN)?.is_none());
     Ok(())
 }
@@ -137,11 +174,8 @@ fn insert_global_row_twice(node: &Node) -> Result<()> {
 #[test]
 fn own_zone_is_served_after_the_history_is_lost() -> Result<()> {
     let mut node = Node::started()?;
-    let last = resume(&node, ZERO)?.context("a new zone is held")?;
-    node.wait("the file of zones", |node| {
-        let text = std::fs::read_to_string(node.path("db/ovn_ic_zones.json"));
-        Ok(text.ok().filter(|it| it.contains("transactions")))
-    })?;
+    let last = last_transaction(&node)?;
+    wait_until_saved(&mut node, "transactions")?;
     node.stop()?;
     let mut node = node.single_member()?;
     node.start()?;
@@ -167,7 +201,7 @@ fn hold_ends_when_the_switches_of_the_zones_exist() -> Result<()> {
     zone.transact(Side::Southbound.database(), &rows)?;
     let socket = node.socket("nb");
     let finding = wait_for_finding(&mut node, "empty-database", || {
-        ensure!(resume_with(Client::unix(&socket)?, &json!(["monid", NB]), FOREIGN)?.is_none());
+        ensure!(resume_with(Client::unix(&socket)?, Program::OvnIc, FOREIGN)?.is_none());
         Ok(())
     })?;
     ensure!(finding["severity"] == "critical", "{finding}");
@@ -227,7 +261,7 @@ fn release_succeeds_although_its_connection_is_lost() -> Result<()> {
 fn all_members_hold_zones_until_they_are_released() -> Result<()> {
     let cluster = start_three(LONG_TIMER)?;
     for node in (0..3).map(|it| cluster.node(it)) {
-        eventually(|| resume(node, ZERO)?.context("a new zone is held"))?;
+        eventually(|| last_transaction(node))?;
         ensure!(resume(node, FOREIGN)?.is_none());
     }
     cluster.wait(1, "zone release", 0, "")?;
@@ -245,12 +279,12 @@ fn recovered_database_holds_only_zones_with_newer_data() -> Result<()> {
     ] {
         node.start()?;
         node.cli().wait("zone release", 0, "All zones are served")?;
-        let earlier = resume(&node, ZERO)?.context("a new zone is held")?;
+        let earlier = last_transaction(&node)?;
         node.add_switch("red")?;
-        let current = resume(&node, ZERO)?.context("a new zone is held")?;
+        let current = last_transaction(&node)?;
         node.stop()?;
         let line = format!("cluster recover --yes --only=nb {address}");
-        node.container_cli().expect(&line, 0, "OVN 26.03")?;
+        node.container_cli().expect(&line, 0, "are held back")?;
         node.start()?;
         node.cli().wait("health", 0, "healthy")?;
         // Minutes pass before the zone with newer data arrives. Each `status` lets the observer see that.

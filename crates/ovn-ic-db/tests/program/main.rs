@@ -21,6 +21,7 @@ mod health;
 mod help;
 mod http;
 mod interconnection;
+mod known_losses;
 mod left_behind;
 mod log;
 mod lost_replies;

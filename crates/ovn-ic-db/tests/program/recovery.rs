@@ -14,7 +14,7 @@ use test_harness::world::Side;
 
 use crate::cluster_add::start as start_guarded;
 use crate::cluster_commands::start_three;
-use crate::empty_server::{ZERO, resume};
+use crate::empty_server::{last_transaction, resume};
 use crate::protection;
 
 const RECOVER: &str = "cluster recover --yes";
@@ -394,7 +394,7 @@ fn repaired_member_that_is_replaced_before_a_quorum_serves_zones() -> Result<()>
         "joining the other cluster",
     )?;
     eventually(|| {
-        let own = resume(cluster.node(0), ZERO)?.context("a new zone is held")?;
+        let own = last_transaction(cluster.node(0))?;
         resume(cluster.node(0), &own)?.context("a zone of this database is held")
     })
     .map(drop)

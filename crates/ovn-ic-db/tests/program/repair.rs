@@ -9,7 +9,7 @@ use test_harness::node::{Node, record};
 use test_harness::wait::{eventually, wait_for};
 
 use crate::cluster_commands::start_three;
-use crate::empty_server::{FOREIGN, ZERO, mark, resume};
+use crate::empty_server::{FOREIGN, last_transaction, mark, resume};
 
 const SECTOR: usize = 512;
 
@@ -190,11 +190,11 @@ fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
         program.start()?;
         program.cli().wait("zone release", 0, "")?;
         add(&program, "first")?;
-        let kept = resume(&program, ZERO)?.context("a new zone is held")?;
+        let kept = last_transaction(&program)?;
         for name in ["second", "third"] {
             add(&program, name)?;
         }
-        let lost = resume(&program, ZERO)?.context("a new zone is held")?;
+        let lost = last_transaction(&program)?;
         program.stop()?;
         let damaged = make_hole(&program.database("nb")?, "second", at_beginning)?;
         let (status, said) = program.run_to_end()?;
@@ -285,7 +285,7 @@ fn repaired_member_lets_no_zone_resume_before_its_mark_is_committed() -> Result<
         node.kill9();
         node.set_variable("OVN_IC_DB_PROTECT_ZONES", &protects_zones.to_string());
         node.launch()?;
-        let own = eventually(|| resume(node, ZERO)?.context("a new zone is held"))?;
+        let own = eventually(|| last_transaction(node))?;
         assert_eq!(resume(node, &own)?.is_none(), protects_zones);
     }
     node.wait_for_output("needs a quorum to tell")?;

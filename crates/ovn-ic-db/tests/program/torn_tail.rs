@@ -8,12 +8,7 @@ use test_harness::fixtures::zones::view;
 use test_harness::node::{Node, record};
 use test_harness::wait::eventually;
 
-use crate::empty_server::{ZERO, mark, resume};
-
-/// Returns the transaction from which a zone that is connected now would resume.
-fn last_transaction(node: &Node) -> Result<String> {
-    resume(node, ZERO)?.context("a new zone is held")
-}
+use crate::empty_server::{last_transaction, mark, resume, wait_until_saved};
 
 /// Kills the server as if it were in the middle of a write.
 fn cut_power(node: &mut Node) -> Result<()> {
@@ -82,6 +77,9 @@ fn power_cut_holds_no_zone_and_fails_no_command() -> Result<()> {
             node.transact("sb", &rows)?;
         }
         node.delete_switch("old")?;
+        if has_stale_rows {
+            wait_until_saved(&mut node, r#""deleted_switches":["old"]"#)?;
+        }
         // A zone gets no ID for changes that it does not monitor, so its own can be older than the history.
         let since = last_transaction(&node)?;
         for number in 0..=ovsdb_engine::history::MAX_COMMITS {
@@ -99,7 +97,8 @@ fn power_cut_holds_no_zone_and_fails_no_command() -> Result<()> {
         cli.wait("health", 0, "healthy")?;
         cli.expect("backup --overwrite saved", 0, "")?;
         if has_stale_rows {
-            cli.wait("zone release --dry-run", 0, "switch old is missing")?;
+            let said = cli.wait("zone release --dry-run", 0, "would be served")?;
+            ensure!(!said.contains("switch old"), "{said}");
             // The absent zone and its rows have findings of their own, also without a power cut.
             let findings = eventually(|| {
                 node.control("sb", &["ovn-ic-db/skip-time", "70000"])?;

@@ -97,6 +97,8 @@ impl Database {
     /// Makes `version` the committed one. `replaced` is the size in bytes of the previous version's rows and values
     /// that it no longer has, or `None` if the two share nothing.
     pub(super) fn set_committed(&self, version: Version, replaced: Option<usize>) {
+        // Before any client can see the ID.
+        self.keep_transaction_id(version.id());
         let size = version.size();
         let old = self.committed.swap(Committed::new(version));
         if let Some(old_versions) = &mut *self.old_versions.lock() {

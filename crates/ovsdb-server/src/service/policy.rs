@@ -16,7 +16,7 @@ impl Service {
         let _ = self.policy.set(policy);
     }
 
-    /// Sets the check for clients that resume a monitor. Must be called once, before clients are accepted.
+    /// Sets the check for daemons that request a monitor. Must be called once, before clients are accepted.
     pub fn set_resume_check(&self, check: ResumeCheck) {
         let _ = self.resume_check.set(check);
     }

@@ -161,6 +161,8 @@ struct Session {
     is_early: bool,
     /// Whether the client has enabled `set_db_change_aware`.
     change_aware: bool,
+    /// The transaction ID of the last monitor request, if the [resume check](resume) has deferred it.
+    deferred_since: Option<ovsdb::Uuid>,
     /// Whether the client has accessed `_Server` before.
     has_read_server: bool,
     /// Whether the session ends as soon as the outbox is empty. No more input is read.
@@ -249,6 +251,7 @@ pub(crate) async fn run(
         is_early: service.is_starting(),
         schemas: service.schemas(),
         change_aware: false,
+        deferred_since: None,
         has_read_server: false,
         is_closing: false,
         is_sent_to_reconnect: false,

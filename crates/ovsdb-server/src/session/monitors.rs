@@ -12,6 +12,7 @@ use ovsdb_util::blocking::block_if_many_rows;
 
 use super::events::has_other_schemas;
 use super::initial_reply::{InitialReply, initial_reply};
+use super::resume::Resumption;
 use super::{Request, Session};
 use crate::database::Committed;
 use crate::job::JobKey;
@@ -256,10 +257,14 @@ impl Session {
                 Ok(parsed) => parsed,
                 Err(error) => return self.error(request.id.source(), &error),
             };
-            if since.is_some_and(|it| !self.may_resume(&served.database, request.params, it)) {
-                self.is_closing = true;
-                // Record the monitor anyway, or the client would appear to have rejected this server.
-                return self.record_monitor(request.params);
+            match self.check_resumption(&served.database, request.params, since) {
+                Resumption::Answered => {}
+                Resumption::Deferred(error) => return self.error(request.id.source(), &error),
+                Resumption::Refused => {
+                    self.is_closing = true;
+                    // Record the monitor anyway, or the client would appear to have rejected this server.
+                    return self.record_monitor(request.params);
+                }
             }
             let mut memory = self.account().reservation();
             if let Err(error) = memory.try_resize(monitor_size(&id, &monitor)) {

@@ -9,7 +9,7 @@ use ovsdb_file::{
     Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, SyncPolicy, TornRecord,
 };
 
-use super::replay::{Replayed, derived_ids, replay};
+use super::replay::{FileTransactions, Replayed, derived_ids, replay};
 use super::snapshot::Snapshot;
 use super::standalone_log::StandaloneLog;
 use super::transaction_id;
@@ -92,6 +92,7 @@ impl DatabaseFile {
             version,
             history,
             end,
+            ..
         } = match (replay(&*fs, &lock, policy, ids, None, ignore), policy) {
             (Err(OpenError::Record { offset, error, .. }), BadRecordPolicy::DropRest)
                 if offset > 0 =>
@@ -171,7 +172,7 @@ impl DatabaseFile {
 
     /// Reads the file again, and returns its last `limit` [derived](TransactionIds::Derived) transaction IDs, oldest
     /// first. They can reach back further than the history. Blocks.
-    pub fn transaction_ids(&self, limit: usize) -> Result<Vec<Uuid>, OpenError> {
+    pub fn transaction_ids(&self, limit: usize) -> Result<FileTransactions, OpenError> {
         derived_ids(&*self.fs, &self.lock, limit)
     }
 

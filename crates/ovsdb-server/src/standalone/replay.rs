@@ -18,6 +18,16 @@ pub(super) struct Replayed {
     /// The last commits. It is empty without transaction IDs.
     pub(super) history: History,
     pub(super) end: LogEnd,
+    /// See [`FileTransactions::has_own_snapshot`].
+    pub(super) has_own_snapshot: bool,
+}
+
+/// The [derived](TransactionIds::Derived) transaction IDs of a file.
+pub struct FileTransactions {
+    /// The last IDs, oldest first.
+    pub ids: Vec<Uuid>,
+    /// Whether this program has created or last compacted the file. Otherwise its clients may have seen other IDs.
+    pub has_own_snapshot: bool,
 }
 
 /// Replays a file. If `until` is set, drops the record at that offset and all later ones, with that error as the
@@ -47,6 +57,7 @@ pub(super) fn replay(
     let mut version = Version::empty(Arc::new(schema)).with_id(ids.of_schema(&first));
     drop(first);
     let mut history = History::beginning_after(version.id());
+    let mut has_own_snapshot = false;
     on_record(&version, &history);
     while let Some(record) = reader.next_record()? {
         let offset = record.offset;
@@ -56,8 +67,13 @@ pub(super) fn replay(
         }
         let document = Document::parse(record.json)
             .map_err(|error| invalid(offset, Error::new(Tag::SyntaxError, error.to_string())))?;
-        version = apply(version, document.root(), &mut history)
-            .map_err(|error| invalid(offset, error))?;
+        version = apply(
+            version,
+            document.root(),
+            &mut history,
+            &mut has_own_snapshot,
+        )
+        .map_err(|error| invalid(offset, error))?;
         on_record(&version, &history);
     }
     let end = reader.finish()?;
@@ -65,6 +81,7 @@ pub(super) fn replay(
         version,
         history,
         end,
+        has_own_snapshot,
     })
 }
 
@@ -73,7 +90,7 @@ pub(super) fn derived_ids(
     fs: &dyn FileSystem,
     lock: &Lock,
     limit: usize,
-) -> Result<Vec<Uuid>, OpenError> {
+) -> Result<FileTransactions, OpenError> {
     let mut ids = VecDeque::new();
     let mut collect = |version: &Version, history: &History| {
         // A snapshot brings the IDs of several transactions.
@@ -84,7 +101,7 @@ pub(super) fn derived_ids(
         ids.drain(..ids.len().saturating_sub(limit));
     };
     let policy = BadRecordPolicy::None;
-    replay(
+    let replayed = replay(
         fs,
         lock,
         policy,
@@ -92,10 +109,18 @@ pub(super) fn derived_ids(
         None,
         &mut collect,
     )?;
-    Ok(ids.into())
+    Ok(FileTransactions {
+        ids: ids.into(),
+        has_own_snapshot: replayed.has_own_snapshot,
+    })
 }
 
-fn apply(version: Version, json: Json<'_>, history: &mut History) -> Result<Version, Error> {
+fn apply(
+    version: Version,
+    json: Json<'_>,
+    history: &mut History,
+    has_own_snapshot: &mut bool,
+) -> Result<Version, Error> {
     if !transaction_id::has_ids(&version) {
         return Ok(record::replay(version, json, Strictness::Exact, &mut Uuid::new_v4)?.0);
     }
@@ -103,7 +128,7 @@ fn apply(version: Version, json: Json<'_>, history: &mut History) -> Result<Vers
     let new_uuid = &mut transaction_id::row_versions(id);
     let (version, changes) = record::replay(version, json, Strictness::Exact, new_uuid)?;
     if let Some(restored) = snapshot::restore(json, id, &version) {
-        *history = restored.history;
+        (*history, *has_own_snapshot) = (restored.history, true);
         return Ok(restored.version);
     }
     if changes.is_empty() {

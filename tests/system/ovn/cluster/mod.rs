@@ -16,6 +16,7 @@ mod founding;
 mod greedy;
 pub mod guard_upgrade;
 pub mod hand_over;
+pub mod hold;
 mod lost_reply;
 mod membership;
 pub mod old_follower;

@@ -168,7 +168,7 @@ impl Action {
     pub fn may_overlap(self, second: Self, setup: Setup) -> bool {
         let discards_member = |it| matches!(it, LoseDisk | ReplaceNode | RemoveRunningNode);
         match (self, second) {
-            // An `ovn-ic` that restarts at an empty server loses its ports.
+            // An `ovn-ic` that restarts at an empty server before any zone has shown its ports loses them.
             (StartEmpty, _) | (_, StartEmpty) => false,
             // These wait for the servers to notice the mistake, which another step could prevent.
             _ if Self::MISTAKES.contains(&self) || Self::MISTAKES.contains(&second) => false,

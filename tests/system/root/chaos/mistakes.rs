@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::cluster::status::announced;
+use test_harness::fixtures::zones::view;
 use test_harness::packets::Ovn;
 use test_harness::wait::eventually;
 use test_harness::world::Side;
@@ -133,13 +134,52 @@ impl ChaosRun {
             }
         }
         self.launch_the_others()?;
-        self.check_switch_is_awaited()
+        self.check_switch_is_awaited()?;
+        self.restart_zones_during_the_hold()
+    }
+
+    /// Restarts each `ovn-ic` once all nodes know of the loss. Only the zone that uses the switch has to stay held.
+    fn restart_zones_during_the_hold(&mut self) -> Result<()> {
+        for node in self.nodes.working() {
+            eventually(|| {
+                let lost = view(node)?["lost_switches"].take();
+                ensure!(lost == json!([SWITCH]), "{lost}");
+                Ok(())
+            })?;
+        }
+        (0..3).try_for_each(|zone| self.restart_ovn_ic(zone))?;
+        let words = format!("{} has restarted", address(ZONES[LATE_ZONE]));
+        eventually(|| {
+            let said = self.nodes.all[0]
+                .container_cli()
+                .expect("doctor", 2, "held back")?;
+            let said = Vec::from_iter(said.split_whitespace()).join(" ");
+            ensure!(
+                said.contains(&words) || !self.do_held_zones_write(),
+                "{said}"
+            );
+            Ok(())
+        })
+    }
+
+    /// Runs `zone release` if the zones cannot show their switches, as the manual says. Nothing else ends their hold
+    /// once they have seen newer data.
+    pub fn release_silent_zones(&mut self, node: usize) -> Result<()> {
+        if !self.do_held_zones_write() {
+            self.nodes.run(node, "zone release")?;
+        }
+        Ok(())
+    }
+
+    fn do_held_zones_write(&self) -> bool {
+        matches!(self.nodes.setup.ovn, Ovn::Installed | Ovn::Newer)
     }
 
     /// Adds the switch again, which must release the zones with their ports.
     pub fn add_missing_switch(&mut self, may_have_forgotten: bool) -> Result<()> {
         self.nodes
             .ctl(0, Side::Northbound, &["--may-exist", "ts-add", SWITCH])?;
+        self.release_silent_zones(0)?;
         // The late zone shows that it is served by getting a further switch.
         self.nodes
             .ctl(0, Side::Northbound, &["--may-exist", "ts-add", "spare"])?;
@@ -167,11 +207,13 @@ impl ChaosRun {
             zone.wait_switch(SWITCH, true)?;
         }
         let zone = &self.zones.all[LATE_ZONE];
-        zone.nbctl.run(&format!("lsp-add {SWITCH} {PORT}"))?;
+        zone.nbctl.run(&format!(
+            "lsp-add {SWITCH} {PORT} -- lsp-set-type {PORT} router"
+        ))?;
         for node in self.nodes.working() {
             eventually(|| {
-                let datapaths = node.list("sb", "Datapath_Binding", "transit_switch")?;
-                ensure!(datapaths.contains(SWITCH), "{datapaths}");
+                let ports = node.list("sb", "Port_Binding", "logical_port")?;
+                ensure!(ports.contains(PORT), "{ports}");
                 Ok(())
             })?;
         }
@@ -181,9 +223,8 @@ impl ChaosRun {
     /// Stops all nodes and deletes their databases. Zones from OVN 26.03 on write nothing while they are held, so with
     /// them the southbound database stays: nothing else would show that a switch is missing.
     fn lose_data(&mut self) -> Result<()> {
-        let do_held_zones_write = matches!(self.nodes.setup.ovn, Ovn::Installed | Ovn::Newer);
         for node in NODES {
-            if do_held_zones_write {
+            if self.do_held_zones_write() {
                 self.wipe(node)?;
             } else if self.nodes.all[node].runs() {
                 self.kill(node)?;

@@ -225,7 +225,8 @@ impl ChaosRun {
         self.allow_recent_loss()?;
         self.nodes.try_run(survivor, "cluster recover --yes")?;
         self.launch(survivor)?;
-        self.nodes.run(survivor, "health")
+        self.nodes.run(survivor, "health")?;
+        self.release_silent_zones(survivor)
     }
 
     fn back_up_and_lose_all(&mut self) -> Result<()> {
@@ -239,11 +240,13 @@ impl ChaosRun {
         self.nodes
             .try_run(0, &format!("{RESTORE} --to \"$CHAOS_DIR/0/db\""))?;
         self.launch(0)?;
-        self.nodes.run(0, "health")
+        self.nodes.run(0, "health")?;
+        self.release_silent_zones(0)
     }
 
     fn fill_empty_server(&mut self) -> Result<()> {
         self.fill_empty_files()?;
+        self.release_silent_zones(0)?;
         self.record_after_empty_start()
     }
 

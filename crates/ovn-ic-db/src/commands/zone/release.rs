@@ -70,7 +70,8 @@ async fn release(
     // A connection from before the question may have missed an inactivity probe.
     let ids = GlobalExternalIds::read(query.servers.of(DATABASE), DATABASE, query.limit).await;
     let mut ids = ids.context("nothing was changed")?;
-    let removal = |_: &GlobalExternalIds| Ok([(hold_mark::KEY.to_owned(), None)].into());
+    let removal =
+        |_: &GlobalExternalIds| Ok(hold_mark::KEYS.map(|key| (key.to_owned(), None)).into());
     ids.change("ovn-ic-db zone release", removal).await?;
     record(&query.servers, "released the zones of an earlier database").await;
     Ok(true)

@@ -20,9 +20,7 @@ use ovsdb_raft::file::{FileMembership, LogStart, NewClusterSpec, NewLogFile, Pos
 /// more entries than the surviving one.
 const INDEX_GAP: u64 = 1_000_000;
 
-const HOLD_WARNING: &str = "\n  Zones that have seen newer data are held back: do not restart their ovn-ic, and see `ovn-ic-db doctor`.\
-    \n  WARNING: zones of OVN 26.03 or later do not show which transit switches they need, so their hold ends after a \
-    minute or less. Add any newer switch as soon as the server has started, or they delete their ports on it.";
+const HOLD_NOTE: &str = "\n  Zones that have seen newer data are held back until their transit switches exist; see `ovn-ic-db doctor`.";
 
 /// The first file of a new cluster, not yet written.
 #[derive(Debug)]
@@ -112,7 +110,7 @@ impl RecoveryPlan {
         let marked = hold_mark::renewed(version)?;
         let mark = hold_mark::value(&marked).map(str::to_owned);
         if mark.is_some() {
-            description.push_str(HOLD_WARNING);
+            description.push_str(HOLD_NOTE);
         }
         Ok(RecoveryPlan {
             file: NewLogFile::new_cluster(spec, &marked)?,

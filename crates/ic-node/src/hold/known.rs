@@ -1,0 +1,210 @@
+//! Keeps the transaction IDs by which a northbound database recognizes its zones.
+//!
+//! The database's own history is not enough: it holds at most 100 commits, and is reset by a conversion, by a member's
+//! snapshot, and when a single node becomes a cluster.
+
+use std::collections::{BTreeSet, HashSet};
+
+use ic_observer::hold::{MAX_HELD_HOSTS, add_switches};
+use ic_observer::reports::member::{KnownTransactions, UnknownTransaction};
+use ovsdb::Uuid;
+use ovsdb_server::database::MAX_TRANSACTION_IDS;
+
+/// Returns the part of a transaction's ID that is kept.
+pub(super) fn short_id(id: Uuid) -> u64 {
+    id.as_u64_pair().1
+}
+
+pub(super) fn has_had(known: &KnownTransactions, id: u64) -> bool {
+    known.ids.contains(&id) || known.admitted.contains(&id)
+}
+
+/// Adds IDs of the database as its newest ones. They start with the oldest.
+pub(super) fn learn(known: &mut KnownTransactions, ids: impl IntoIterator<Item = Uuid>) {
+    let mut new = HashSet::new();
+    let ids = Vec::from_iter(ids.into_iter().map(short_id).filter(|id| new.insert(*id)));
+    if !ids.is_empty() {
+        known.ids.retain(|id| !new.contains(id));
+        known.ids.extend(ids);
+        keep_last(&mut known.ids, MAX_TRANSACTION_IDS);
+        known.unknown.retain(|it| !new.contains(&it.id));
+    }
+}
+
+/// Makes an ID of another database count as known.
+pub(super) fn admit(known: &mut KnownTransactions, id: u64) {
+    if !known.admitted.contains(&id) {
+        known.admitted.push(id);
+        keep_last(&mut known.admitted, MAX_HELD_HOSTS);
+        known.unknown.retain(|it| it.id != id);
+    }
+}
+
+/// Records the ID of a held zone. Returns whether it is new.
+pub(super) fn add_unknown(known: &mut KnownTransactions, transaction: UnknownTransaction) -> bool {
+    let unknown = &mut known.unknown;
+    // One silent zone is enough to keep the hold, so the first always has room.
+    let has_room = unknown.len() < MAX_HELD_HOSTS
+        || transaction.is_silent && !unknown.iter().any(|it| it.is_silent);
+    has_room && unknown.insert(transaction)
+}
+
+/// Records that the mark is gone. The held zones' IDs become known, or each would start the next hold.
+pub(super) fn end_hold(known: &mut KnownTransactions) {
+    for transaction in std::mem::take(&mut known.unknown) {
+        admit(known, transaction.id);
+    }
+    known.mark.clear();
+    known.is_new = false;
+}
+
+/// A standalone file at startup.
+pub(super) struct StartFile<'a> {
+    /// Empty if it has none.
+    pub(super) mark: &'a str,
+    /// Its transaction IDs, oldest first.
+    pub(super) ids: &'a [Uuid],
+    pub(super) switches: &'a BTreeSet<String>,
+}
+
+/// Reconciles the saved IDs with a file. Returns whether they are related: the file has one of them, or is known to be
+/// older. Otherwise another program may have served or rewritten it.
+pub(super) fn learn_from_file(known: &mut KnownTransactions, file: &StartFile<'_>) -> bool {
+    let in_file: HashSet<u64> = file.ids.iter().copied().map(short_id).collect();
+    let last = known.ids.iter().rposition(|id| in_file.contains(id));
+    let is_continued = last.is_some_and(|last| last + 1 == known.ids.len());
+    // An older copy that has all switches harms no zone.
+    let is_older = !is_continued && !known.switches.is_subset(file.switches);
+    let has_other_mark = known.mark != file.mark;
+    if has_other_mark && file.mark.is_empty() && is_continued {
+        end_hold(known);
+    } else if has_other_mark && last.is_none() {
+        *known = KnownTransactions::default();
+    } else if has_other_mark || is_older {
+        // The IDs after the file's last one belong to transactions that it has lost.
+        known.ids.truncate(last.map_or(0, |last| last + 1));
+        if !is_continued {
+            known.admitted.clear();
+            // A zone that has seen more is held again at its next attempt.
+            known.unknown.retain(|_| !file.mark.is_empty());
+        }
+    }
+    if has_other_mark {
+        file.mark.clone_into(&mut known.mark);
+        known.is_new = !file.mark.is_empty();
+    }
+    learn(known, file.ids.iter().copied());
+    last.is_some() || is_older
+}
+
+/// Adds what another member knows under the same mark. Its IDs count as older, so they never displace this member's own.
+pub(super) fn learn_from(known: &mut KnownTransactions, other: KnownTransactions) {
+    if other.mark != known.mark {
+        return;
+    }
+    let mut own: HashSet<u64> = known.ids.iter().chain(&known.admitted).copied().collect();
+    let room = MAX_TRANSACTION_IDS.saturating_sub(known.ids.len());
+    let older = other.ids.iter().rev().filter(|id| !own.contains(id));
+    let older: Vec<u64> = older.take(room).copied().collect();
+    own.extend(&older);
+    known.ids.splice(..0, older.into_iter().rev());
+    for id in other.admitted.into_iter().take(MAX_HELD_HOSTS) {
+        if own.insert(id) {
+            admit(known, id);
+        }
+    }
+    for transaction in other.unknown {
+        add_unknown(known, transaction);
+    }
+    known.unknown.retain(|it| !own.contains(&it.id));
+    add_switches(&mut known.deleted_switches, other.deleted_switches);
+}
+
+fn keep_last(ids: &mut Vec<u64>, count: usize) {
+    ids.drain(..ids.len().saturating_sub(count));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn known(mark: &str, ids: &[u64]) -> KnownTransactions {
+        KnownTransactions {
+            mark: mark.to_owned(),
+            ids: ids.to_vec(),
+            ..KnownTransactions::default()
+        }
+    }
+
+    fn unknown(id: u64) -> BTreeSet<UnknownTransaction> {
+        [UnknownTransaction {
+            id,
+            ..UnknownTransaction::default()
+        }]
+        .into()
+    }
+
+    #[test]
+    fn member_learns_the_transactions_of_its_own_database_only() {
+        let mut own = known("a", &[3, 4]);
+        learn_from(&mut own, known("b", &[9]));
+        learn_from(&mut own, known("a", &[1, 2, 3]));
+        assert_eq!(own.ids, [1, 2, 3, 4]);
+        learn_from(&mut own, known("a", &Vec::from_iter(10..10_000)));
+        assert_eq!(own.ids.len(), MAX_TRANSACTION_IDS);
+        assert!(has_had(&own, 1) && has_had(&own, 9_999));
+    }
+
+    #[test]
+    fn transaction_that_only_a_lagging_member_lacks_is_not_unknown() {
+        let mut own = known("a", &[1, 2]);
+        for (id, expected) in [(2, 0), (3, 1)] {
+            let other = KnownTransactions {
+                unknown: unknown(id),
+                ..known("a", &[1])
+            };
+            learn_from(&mut own, other);
+            assert_eq!(own.unknown.len(), expected);
+        }
+        learn(&mut own, [Uuid::from_u128(3)]);
+        assert!(own.unknown.is_empty());
+    }
+
+    #[test]
+    fn saved_transactions_stay_known_unless_the_file_has_lost_them() {
+        // The saved state has the IDs 1 to 3 and a switch, and a zone with the ID 7 was held.
+        for (saved_mark, mark, in_file, has_switch, expected, is_related) in [
+            ("a", "a", [8, 9], true, &[1, 2, 3, 8, 9][..], false),
+            ("a", "b", [2, 9], true, &[1, 2, 9], true),
+            ("a", "b", [8, 9], true, &[8, 9], false),
+            ("a", "", [3, 9], true, &[1, 2, 3, 7, 9], true),
+            ("a", "", [2, 9], true, &[1, 2, 9], true),
+            ("", "", [3, 9], false, &[1, 2, 3, 9], true),
+            ("", "", [1, 2], true, &[1, 2, 3], true),
+            ("", "", [1, 2], false, &[1, 2], true),
+            ("", "", [8, 9], true, &[1, 2, 3, 8, 9], false),
+            ("", "", [8, 9], false, &[8, 9], true),
+        ] {
+            let mut own = KnownTransactions {
+                switches: ["blue".to_owned()].into(),
+                unknown: unknown(7),
+                ..known(saved_mark, &[1, 2, 3])
+            };
+            let switches = own
+                .switches
+                .iter()
+                .filter(|_| has_switch)
+                .cloned()
+                .collect();
+            let file = StartFile {
+                mark,
+                ids: &in_file.map(Uuid::from_u128),
+                switches: &switches,
+            };
+            let case = format!("{saved_mark:?} {mark:?} {in_file:?} {has_switch}");
+            assert_eq!(learn_from_file(&mut own, &file), is_related, "{case}");
+            let ids = Vec::from_iter((1..10).filter(|it| has_had(&own, *it)));
+            assert_eq!((&*own.mark, &*ids), (mark, expected), "{case}");
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The transactions by which a running server adds and removes the hold's mark.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ic_files::hold_mark;
+use ic_observer::hold::{FILL_TIME, HoldEnd};
+use ic_protocol::external_ids::mutation;
+use ovsdb_server::database::Database;
+use ovsdb_server::own_transaction;
+use serde_json::{Value, json};
+
+use super::state::{HoldState, MarkChange};
+use super::{Hold, NORTHBOUND};
+
+/// Pause after a failure to change the mark.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Hold {
+    /// Starts adding a mark, unless the database has one or is getting one.
+    pub(super) fn mark_if_unmarked(self: &Arc<Self>, state: &mut HoldState) {
+        if !state.is_marked() {
+            let why = "a zone has seen a transaction that this database never had, so zones are held back";
+            self.start_change(state, MarkChange::Addition, why.to_owned());
+        }
+    }
+
+    /// Starts removing the mark if this server is the leader, and the observer has ended the hold or it is disabled.
+    pub(crate) fn end_if_due(self: &Arc<Self>, end: Option<HoldEnd>) {
+        let why = match end {
+            _ if !self.is_enabled => "OVN_IC_DB_PROTECT_ZONES is false".to_owned(),
+            Some(HoldEnd::NothingAdded) => format!(
+                "no transit switch is known to be missing, and none was added for {} s",
+                FILL_TIME.as_secs()
+            ),
+            Some(HoldEnd::NothingMissing) => "no transit switch is known to be missing".to_owned(),
+            None => return,
+        };
+        let server = self.server.upgrade();
+        let handle = server.and_then(|it| it.databases.get(NORTHBOUND.database()));
+        if handle.is_some_and(|it| it.leads()) {
+            let mut state = self.state.lock();
+            // A silent zone may have arrived since the observer's tick.
+            if state.is_marked() && !(self.is_enabled && state.has_silent_zone()) {
+                let why = format!("zones of an earlier database are served from now on: {why}");
+                self.start_change(&mut state, MarkChange::Removal, why);
+            }
+        }
+    }
+
+    fn start_change(self: &Arc<Self>, state: &mut HoldState, change: MarkChange, why: String) {
+        if state.own_change.is_none() {
+            state.own_change = Some(change);
+            tokio::spawn(Arc::clone(self).change_mark(change, why));
+        }
+    }
+
+    async fn change_mark(self: Arc<Self>, change: MarkChange, why: String) {
+        let is_committed = match self.database() {
+            Some(database) => {
+                let is_committed = commit(&database, change, &why).await;
+                // The state must see the change while it knows whose it is.
+                self.with_state(&database, |_, _| ());
+                is_committed
+            }
+            None => false,
+        };
+        if is_committed {
+            tracing::info!(db = NORTHBOUND.short(), "{why}");
+        } else {
+            // A full disk and a lost quorum have their own findings.
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        self.state.lock().own_change = None;
+    }
+}
+
+/// Changes the mark durably. Returns whether that has succeeded.
+pub(super) async fn commit(database: &Arc<Database>, change: MarkChange, comment: &str) -> bool {
+    let version = database.committed().version.clone();
+    let mut params = vec![json!(NORTHBOUND.database())];
+    params.extend(match change {
+        MarkChange::Addition => hold_mark::operations(&version),
+        MarkChange::Removal => {
+            let removal = hold_mark::KEYS.map(|key| (key.to_owned(), None));
+            vec![mutation(hold_mark::TABLE, &removal.into())]
+        }
+    });
+    params.push(json!({"op": "comment", "comment": comment}));
+    params.push(json!({"op": "commit", "durable": true}));
+    let results =
+        own_transaction::execute(database, &version, Value::from(params).to_string()).await;
+    matches!(
+        results.and_then(|it| own_transaction::first_error(&it)),
+        Ok(None)
+    )
+}

@@ -1,0 +1,132 @@
+//! Collects the [`LossEvidence`] of a database with the hold's mark.
+//!
+//! A switch is *lost* if the northbound database lacks it, it has ports now, it has had a datapath under this mark, and
+//! nobody has deleted it here. Without the ports, zones that Kube-OVN has rebuilt would wait for nothing. Without the
+//! datapath, so would every zone once a departed one has left its port on a deleted switch.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use ic_rows::contents::Contents;
+use ic_view::view::{Timestamp, Zone};
+
+use super::admission::LossEvidence;
+use super::decision::RECONNECT_TIME;
+use super::{HoldReport, MAX_HELD_HOSTS, add_switches};
+use crate::reports::member::Sighting;
+use crate::sessions::presence::Presence;
+use crate::time::Time;
+
+/// Maximum number of pairs of a host and its zone. At the limit, those of removed zones are forgotten.
+const MAX_ZONE_HOSTS: usize = 65_536;
+
+/// What the observer has seen in one tick.
+pub(crate) struct LossInput<'a> {
+    pub(crate) report: &'a HoldReport,
+    pub(crate) contents: &'a Contents,
+    pub(crate) is_southbound_served: bool,
+    pub(crate) zones: &'a [&'a Zone],
+    pub(crate) presence: &'a Presence,
+    pub(crate) sightings: &'a [Sighting],
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct LossWatch {
+    /// See [`crate::remembered::SavedState::missing_datapaths`]. A zone that is served deletes those rows.
+    pub(crate) datapaths: BTreeSet<String>,
+    pub(crate) lost: BTreeSet<String>,
+    pub(crate) evidence: LossEvidence,
+    /// Each host with a zone that has run there. Kube-OVN removes a zone before it starts the zone's next `ovn-ic`.
+    zone_hosts: BTreeSet<(String, String)>,
+    first_tick: Option<Timestamp>,
+    /// When the southbound database was first served.
+    first_rows: Option<Timestamp>,
+}
+
+impl LossWatch {
+    pub(crate) fn update(&mut self, now: Timestamp, input: &LossInput<'_>) {
+        self.update_lost(input);
+        let first_tick = *self.first_tick.get_or_insert(now);
+        self.first_rows = self
+            .first_rows
+            .or(input.is_southbound_served.then_some(now));
+        let evidence = &mut self.evidence;
+        evidence.time = now;
+        // The other members may serve the southbound database while this one cannot.
+        evidence.awaits_rows = self.first_rows.is_none() && now.since(first_tick) < RECONNECT_TIME;
+        evidence.has_met_zones = self
+            .first_rows
+            .is_some_and(|it| now.since(it) >= RECONNECT_TIME);
+        evidence.is_switch_lost = !self.lost.is_empty();
+        evidence.unaffected_hosts.clear();
+        // A first installation keeps its mark for long, and should not pay for it.
+        if evidence.is_switch_lost || input.report.is_new {
+            add_contacts(&mut evidence.first_contacts, input.sightings);
+            self.update_hosts(input);
+        } else {
+            evidence.first_contacts.clear();
+        }
+    }
+
+    fn update_lost(&mut self, input: &LossInput<'_>) {
+        let (contents, switches) = (input.contents, &input.contents.switches);
+        let has_datapath = |name: &&str| {
+            // The datapath of a router has no name.
+            switches.datapaths(name).next().is_some()
+                || switches.has_router_ports(name) && switches.lacks_router()
+        };
+        let names = contents.missing_switches().map(|it| it.0);
+        let names = names
+            .filter(has_datapath)
+            .filter(|it| !input.report.has_deleted(it));
+        add_switches(&mut self.datapaths, names.map(str::to_owned));
+        self.datapaths
+            .retain(|it| input.report.misses(contents, it));
+        let used = contents.missing_switches().filter(|(_, ports)| *ports > 0);
+        let lost = used.map(|it| it.0).filter(|name| {
+            self.datapaths.contains(*name) || has_datapath(name) && !input.report.has_deleted(name)
+        });
+        self.lost = lost.map(str::to_owned).collect();
+    }
+
+    fn update_hosts(&mut self, input: &LossInput<'_>) {
+        if self.zone_hosts.len() >= MAX_ZONE_HOSTS {
+            self.zone_hosts.clear();
+        }
+        let (mut affected_zones, mut affected_hosts) = (HashSet::new(), HashSet::new());
+        for zone in input.zones {
+            let presence = input.presence.get(&zone.name);
+            let tunnels = zone.gateways.iter().flat_map(|it| &it.addresses);
+            let hosts = presence.iter().flat_map(|it| &it.hosts).chain(tunnels);
+            self.zone_hosts
+                .extend(hosts.map(|host| (host.clone(), zone.name.clone())));
+            if zone.ports.iter().any(|it| self.lost.contains(&it.switch)) {
+                affected_zones.insert(&zone.name);
+                // The zone may share one of these with another, as behind NAT.
+                affected_hosts.extend(presence.iter().flat_map(|it| &it.counted_hosts));
+            }
+        }
+        let affected = self
+            .zone_hosts
+            .iter()
+            .filter(|it| affected_zones.contains(&it.1));
+        affected_hosts.extend(affected.map(|it| &it.0));
+        let hosts = self.zone_hosts.iter().map(|it| &it.0);
+        self.evidence.unaffected_hosts = hosts
+            .filter(|it| !affected_hosts.contains(it))
+            .cloned()
+            .collect();
+    }
+}
+
+fn add_contacts(contacts: &mut HashMap<String, Timestamp>, sightings: &[Sighting]) {
+    for sighting in sightings {
+        let Some(since) = sighting.connected_since else {
+            continue;
+        };
+        if let Some(first) = contacts.get_mut(&sighting.host) {
+            *first = since.min(*first);
+        } else if contacts.len() < MAX_HELD_HOSTS {
+            contacts.insert(sighting.host.clone(), since);
+        }
+    }
+}
