@@ -40,6 +40,8 @@ COPY --from=minimal-files /image /
 LABEL org.opencontainers.image.title=ovn-ic-db org.opencontainers.image.licenses=Apache-2.0 \
     org.opencontainers.image.description="The OVN interconnection databases as one program"
 ENV PATH=/usr/bin OVN_IC_DB_HTTP=127.0.0.1:6649
+# Without a mount, the databases would be lost whenever Compose creates the container again.
+VOLUME /etc/ovn
 EXPOSE 6645 6646 6647 6648
 HEALTHCHECK --interval=15s --timeout=6s --start-period=30s --retries=3 CMD ["ovn-ic-db", "health"]
 CMD ["ovn-ic-db", "run"]
@@ -67,6 +69,7 @@ WORKDIR /kube-ovn
 LABEL org.opencontainers.image.title=ovn-ic-db org.opencontainers.image.licenses=Apache-2.0 \
     org.opencontainers.image.description="The OVN interconnection databases as one program"
 ENV PATH=/kube-ovn:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin OVN_IC_DB_HTTP=127.0.0.1:6649
+VOLUME /etc/ovn
 EXPOSE 6645 6646 6647 6648
 HEALTHCHECK --interval=15s --timeout=6s --start-period=30s --retries=3 CMD ["ovn-ic-db", "health"]
 CMD ["ovn-ic-db", "run"]

@@ -24,7 +24,7 @@ clean_up() {
     if [ -e "$work/containers" ]; then
         # The other parts remove the clone, and with it the Compose file.
         { clone && compose down --volumes; } || :
-        docker rm --force "$project-full" "$project-minimal" >/dev/null 2>&1 || :
+        docker rm --force --volumes "$project-full" "$project-minimal" >/dev/null 2>&1 || :
         docker image rm "$project" >/dev/null 2>&1 || :
     fi
     rm -rf "$work"

@@ -83,7 +83,7 @@ fn node_of_the_earlier_script_is_upgraded_and_back() -> Result<()> {
     site.script(&format!(
         "touch $MACHINE_DIR/several-programs; id=$(docker create ovn-ic-db:latest)
         docker cp {program} $id:/usr/bin/ovn-ic-db; docker cp {script} $id:/usr/sbin/ovn-ic-db-node
-        docker commit $id {image}; install {script} /usr/local/sbin/
+        docker commit $id {image}; docker rm --volumes $id; install {script} /usr/local/sbin/
         ovn-ic-db-node set NODE_IPS=192.168.65.3 LOCAL_IP=192.168.65.3 TS_NUM=1; ovn-ic-db-node start {image}
         docker exec ovn-ic-db ovn-ic-nbctl ts-add kept; ovn-ic-db-node set TS_NUM=2"
     ))?;

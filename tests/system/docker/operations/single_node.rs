@@ -77,7 +77,7 @@ fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
     let run = "docker run --name=ovn-ic-db -d --network=host -e TS_NUM=2";
     let start = "ovn-ic-db-node start";
 
-    // The databases of this container are not on the host.
+    // The databases of this container are in the image's anonymous volume.
     expect(&site, &format!("{run} ovn-ic-db:latest"), 0, "")?;
     expect(&site, start, 1, "does not use the host's /etc/ovn")?;
     expect(
@@ -86,7 +86,7 @@ fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
         1,
         "does not keep its databases",
     )?;
-    let remove = "docker rm --force ovn-ic-db && rm -f /etc/ovn/ovn-ic-db.env";
+    let remove = "docker rm --force --volumes ovn-ic-db && rm -f /etc/ovn/ovn-ic-db.env";
     expect(&site, remove, 0, "")?;
 
     let limits = "--cap-drop=NET_RAW --ulimit nofile=5000 -e MINE=kept";
