@@ -106,7 +106,10 @@ impl ServerAddresses {
     }
 
     /// Adds the other nodes, and loads the keys for them.
-    fn with_cluster(
+    ///
+    /// # Errors
+    /// If a variable is invalid, or if the TLS files cannot be used.
+    pub fn with_cluster(
         self,
         flags: &ServerFlags,
         environment: &Environment<'_>,

@@ -3,9 +3,6 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use test_harness::node::Node;
-use test_harness::wait::eventually;
-
-use crate::empty_server::{FOREIGN, resume};
 
 fn helper(node: &Node, words: &str) -> Result<String> {
     std::fs::write(node.path("file"), "OVN_DBDIR=db\nOVN_RUNDIR=run\n")?;
@@ -34,8 +31,30 @@ fn output_of_formats_never_changes() -> Result<()> {
     Ok(())
 }
 
+/// Asks for the steps back to a service, and checks the exit status and a part of the output.
+fn roll_back(node: &Node, status: i32, part: &str) -> Result<()> {
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\nOVN_RUNDIR=run\n")?;
+    let line = "node-helper file roll-back installed=package '' </dev/null";
+    node.cli().expect(line, status, part).map(drop)
+}
+
+/// Adds a zone's port on a switch that the northbound database lacks.
+fn add_port(node: &Node, switch: &str, key: u16, has_datapath: bool) -> Result<()> {
+    let port = json!({"logical_port": switch, "transit_switch": switch, "tunnel_key": 1,
+        "availability_zone": ["named-uuid", "z"]});
+    let datapath = json!({"transit_switch": switch, "tunnel_key": key});
+    let rows = [
+        json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "z", "row": {"name": switch}}),
+        json!({"op": "insert", "table": "Port_Binding", "row": port}),
+        json!({"op": "insert", "table": "Datapath_Binding", "row": datapath}),
+    ];
+    let rows = &rows[..2 + usize::from(has_datapath)];
+    node.client("sb")?.transact("OVN_IC_Southbound", rows)?;
+    Ok(())
+}
+
 #[test]
-fn rollback_warns_only_if_zones_depend_on_the_hold() -> Result<()> {
+fn rollback_is_refused_while_a_loss_is_known() -> Result<()> {
     // The key of a backup leads to no refusal, whichever databases this machine has in /var/lib/ovn.
     let mut node = Node::started()?;
     node.cli().expect("backup saved", 0, "")?;
@@ -43,32 +62,28 @@ fn rollback_warns_only_if_zones_depend_on_the_hold() -> Result<()> {
     node.lose_disk()?;
     node.cli().expect("restore --to db saved", 0, "")?;
     node.start()?;
-    // A service without a TCP port would get a warning of its own.
-    let verb = "roll-back installed=package \
-        'OVN_CTL_OPTS=--db-ic-nb-create-insecure-remote --db-ic-sb-create-insecure-remote'";
-    let warns = |node: &Node, words: &str| helper(node, verb).map(|it| it.contains(words));
-    ensure!(!warns(&node, "warn")?);
-    eventually(|| {
-        ensure!(resume(&node, FOREIGN)?.is_none());
-        ensure!(warns(&node, "warn zones are held back")?);
-        Ok(())
-    })?;
-
-    let datapath = json!({"op": "insert", "table": "Datapath_Binding", "row": {"transit_switch": "blue", "tunnel_key": 1}});
-    node.client("sb")?
-        .transact("OVN_IC_Southbound", &[datapath])?;
+    add_port(&node, "departed", 1, false)?;
+    roll_back(&node, 0, "confirm")?;
     node.stop()?;
-    ensure!(warns(&node, "lacks the transit switch blue")?);
+    roll_back(&node, 0, "confirm")?;
+
+    node.start()?;
+    add_port(&node, "blue", 2, true)?;
+    node.stop()?;
+    roll_back(&node, 1, "lacks the transit switch blue,")?;
+    roll_back(&node, 1, "If no server can run")?;
     node.start()?;
     node.cli()
         .wait("zone release --yes", 0, "All zones are served")?;
-    ensure!(!warns(&node, "warn")?);
+    roll_back(&node, 0, "confirm")?;
 
+    // With an incomplete last record, or without the file, the next start would hold the zones.
     node.stop()?;
     let torn = std::fs::read_to_string(node.file("nb"))? + "OVSDB JS";
     std::fs::write(node.file("nb"), torn)?;
-    ensure!(warns(&node, "lacks the transit switch blue")?);
-    Ok(())
+    roll_back(&node, 1, "ts-add blue")?;
+    std::fs::remove_file(node.file("nb"))?;
+    roll_back(&node, 1, "ts-add blue")
 }
 
 #[test]

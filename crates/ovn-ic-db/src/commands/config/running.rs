@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use ic_client::{call_once, local_socket};
 use ic_protocol::methods::INTERCONNECTION;
 use ic_schemas::IcDatabase;
 use ic_settings::startup::StartupSettings;
 use ic_view::view::View;
 use ovsdb_daemon::program;
-use ovsdb_net::address::Host;
+use ovsdb_net::address::{Address, Host};
 use ovsdb_net::names;
 use tokio::time::timeout;
 
@@ -25,16 +26,14 @@ pub fn settings(directory: &Path) -> Option<StartupSettings> {
         .ok()
 }
 
-/// Returns the view of the server with this run directory, or `None` if none tells it.
-pub fn view(directory: &Path) -> Option<View> {
-    let server = local_socket(directory, IcDatabase::Southbound);
-    let call = async {
-        timeout(TIMEOUT, call_once(&server, INTERCONNECTION, &[]))
-            .await
-            .ok()?
-            .ok()
+/// Returns the views of those servers that tell theirs.
+pub fn views(servers: &[Address]) -> Vec<View> {
+    let ask = async |server| {
+        let reply = timeout(TIMEOUT, call_once(server, INTERCONNECTION, &[])).await;
+        serde_json::from_slice(&reply.ok()?.ok()?).ok()
     };
-    serde_json::from_slice(&program::block_on(call).ok()??).ok()
+    let views = program::block_on(join_all(servers.iter().map(ask)));
+    views.into_iter().flatten().flatten().collect()
 }
 
 /// Resolves host names, so that [`names`] can compare them. A failure leaves a name unresolved.

@@ -15,7 +15,7 @@ pub mod options;
 mod refusal;
 mod seen_port;
 mod service;
-mod settings;
+pub mod settings;
 mod sockets;
 mod sources;
 #[cfg(test)]

@@ -9,7 +9,7 @@ use ic_settings::directories::host_data::{
 };
 use ovsdb_util::text::shell_word;
 
-use super::node::{Hold, Installation, Node, OldContainer, distribution_path};
+use super::node::{Installation, Node, OldContainer, distribution_path};
 use crate::commands::node_helper::migration::options::{ADDRESS, INSECURE_REMOTE, name_for};
 
 const BY_HAND: &str = "follow docs/user/upgrade.md#without-a-service";
@@ -17,24 +17,6 @@ const BY_HAND: &str = "follow docs/user/upgrade.md#without-a-service";
 const DEBIAN_OPTIONS: &str = "/etc/default/ovn-ic";
 /// The lock file that `ovsdb-server` leaves beside its northbound database.
 const LOCK_NAME: &str = ".ovn_ic_nb_db.db.~lock~";
-
-impl Hold {
-    /// Returns `None` if no zone is known to depend on the hold. A healthy server can keep its mark for long.
-    fn warning(&self) -> Option<String> {
-        let cause = match &self.missing_switch {
-            Some(name) => format!(
-                "the northbound database lacks the transit switch {}",
-                shell_word(name)
-            ),
-            None if self.has_held_zones => "zones are held back".to_owned(),
-            None => return None,
-        };
-        Some(format!(
-            "{cause}, and ovsdb-server has no hold: the zones delete each missing switch with its ports. See \
-             `ovn-ic-db doctor`"
-        ))
-    }
-}
 
 impl Node {
     pub fn check_for_container(&self, old: OldContainer) -> Result<()> {
@@ -157,11 +139,7 @@ impl Node {
     }
 
     fn recreation_advice(&self) -> String {
-        let engine = if self.services.is_podman {
-            "podman"
-        } else {
-            "docker"
-        };
+        let engine = self.services.engine();
         format!(
             "If the old servers ran in a container, create it again with its original image and options, as in \
              `{engine} create --name=ovn-ic-db-old --network=host -v /etc/ovn:/etc/ovn OPTIONS IMAGE COMMAND`, and \
@@ -189,11 +167,8 @@ impl Node {
             self.replaced_by(own)
                 .is_some_and(|it| it.modified != own.modified)
         };
-        let has_started_empty = self
-            .databases
-            .hold
-            .as_ref()
-            .is_some_and(|it| !it.is_of_backup);
+        // A known loss has its own refusal, whose ways out are safer.
+        let has_started_empty = self.databases.has_started_empty && self.databases.loss.is_none();
         ensure!(
             !has_started_empty || !copies.iter().any(replaces_other_data),
             "this server has started empty, so it may lack transit switches of the files that it would replace:\n{}\n\
@@ -225,7 +200,7 @@ impl Node {
                  `ovn-ic-db check {path}`"
             );
         }
-        let mut warnings = Vec::from_iter(self.databases.hold.as_ref().and_then(Hold::warning));
+        let mut warnings = Vec::new();
         let has_databases = self.files.own_databases().next().is_some();
         if !has_databases && self.files.auxiliary_files().next().is_some() {
             warnings.push(format!(

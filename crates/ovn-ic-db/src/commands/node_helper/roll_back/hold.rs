@@ -1,61 +1,144 @@
 //! Finds out whether the zones depend on the hold, which `ovsdb-server` lacks.
+//!
+//! A server that serves the northbound database knows best, so the files count only if none answers.
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
+use ic_client::ServerAddresses;
+use ic_client::flags::ServerFlags;
 use ic_files::hold_mark;
 use ic_node::zones_file::ZonesFile;
 use ic_observer::hold::issue::HELD_KEY;
 use ic_schemas::IcDatabase;
+use ic_settings::config::with_values;
+use ic_settings::file::Values;
 use ic_view::view::View;
 use ovsdb_engine::Version;
+use ovsdb_net::address::{Address, Host};
 
-use super::node::Hold;
+use super::node::Loss;
 use crate::commands::config::running;
 use crate::commands::named_rows::rows;
+use crate::commands::node_helper::migration;
 use crate::preflight::files::ExistingFile;
 
-/// Returns the state of the hold, or `None` if there is none. Blocks.
-pub fn examine(
-    files: &[ExistingFile],
-    directory: &Path,
-    run_directory: Option<&Path>,
-) -> Option<Hold> {
-    let contents = |database: IcDatabase| {
-        let file = files.iter().find(|it| it.database == database)?;
-        file.contents.as_ref().ok()
-    };
-    let file = contents(IcDatabase::Northbound)?;
-    let northbound: &Version = file.version.as_ref()?;
-    let has_mark = hold_mark::value(northbound).is_some();
-    // The next start would replace an incomplete last record by the mark.
-    if !has_mark && file.torn.is_none() {
-        return None;
+/// Time for held zones to show their switches. Then the hold has ended, or has found a loss, or counts as one.
+const EVIDENCE_TIME: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+fn version(files: &[ExistingFile], database: IcDatabase) -> Option<&Version> {
+    files.iter().find(|it| it.database == database)?.version()
+}
+
+/// Returns whether the northbound database was created empty, and still has the hold's mark.
+pub fn has_started_empty(files: &[ExistingFile]) -> bool {
+    version(files, IcDatabase::Northbound)
+        .is_some_and(|it| hold_mark::value(it).is_some() && !hold_mark::is_of_backup(it))
+}
+
+/// Returns the loss that the zones would suffer under `ovsdb-server`, or `None` if none is known. Blocks.
+pub fn find_loss(files: &[ExistingFile], directory: &Path, settings: &Values) -> Option<Loss> {
+    let (servers, start) = (servers(files, settings), Instant::now());
+    let in_use = used_but_absent(files);
+    loop {
+        let mut views = running::views(&servers);
+        views.retain(|it| it.databases.first().is_some_and(|it| it.served));
+        if views.is_empty() {
+            return loss_in_files(files, directory, in_use);
+        }
+        let lost = views.iter().flat_map(|it| lost_switches(it, &in_use));
+        let switches = BTreeSet::from_iter(lost.cloned());
+        let is_known = !switches.is_empty() || views.iter().any(|it| !it.silent_hosts.is_empty());
+        if !is_known && !views.iter().any(has_held_zones) {
+            return None;
+        }
+        if is_known || start.elapsed() >= EVIDENCE_TIME {
+            return Some(Loss {
+                switches,
+                is_served: true,
+            });
+        }
+        std::thread::sleep(POLL_INTERVAL);
     }
-    let saved = ZonesFile::new(directory).read().unwrap_or_default();
-    // A stopped server has saved its last findings.
-    let has_held_zones = match run_directory.and_then(running::view) {
-        Some(view) => has_held_zones(&view),
-        None => saved.findings.iter().any(|it| it.key == HELD_KEY),
-    };
-    // A new zone deletes the rows that reveal a missing switch, so the server has saved its name.
-    let mut missing = BTreeSet::from_iter(saved.missing_switches);
-    if let Some(southbound) = contents(IcDatabase::Southbound).and_then(|it| it.version.as_ref()) {
-        let bindings = rows(southbound, "Datapath_Binding").chain(rows(southbound, "Port_Binding"));
-        missing.extend(bindings.map(|it| it.text("transit_switch")));
+}
+
+/// Returns this node's server, and the other members that its files name. A stopped member has missed any recent loss.
+fn servers(files: &[ExistingFile], settings: &Values) -> Vec<Address> {
+    let mut values = settings.clone();
+    let members = files.iter().filter_map(ExistingFile::member);
+    let hosts = members.flat_map(migration::addresses);
+    let hosts = Vec::from_iter(hosts.filter_map(|it| Some(Host::of_address(&it)?.to_string())));
+    if let Some(own) = hosts.first() {
+        values.insert("LOCAL_IP".to_owned(), own.clone());
+        values.insert("NODE_IPS".to_owned(), hosts.join(","));
     }
-    for row in rows(northbound, "Transit_Switch").chain(rows(northbound, "Transit_Router")) {
-        missing.remove(&row.text("name"));
-    }
-    Some(Hold {
-        is_of_backup: !has_mark || hold_mark::is_of_backup(northbound),
-        has_held_zones,
-        missing_switch: missing.into_iter().find(|it| !it.is_empty()),
-    })
+    let flags = ServerFlags::default();
+    let all = with_values(&values, |environment| {
+        let local = ServerAddresses::resolve(&flags, environment).ok()?;
+        let all = local.clone().with_cluster(&flags, environment);
+        Some(all.unwrap_or(local))
+    });
+    all.map_or(Vec::new(), |it| it.of(IcDatabase::Southbound).to_vec())
+}
+
+/// Version 0.10.0 reports only the missing switches, which include those that have just a departed zone's port.
+fn lost_switches<'a>(
+    view: &'a View,
+    in_use: &'a BTreeSet<String>,
+) -> impl Iterator<Item = &'a String> {
+    let own = view.members.iter().find(|it| it.host == view.server);
+    let is_earlier = own.is_some_and(|it| it.program.contains(" 0.10."));
+    let missing = view.missing_switches.iter();
+    let missing = missing.filter(move |it| is_earlier && in_use.contains(*it));
+    view.lost_switches.iter().chain(missing)
 }
 
 fn has_held_zones(view: &View) -> bool {
     let accepted = view.accepted.iter().flat_map(|it| &it.finding);
     let mut findings = view.findings.iter().chain(&view.pending).chain(accepted);
     findings.any(|it| it.key == HELD_KEY)
+}
+
+/// Returns the switches and routers with a port and a datapath that the northbound file lacks. The port that a departed
+/// zone has left on a deleted switch has no datapath.
+fn used_but_absent(files: &[ExistingFile]) -> BTreeSet<String> {
+    let names = |database, table: &str, column: &str| {
+        let all = version(files, database).into_iter();
+        let all = all.flat_map(|it| rows(it, table));
+        BTreeSet::from_iter(all.map(|it| it.text(column)))
+    };
+    let [with_ports, with_datapath] = ["Port_Binding", "Datapath_Binding"]
+        .map(|table| names(IcDatabase::Southbound, table, "transit_switch"));
+    let [switches, routers] = ["Transit_Switch", "Transit_Router"]
+        .map(|table| names(IcDatabase::Northbound, table, "name"));
+    &(&(&with_ports & &with_datapath) - &switches) - &routers
+}
+
+fn loss_in_files(
+    files: &[ExistingFile],
+    directory: &Path,
+    switches: BTreeSet<String>,
+) -> Option<Loss> {
+    let northbound = files
+        .iter()
+        .find(|it| it.database == IcDatabase::Northbound);
+    let has_mark = northbound
+        .and_then(ExistingFile::version)
+        .is_some_and(|it| hold_mark::value(it).is_some());
+    // The next start would set the mark in place of a missing file or an incomplete last record.
+    let gets_mark = northbound.map_or(!files.iter().any(|it| it.member().is_some()), |file| {
+        file.contents.as_ref().is_ok_and(|it| it.torn.is_some())
+    });
+    // A stopped server has saved its last findings.
+    let was_holding = || {
+        let saved = ZonesFile::new(directory).read().unwrap_or_default();
+        saved.findings.iter().any(|it| it.key == HELD_KEY)
+    };
+    let is_known = (has_mark || gets_mark) && !switches.is_empty() || has_mark && was_holding();
+    is_known.then_some(Loss {
+        switches,
+        is_served: false,
+    })
 }

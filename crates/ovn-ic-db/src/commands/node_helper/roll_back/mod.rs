@@ -2,6 +2,7 @@
 
 mod checks;
 mod hold;
+mod loss;
 mod node;
 mod plan;
 #[cfg(test)]
@@ -13,6 +14,7 @@ use anyhow::Result;
 use ic_guard::judge::RulesCache;
 use ic_guard::rules::Mode;
 use ic_schemas::IcDatabase;
+use ic_settings::file::Values;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::tls_rows::demand::{self, PlainClients};
 use ic_settings::{RowAuthority, Settings};
@@ -24,7 +26,9 @@ use self::node::{Databases, Node, Services};
 use super::container::Container;
 use super::migration;
 use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
+use super::migration::settings::{ENABLE_SSL, KEYS};
 use super::{edit, host_data, read, start};
+use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
 /// Returns the steps, one on each line. Changes nothing.
@@ -51,12 +55,14 @@ pub fn steps(
     let options = Options::parse(options);
     let old_file = |database| options.get(database, "db-ic-DB-file").map(PathBuf::from);
     let databases = ExistingFile::all(&files.directory);
-    let run_directory = start::run_directory(&config).ok();
+    let found = examine(&databases, edit::resolve(&values).ok().as_ref());
+    let settings = with_keys_of_rows(values, &databases, found.refuses_plaintext);
     let node = Node {
         services: Services::parse(facts)?,
         databases: Databases {
-            hold: hold::examine(&databases, &files.directory, run_directory.as_deref()),
-            ..examine(&databases, edit::resolve(&values).ok().as_ref())
+            has_started_empty: hold::has_started_empty(&databases),
+            loss: hold::find_loss(&databases, &files.directory, &settings),
+            ..found
         },
         old_files: IcDatabase::BOTH.map(old_file),
         without_port: without_port(&databases, &options),
@@ -92,6 +98,21 @@ fn examine(files: &[ExistingFile], settings: Option<&Settings>) -> Databases {
         }
     }
     found
+}
+
+/// Adds the keys of the row `SSL` if the other members require TLS because of it. Only a running server lists them for
+/// commands.
+fn with_keys_of_rows(mut values: Values, files: &[ExistingFile], requires_tls: bool) -> Values {
+    let southbound = files
+        .iter()
+        .find(|it| it.database == IcDatabase::Southbound);
+    let row = southbound.and_then(|it| rows(it.version()?, "SSL").next());
+    if let Some(row) = row.filter(|_| requires_tls && !values.contains_key(ENABLE_SSL)) {
+        let paths = ["private_key", "certificate", "ca_cert"].map(|it| row.text(it));
+        values.extend(KEYS.map(str::to_owned).into_iter().zip(paths));
+        values.insert(ENABLE_SSL.to_owned(), "true".to_owned());
+    }
+    values
 }
 
 /// Returns those databases with readable rows for which `ovn-ctl` would open no TCP port.

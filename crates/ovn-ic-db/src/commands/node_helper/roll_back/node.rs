@@ -1,5 +1,6 @@
 //! The state of a node, from which its way back follows.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
@@ -58,14 +59,14 @@ pub struct Services {
     pub can_unblock_operators: bool,
 }
 
-/// What is known about a northbound database that has the hold's mark.
+/// A loss from which only the hold protects the zones.
 #[derive(Debug)]
-pub struct Hold {
-    /// Whether the database has started with older data, and not empty.
-    pub is_of_backup: bool,
-    pub has_held_zones: bool,
-    /// One of the switches that the zones have had, and that the database lacks.
-    pub missing_switch: Option<String>,
+pub struct Loss {
+    /// The switches and routers that have ports, and that the northbound database lacks. Empty if the held zones do not
+    /// show them.
+    pub switches: BTreeSet<String>,
+    /// Whether a server has reported it. Otherwise only the files show it.
+    pub is_served: bool,
 }
 
 /// What our databases and settings show.
@@ -77,7 +78,9 @@ pub struct Databases {
     pub tls_address: Option<String>,
     pub is_guard_enforcing: bool,
     pub refuses_plaintext: bool,
-    pub hold: Option<Hold>,
+    /// Whether the northbound database was created empty, and still has the hold's mark.
+    pub has_started_empty: bool,
+    pub loss: Option<Loss>,
 }
 
 /// The facts from which a rollback is planned.
@@ -133,6 +136,10 @@ impl Services {
             }
         }
         Ok(found)
+    }
+
+    pub fn engine(&self) -> &'static str {
+        if self.is_podman { "podman" } else { "docker" }
     }
 
     pub fn has_own_server(&self) -> bool {

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFile};
 
 use super::node::{Installation, Node, OldContainer};
@@ -95,10 +95,17 @@ impl Node {
                  them there, remove it, and unset any OVN_DBDIR"
             );
         }
-        match services.old_container {
+        let steps = match services.old_container {
             Some(old) => self.steps_to_container(old),
             None => self.steps_to_service(),
+        }?;
+        // Without that step, the old server already runs in place of ours.
+        if let Some(loss) = &self.databases.loss
+            && steps.contains(&Step::Confirm)
+        {
+            bail!(loss.refusal(&steps, services.engine()));
         }
+        Ok(steps)
     }
 
     fn steps_to_container(&self, old: OldContainer) -> Result<Vec<Step>> {

@@ -36,10 +36,10 @@ fn plan(line: Line<'_>) -> Result<Vec<String>> {
             tls_address: value("raft=").map(str::to_owned),
             is_guard_enforcing: line.has("enforcing"),
             refuses_plaintext: line.has("tls-only"),
-            hold: value("key=").map(|kind| node::Hold {
-                is_of_backup: kind == "backup",
-                has_held_zones: line.has("held"),
-                missing_switch: value("missing=").map(str::to_owned),
+            has_started_empty: line.has("started-empty"),
+            loss: value("lost=").map(|names| node::Loss {
+                switches: names.split_terminator(',').map(str::to_owned).collect(),
+                is_served: line.has("served"),
             }),
         },
         files: HostFiles::new(directory, files.collect()),
