@@ -101,7 +101,7 @@ move_from_service_to_container() {
 
     install_tools docker
     enter systemctl stop ovn-ic-db
-    enter 'mkdir -p /etc/ovn && cp --backup=numbered -p /var/lib/ovn/ovn_ic_?b_db.db /etc/ovn/'
     enter ovn-ic-db-node start
+    expect_said 'stay in /var/lib/ovn'
     expect_server ovn-ic-db
 }

@@ -34,6 +34,12 @@ fn docker_replaces_a_failing_container_and_a_lost_image() -> Result<()> {
 }
 
 #[test]
+#[ignore = "starts a Docker daemon: make soak"]
+fn old_containers_of_any_name_stay_stopped_until_a_rollback() -> Result<()> {
+    follow("engines.sh", "old_containers")
+}
+
+#[test]
 #[ignore = "starts a Docker daemon and a registry: make soak"]
 fn release_is_pushed_for_both_architectures() -> Result<()> {
     require("docker-registry", "docker-registry")?;

@@ -1,8 +1,9 @@
 #!/bin/bash
-# Runs a test scenario for engines.rs, which starts this script in new namespaces: engines.sh PROGRAM docker|podman
+# Runs a test scenario for engines.rs, which starts this script in new namespaces: engines.sh PROGRAM SCENARIO
 # shellcheck source=tests/soak/own-host.sh
 . "$(dirname "$0")/own-host.sh"
-program=$1 engine=$2
+program=$1 engine=docker
+[ "$2" != podman ] || engine=podman
 
 # Imports an image that has only the two commands. Each call gives it another ID.
 make_image() {
@@ -87,4 +88,93 @@ docker_scenario() {
     says 'tls/key is lost at a reboot' ovn-ic-db config check
 }
 
-"${engine}_scenario"
+# Imports an image whose start-ic-db.sh serves /etc/ovn with ovsdb-server, at the address in ADDRESS.
+make_old_image() {
+    local tools
+    mapfile -t tools < <(type -P sh ovsdb-server ovsdb-tool ovn-ic-nbctl ovn-ic-sbctl)
+    install -D -t $work/old/usr/bin "${tools[@]}"
+    ldd "${tools[@]}" | grep -o '/[^ ]* (' | tr -d '(' | sort -u | xargs cp -L --parents -t $work/old
+    cp /usr/share/ovn/ovn-ic-?b.ovsschema $work/old/
+    mkdir $work/old/tmp
+    cat >$work/old/start-ic-db.sh <<'END'
+cd /etc/ovn
+for db in nb sb; do [ -e ovn_ic_${db}_db.db ] || ovsdb-tool create ovn_ic_${db}_db.db /ovn-ic-$db.ovsschema; done
+exec ovsdb-server --unixctl=/tmp/ctl --remote=ptcp:${PORT:-6645}:$ADDRESS --remote=ptcp:$((${PORT:-6645} + 1)):$ADDRESS \
+    --remote=punix:/run/ovn/ovn_ic_nb_db.sock --remote=punix:/run/ovn/ovn_ic_sb_db.sock ovn_ic_nb_db.db ovn_ic_sb_db.db
+END
+    tar -C $work/old -c . | docker import -c 'ENV PATH=/usr/bin' - old:latest
+}
+
+# Takes a name, the host's directory, and further options.
+run_old() {
+    docker run --detach --name="$1" --restart=always --network=host -v "$2:/etc/ovn" --tmpfs=/run/ovn \
+        -e ADDRESS=0.0.0.0 "${@:3}" old:latest sh /start-ic-db.sh
+}
+
+nbctl() {
+    ovn-ic-nbctl --timeout=10 --db=tcp:127.0.0.1:6645 "$@"
+}
+
+has_policy() {
+    says "^$2\$" docker inspect --format '{{.HostConfig.RestartPolicy.Name}}' "$1"
+}
+
+# Checks that a start is refused with a text, and runs the commands that it prints.
+follow_refusal() {
+    says "$1" sh -c '! ovn-ic-db-node start'
+    sed -n 's/^  //p' $work/said | sh -e
+}
+
+clear_host() {
+    docker ps --all --quiet --filter name=ic | xargs docker rm --force
+    rm -rf /etc/ovn
+}
+
+old_containers_scenario() {
+    start_docker
+    make_image
+    make_old_image
+    run_old lab /var/lib/lab -e PORT=7645
+
+    # The old server has another directory, so a rollback must not start it.
+    run_old ic /var/lib/site
+    eventually nbctl ts-add first
+    follow_refusal "container ic does not use the host's /etc/ovn"
+    docker update --restart=always ic
+    ovn-ic-db-node set OVN_IC_DB_LISTEN=0.0.0.0
+    ovn-ic-db-node start
+    nbctl list Transit_Switch first
+    has_policy ic no
+    says 'neither a container' sh -c '! ovn-ic-db-node roll-back'
+    clear_host
+
+    # It has our directory.
+    run_old ic /etc/ovn
+    eventually nbctl ts-add first
+    says 'docker rename ic ovn-ic-db' sh -c '! ovn-ic-db-node start'
+    docker stop ic
+    ovn-ic-db-node set OVN_IC_DB_LISTEN=0.0.0.0
+    ovn-ic-db-node start
+    has_policy ic no
+    nbctl ts-add second
+    ovn-ic-db-node roll-back
+    has_policy ic always
+    nbctl list Transit_Switch first second
+    clear_host
+
+    # It has the distribution's directory, and only `stop` sees its addresses.
+    run_old ovn-ic-db /var/lib/ovn -e ADDRESS=127.0.0.1
+    eventually nbctl ts-add first
+    ovn-ic-db-node stop
+    ovn-ic-db-node start
+    says OVN_IC_DB_LISTEN=127.0.0.1 ovn-ic-db-node set
+    nbctl ts-add second
+    ovn-ic-db-node roll-back
+    nbctl list Transit_Switch first second
+    has_policy ovn-ic-db always
+
+    has_policy lab always
+    says '^0 running' docker inspect --format '{{.RestartCount}} {{.State.Status}}' lab
+}
+
+"$2_scenario"

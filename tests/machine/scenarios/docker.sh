@@ -38,7 +38,7 @@ reboot_guest
 expect_server ovsdb-server
 
 # An automatic restart skips the assertion. Only the helper itself writes the drop-ins while the old servers run.
-enter 'touch /etc/ovn/ovn_ic_events.jsonl && ovn-ic-db node-helper /etc/ovn/ovn-ic-db.env old-units block container | sh'
+enter 'touch /var/lib/ovn/ovn_ic_events.jsonl && ovn-ic-db node-helper /etc/ovn/ovn-ic-db.env old-units block container | sh'
 enter systemctl kill --signal=KILL ovn-ovsdb-server-ic-{nb,sb}
 for unit in ovn-ovsdb-server-ic-{nb,sb}; do
     eventually guest "journalctl --boot --unit=$unit | grep exec-condition"

@@ -238,8 +238,11 @@ fn service_moves_to_the_container_and_back_twice() -> Result<()> {
         reboot(&site, &mut zones)?;
     }
 
-    // A script may have the commands with which version 0.5.1 went back.
-    site.follow_on("A", TO_CONTAINER)?;
+    // A script may have the commands with which version 0.5.1 went there and back.
+    site.script(
+        "systemctl stop ovn-ic-db; ovn-ic-db-node unset OVN_DBDIR
+        cp -p /var/lib/ovn/ovn_ic_?b_db.db /etc/ovn/; ovn-ic-db-node start",
+    )?;
     zones.add_switch_with_ports("typed")?;
     site.script(
         "ovn-ic-db-node stop; ovn-ic-db repair /etc/ovn/ovn_ic_?b_db.db
@@ -247,7 +250,7 @@ fn service_moves_to_the_container_and_back_twice() -> Result<()> {
         mv -t $(mktemp -d /var/backups/ovn-XXXX) /etc/ovn/ovn_ic_*; systemctl enable ovn-ic-db",
     )?;
     reboot(&site, &mut zones)?;
-    site.script("exits 1 'has no databases' ovn-ic-db-node start")?;
+    site.script("exits 1 'Stop the old servers' ovn-ic-db-node start")?;
     site.follow_on("A", TO_CONTAINER)?;
     reboot(&site, &mut zones)
 }

@@ -13,7 +13,7 @@ mod member_list;
 mod old_copy;
 pub mod other_clusters;
 pub mod own_contents;
-pub(crate) mod own_name;
+pub mod own_name;
 pub mod pending_decisions;
 mod repair_turn;
 mod schema_upgrader;

@@ -78,6 +78,13 @@ pub fn check(
     found
         .warnings
         .extend(own_address::without_interface(settings));
+    // No working server is stopped for one that the others cannot reach.
+    let on_loopback = if is_served {
+        &mut found.errors
+    } else {
+        &mut found.warnings
+    };
+    on_loopback.extend(own_address::on_loopback(settings));
     listen_hosts::check(settings, &files, predecessor, &mut found);
     found.errors.extend(ports::check(settings, predecessor));
     found

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use ic_node::member::own_name::loopback_address;
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
 use ovsdb_daemon::program;
@@ -24,6 +25,17 @@ pub(super) fn without_interface(settings: &Settings) -> Option<String> {
             cluster.local_source
         )
     })
+}
+
+/// Returns the reason for which `health` would fail if this node's name resolves only to loopback.
+pub(super) fn on_loopback(settings: &Settings) -> Option<String> {
+    let nodes = &settings.cluster.as_ref()?.nodes;
+    let ip = loopback_address(&nodes.own, &nodes.all)?;
+    Some(format!(
+        "{} resolves to the loopback address {ip}, at which the other members cannot reach this node: give that name \
+         this node's real address in /etc/hosts",
+        nodes.own
+    ))
 }
 
 /// Returns a warning if the other members would find no client port at this node's address. Blocks.

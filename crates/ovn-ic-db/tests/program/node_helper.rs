@@ -92,7 +92,7 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
     std::fs::write(node.path("file"), "OVN_DBDIR=.\n")?;
     let expect = |script: &str, words: &str, status, part: &str| {
         let container = json!({"Id": "1", "Path": "sh", "Args": ["-c", script], "State": {"Running": false},
-            "HostConfig": {"NetworkMode": "host"}});
+            "HostConfig": {"NetworkMode": "container:other"}});
         std::fs::write(node.path("container"), container.to_string())?;
         node.cli()
             .expect(
@@ -103,13 +103,8 @@ fn unknown_command_of_an_old_container_needs_a_decision() -> Result<()> {
             .map(drop)
     };
     let with_keys = "ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb; sleep infinity";
-    expect("bash start-ic-db.sh", "options local", 0, "--network")?;
-    expect(
-        "bash start-ic-db.sh",
-        "options local",
-        0,
-        "also listens on IPv6",
-    )?;
+    let script = "bash start-ic-db.sh";
+    expect(script, "options local", 1, "addresses are unknown")?;
     expect("./mine", "options local", 1, "set OVN_IC_DB_LISTEN=::")?;
     expect(
         "TS_NUM=3 bash start-ic-db.sh",
@@ -136,6 +131,16 @@ fn take_over(node: &Node, container: &Value, part: &str) -> Result<String> {
     Ok(std::fs::read_to_string(node.path("file"))?)
 }
 
+/// Checks that the take-over needs a decision, and returns the settings that it leaves.
+fn refuse_unknown_addresses(node: &Node, container: &Value) -> Result<String> {
+    std::fs::write(node.path("container"), container.to_string())?;
+    node.cli()
+        .expect("node-helper file adopt <container", 0, "")?;
+    let line = "node-helper file options local <container";
+    node.cli().expect(line, 1, "addresses are unknown")?;
+    Ok(std::fs::read_to_string(node.path("file"))?)
+}
+
 /// Describes a container of Kube-OVN that runs, and has the ports of `node`.
 fn container_with_ports_of(node: &Node) -> Result<Value> {
     let variable = |db: &str| -> Result<String> {
@@ -157,8 +162,7 @@ fn sockets_of_the_host_count_only_for_a_container_in_its_network() -> Result<()>
     std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
     let mut container = container_with_ports_of(&node)?;
     container["HostConfig"]["NetworkMode"] = json!("container:other");
-    let file = take_over(&node, &container, "also listens on IPv6")?;
-    ensure!(!file.contains("OVN_IC_DB_LISTEN"), "{file}");
+    refuse_unknown_addresses(&node, &container)?;
     container["HostConfig"]["NetworkMode"] = json!("host");
     take_over(&node, &container, "OVN_IC_DB_LISTEN=127.0.0.1").map(drop)
 }
@@ -172,24 +176,26 @@ fn second_take_over_follows_a_container_that_was_created_again() -> Result<()> {
     take_over(&node, &container, "OVN_IC_DB_LISTEN=127.0.0.1")?;
     node.stop()?;
     container["State"]["Running"] = json!(false);
-    let mut create_again = |id: &str, more: &[&str], part: &str| {
+    // A host without IPv6 would need no decision.
+    container["HostConfig"]["NetworkMode"] = json!("container:other");
+    let mut created_again = |id: &str, more: &[&str]| {
         let member = ["NODE_IPS=127.0.0.2", "LOCAL_IP=127.0.0.2"];
         container["Id"] = json!(id);
         container["Config"]["Env"] = json!([&member, more].concat());
-        take_over(&node, &container, part)
+        container.clone()
     };
-    let file = create_again("2", &["POD_IP=127.0.0.2"], "")?;
+    let file = take_over(&node, &created_again("2", &["POD_IP=127.0.0.2"]), "")?;
     ensure!(
         file.contains("POD_IP=") && !file.contains("OVN_IC_DB_LISTEN"),
         "{file}"
     );
-    let file = create_again("3", &[], "also listens on IPv6")?;
+    let file = refuse_unknown_addresses(&node, &created_again("3", &[]))?;
     ensure!(!file.contains("POD_IP"), "{file}");
 
-    create_again("4", &["POD_IP=127.0.0.2"], "")?;
+    take_over(&node, &created_again("4", &["POD_IP=127.0.0.2"]), "")?;
     let own = "node-helper file set POD_IP=127.0.0.2 </dev/null";
     node.cli().expect(own, 0, "")?;
-    let file = create_again("5", &[], "")?;
+    let file = take_over(&node, &created_again("5", &[]), "")?;
     ensure!(file.contains("POD_IP=127.0.0.2"), "{file}");
     Ok(())
 }
@@ -274,21 +280,28 @@ fn second_take_over_derives_keys_and_ports_again() -> Result<()> {
 }
 
 #[test]
-fn refusal_without_a_port_suggests_renaming_a_container() -> Result<()> {
-    let mut node = Node::new()?.set("TS_NAME", "");
-    node.start()?;
+fn repeated_take_over_keeps_the_keys_if_their_source_is_gone() -> Result<()> {
+    let mut node = Node::started()?;
     node.stop()?;
-    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
-    node.cli().expect(
-        "node-helper file migrate </dev/null",
-        1,
-        "docker rename NAME ovn-ic-db",
+    std::fs::write(
+        node.path("file"),
+        "OVN_DBDIR=db\nOVN_IC_DB_LISTEN=127.0.0.1\nOVN_IC_DB_PLAINTEXT=refuse\n",
     )?;
-    // A derived setting would outlast the renaming.
-    assert_eq!(
-        std::fs::read_to_string(node.path("file"))?,
-        "OVN_DBDIR=db\n"
-    );
+    let keys = ["nb", "sb"].map(|db| {
+        let files =
+            ["key", "cert", "ca-cert"].map(|it| format!("--ovn-ic-{db}-db-ssl-{it}=/old/{it}"));
+        files.join(" ")
+    });
+    for options in [keys.join(" "), String::new(), String::new()] {
+        std::fs::write(node.path("input"), format!("OVN_CTL_OPTS=\"{options}\"\n"))?;
+        node.cli()
+            .expect("node-helper file migrate <input", 0, "")?;
+        let file = std::fs::read_to_string(node.path("file"))?;
+        ensure!(
+            file.contains("ENABLE_SSL=true") && file.contains("CA_CERT=/old/ca-cert"),
+            "{file}"
+        );
+    }
     Ok(())
 }
 

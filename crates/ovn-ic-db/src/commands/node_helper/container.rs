@@ -133,7 +133,7 @@ impl Container {
     }
 
     /// Returns its flags and variables as variables.
-    fn settings(&self) -> Result<Values> {
+    pub fn settings(&self) -> Result<Values> {
         let flags = match self.flags() {
             // The migration names another program's command, and its advice needs `set` to work beside that container.
             Err(_) if !self.is_own() => RunFlags::default(),

@@ -9,10 +9,10 @@ mod container;
 mod databases;
 mod edit;
 mod host_data;
-mod kept_policy;
 mod keys;
 mod localize;
 mod migration;
+mod old_containers;
 mod old_units;
 mod options;
 mod roll_back;
@@ -82,15 +82,11 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
                 .restart_policy();
             store::write(Path::new(record), policy.as_bytes(), None)
         }
-        ["kept-policy", policy, error] => {
-            kept_policy::warning(policy, error).inspect(|it| warn(it));
-            Ok(())
-        }
         // Only the helper of version 0.7.0 needs to know how the program is installed.
         ["old-units", "block", _, variables @ ..] => reply(&[old_units::block(path, variables)?]),
         ["old-units", "survey", question] => reply(&[old_units::survey::script(question)?]),
         ["old-units", "judge", question] => {
-            reply(&[old_units::survey::judge(question, &input()?)?])
+            reply(&[old_units::survey::judge(path, question, &input()?)?])
         }
         ["old-units", "unblock"] => reply(&[old_units::unblock()]),
         ["unit"] => service::unit::check_not_hidden(),
@@ -104,7 +100,11 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["options", log_driver] => {
             let container = container()?;
             // This refusal comes first, as the addresses of a container with its own network must not be taken over.
-            let options = options::of(container.as_ref(), log_driver)?;
+            let options = options::of(
+                container.as_ref(),
+                log_driver,
+                options::old_directory(&directory(path)?),
+            )?;
             // The scripts of all versions call this verb before they replace a container, so none skips the check.
             if let Some(old) = container
                 .as_ref()

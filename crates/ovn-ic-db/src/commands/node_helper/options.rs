@@ -1,7 +1,10 @@
 //! The options of `docker create` that give a new container the mounts, limits and restrictions of the existing one.
 
+use std::path::Path;
+
 use anyhow::{Result, ensure};
-use ic_settings::config::CONFIG;
+use ic_settings::config::{CONFIG, has_databases};
+use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY};
 use ic_settings::variables;
 use serde_json::Value;
 
@@ -54,13 +57,26 @@ const REFUSED: &[(&str, &str)] = &[
 
 /// The host's directories that a container gets, with their modes.
 const DIRECTORIES: [(&str, &str); 4] = [
-    ("/etc/ovn", ""),
+    (DEFAULT_DIRECTORY, ""),
     (RUN_DIRECTORY, ""),
     ("/var/log/ovn", ""),
     ("/var/run/tls", ":ro"),
 ];
-/// This directory is always the host's, as its commands need the sockets.
 const RUN_DIRECTORY: &str = "/var/run/ovn";
+/// These are always the host's, which has the settings, the sockets for its commands and the databases there. The
+/// existing container may have an anonymous volume instead.
+const OF_HOST: [&str; 3] = [DEFAULT_DIRECTORY, RUN_DIRECTORY, DISTRIBUTION_DIRECTORY];
+
+/// Returns the mode with which a server with this `directory` mounts the distribution's, or `None` if it does not. It
+/// must see outdated databases there in order to report them.
+pub fn old_directory(directory: &Path) -> Option<&'static str> {
+    let old = Path::new(DISTRIBUTION_DIRECTORY);
+    if directory == old {
+        Some("")
+    } else {
+        has_databases(old).then_some(":ro")
+    }
+}
 
 /// Returns the values for an option: none for a default, and one for each element of a list or map.
 fn values(value: &Value) -> Vec<String> {
@@ -78,14 +94,24 @@ fn values(value: &Value) -> Vec<String> {
 }
 
 /// Returns the arguments for a new container. `default_log_driver` is Docker's, and counts if there is no container.
-pub fn of(container: Option<&Container>, default_log_driver: &str) -> Result<Vec<String>> {
+/// `old_mode` comes from [`old_directory`].
+pub fn of(
+    container: Option<&Container>,
+    default_log_driver: &str,
+    old_mode: Option<&str>,
+) -> Result<Vec<String>> {
     let mut words = container.map_or(Ok(vec!["--network=host".to_owned()]), kept)?;
     let mut mounts = container.map(mounts).unwrap_or_default();
     let is_same = |a: &str, b: &str| {
         a.trim_start_matches("/var").trim_end_matches('/') == b.trim_start_matches("/var")
     };
-    mounts.retain(|(target, _)| !is_same(target, RUN_DIRECTORY));
-    for (directory, mode) in DIRECTORIES {
+    let old = old_mode.map(|it| (DISTRIBUTION_DIRECTORY, it));
+    for (directory, mode) in DIRECTORIES.into_iter().chain(old) {
+        if OF_HOST.contains(&directory) {
+            // A private label of SELinux must pass to the new container.
+            let relabeled = format!("--volume={directory}:{directory}:Z");
+            mounts.retain(|(target, option)| !is_same(target, directory) || *option == relabeled);
+        }
         // Docker cannot create the mount point of a single key in a read-only directory.
         let has_part = |target: &str| {
             !mode.is_empty()
@@ -315,7 +341,7 @@ mod tests {
 
     fn options(description: &Value) -> Result<String> {
         let container = Container::parse(description.to_string().as_bytes())?;
-        Ok(of(container.as_ref(), "")?.join(" "))
+        Ok(of(container.as_ref(), "", None)?.join(" "))
     }
 
     #[test]
@@ -332,6 +358,22 @@ mod tests {
             options(&description)?,
             "--network=host --cap-drop=ALL --memory=1024 --cpus=1.5 --user=65534 --ulimit=nofile=0:9 -v /etc/ovn:/etc/ovn \
              -v /var/run/ovn:/var/run/ovn -v /var/log/ovn:/var/log/ovn --volume=/srv/keys:/run/tls:ro"
+        );
+        Ok(())
+    }
+
+    #[test]
+    fn databases_and_settings_come_from_the_host() -> Result<()> {
+        let description = json!({"HostConfig": {"NetworkMode": "host"}, "Mounts": [
+            {"Type": "volume", "Name": "1f", "Destination": "/etc/ovn"},
+            {"Type": "bind", "Source": "/var/lib/ovn", "Destination": "/var/lib/ovn", "RW": false},
+        ]});
+        let container = Container::parse(description.to_string().as_bytes())?;
+        let options = of(container.as_ref(), "", Some(""))?.join(" ");
+        assert!(options.contains(" -v /etc/ovn:/etc/ovn "), "{options}");
+        assert!(
+            options.ends_with(":ro -v /var/lib/ovn:/var/lib/ovn"),
+            "{options}"
         );
         Ok(())
     }
@@ -373,9 +415,9 @@ mod tests {
 
     #[test]
     fn only_an_unbounded_log_gets_a_limit() -> Result<()> {
-        assert!(of(None, "json-file")?.concat().contains("max-size"));
-        assert!(of(None, "k8s-file")?.concat().contains("max-size"));
-        assert!(!of(None, "journald")?.concat().contains("max-size"));
+        assert!(of(None, "json-file", None)?.concat().contains("max-size"));
+        assert!(of(None, "k8s-file", None)?.concat().contains("max-size"));
+        assert!(!of(None, "journald", None)?.concat().contains("max-size"));
         Ok(())
     }
 }

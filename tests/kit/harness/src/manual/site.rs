@@ -197,7 +197,8 @@ impl Site {
             Old::Alone => &self.machines[..1],
             Old::Cluster | Old::ClusterWithTls => &self.machines[..3],
         };
-        let mut settings = Vec::new();
+        // The take-over cannot see the sockets in the network that stands for the host's.
+        let mut settings = vec!["--env=OVN_IC_DB_LISTEN=0.0.0.0"];
         if what == Old::ClusterWithTls {
             let authority = Authority::new(&self.sandbox.folder().join("authority"))?;
             let keys = authority.issue("node")?;

@@ -5,7 +5,7 @@
 use ic_settings::file::{SettingsFile, Values};
 use ovsdb_util::text::{self, shell_word};
 
-use super::settings::{ENABLE_SSL, KEYS, LISTEN, PLAINTEXT, PORTS};
+use super::settings::{ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT, PORTS};
 use crate::commands::node_helper::container::TAKEN_FROM;
 
 /// The settings for clients, each with the key of the note that has its derived value.
@@ -32,15 +32,33 @@ const NOT_ADOPTED: &str = "none";
 /// The note with the ID of the container from which they were derived.
 const CONTAINER: &str = "derived-from";
 
-/// Returns the value that a take-over gave `OVN_IC_DB_LISTEN`, if it still has that.
-pub fn listen(file: &SettingsFile) -> Option<String> {
-    let value = file.values().remove(LISTEN);
-    value.filter(|it| is_derived(file, LISTEN, it))
+/// The note with the ID of a container whose servers were found at all addresses, which needs no setting.
+const EVERYWHERE: &str = "found-everywhere";
+
+/// Returns the value that a take-over gave `OVN_IC_DB_LISTEN`, if it still has that, or else the addresses that one has
+/// found for the container with this ID.
+pub fn listen(file: &SettingsFile, container: &str) -> Option<String> {
+    match file.values().remove(LISTEN) {
+        Some(value) => is_derived(file, LISTEN, &value).then_some(value),
+        None => (file.note(EVERYWHERE) == Some(container)).then(|| "::".to_owned()),
+    }
+}
+
+/// Returns the keys that a take-over has derived, with the settings that make clients use them.
+pub fn tls(file: &SettingsFile) -> Values {
+    let mut values = file.values();
+    values.retain(|name, value| {
+        let is_tls = name == ENABLE_SSL || KEYS.contains(&&**name) || value == "refuse";
+        is_tls && is_derived(file, name, value)
+    });
+    values
 }
 
 /// Returns whether the last take-over concerned the container with this ID.
 pub fn is_from(file: &SettingsFile, container: &str) -> bool {
-    file.note(CONTAINER) == Some(container)
+    [CONTAINER, EVERYWHERE]
+        .iter()
+        .any(|it| file.note(it) == Some(container))
 }
 
 /// Returns whether a setting has the value that a take-over gave it.
@@ -99,11 +117,16 @@ pub fn replace_adopted(file: &mut SettingsFile, variables: &Values) -> Vec<Strin
     warnings
 }
 
-/// Records the `values` of a take-over that goes ahead, and removes the settings that only an earlier one had.
-pub fn record(file: &mut SettingsFile, values: &Values, container: Option<&str>) {
-    match container.filter(|_| values.contains_key(LISTEN)) {
-        Some(id) => file.set_note(CONTAINER, id),
-        None => file.unset_note(CONTAINER),
+/// Records the settings of a take-over that goes ahead, and removes the settings that only an earlier one had.
+pub fn record(file: &mut SettingsFile, migration: &Migration, container: Option<&str>) {
+    let values = &migration.values;
+    let has_listen = values.contains_key(LISTEN);
+    let is_everywhere = !has_listen && migration.has_found_script_everywhere();
+    for (key, applies) in [(CONTAINER, has_listen), (EVERYWHERE, is_everywhere)] {
+        match container.filter(|_| applies) {
+            Some(id) => file.set_note(key, id),
+            None => file.unset_note(key),
+        }
     }
     for (name, key) in NOTES {
         // A note has only one line.

@@ -4,7 +4,7 @@
 //! edit it, so the sockets of a running server count for more than the container's variables. They count even
 //! if they are silent: a firewall that admits only the zones drops the probe too, and may not cover other addresses.
 
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ic_schemas::IcDatabase;
 use ic_settings::file::Values;
@@ -31,7 +31,9 @@ pub struct OldContainer {
     pub sockets: [Vec<Socket>; 2],
     /// The mount point that hides the image's script, if any.
     pub mount: Option<String>,
-    /// The value of `OVN_IC_DB_LISTEN` that an earlier take-over has derived, if any.
+    /// Whether its network is the host's, and has no IPv6 address.
+    pub lacks_ipv6: bool,
+    /// The addresses that an earlier take-over has found, if any.
     pub derived: Option<String>,
     /// Whether that take-over concerned another container.
     pub is_derived_from_other: bool,
@@ -162,7 +164,8 @@ pub fn options(
         if is_running {
             script.follow(&seen, machine);
         } else {
-            let addresses = script.assume_addresses(container, &selected, &edited, machine);
+            let addresses =
+                script.assume_addresses(container, &selected, &edited, &mut options, machine);
             script.listeners = assumed_listeners(&seen, &addresses, &selected, machine);
         }
     }
@@ -237,6 +240,7 @@ impl Script {
         container: &OldContainer,
         selected: &ListenAddress,
         variables: &Values,
+        options: &mut Options,
         machine: &dyn Machine,
     ) -> Vec<ListenAddress> {
         let derived = container.derived_addresses(selected, machine);
@@ -262,9 +266,11 @@ impl Script {
             && !variables.contains_key(LISTEN)
             && !has_ipv6_address(variables)
         {
-            self.warning = Some(format!(
-                "{NO_SOCKETS}. The new server also listens on IPv6, unlike those of early Kube-OVN releases. If no zone \
-                 uses IPv6, run \"ovn-ic-db-node set {LISTEN}=0.0.0.0\", and start again"
+            if container.lacks_ipv6 {
+                return vec![ListenAddress::new(Host::V4(Ipv4Addr::UNSPECIFIED), machine)];
+            }
+            options.unknown.insert(format!(
+                "{NO_SOCKETS}, and early Kube-OVN releases do not listen on IPv6"
             ));
         }
         vec![selected.clone()]

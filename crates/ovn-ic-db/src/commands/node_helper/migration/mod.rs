@@ -16,7 +16,7 @@ mod refusal;
 mod seen_port;
 mod service;
 pub mod settings;
-mod sockets;
+pub mod sockets;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -32,7 +32,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ic_files::backup::copied;
 use ic_schemas::IcDatabase;
-use ic_settings::config::{PACKAGE_FILE, database_directory, with_values};
+use ic_settings::config::{database_directory, with_values};
 use ic_settings::file::{Values, assignment, store};
 use ic_settings::{tls_enabled, variables};
 use ovsdb_daemon::program;
@@ -67,11 +67,10 @@ pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
     if files.is_empty() {
         return Ok(());
     }
-    let mut options = Options::parse(&input);
-    options.may_be_other_container = path != Path::new(PACKAGE_FILE);
-    let (servers, machine) = (old_servers(&files), ThisMachine::default());
+    let (servers, options) = (old_servers(&files), Options::parse(&input));
+    let machine = ThisMachine::default();
     let migration = Migration::of(&servers, &options, &present, &machine);
-    apply(path, &migration, None, &mut std::io::stdout())
+    apply(path, migration, None, &mut std::io::stdout())
 }
 
 /// Takes over from a container that runs another program. Prints nothing to the standard output.
@@ -100,7 +99,7 @@ pub fn from_container(path: &Path, container: &Container) -> Result<()> {
     let migration = Migration::of(&servers, &options, &present, &machine);
     apply(
         path,
-        &migration,
+        migration,
         Some(container.text("/Id")),
         &mut std::io::stderr(),
     )
@@ -114,9 +113,7 @@ fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldConta
     let sockets = if container.get("/State/Running") == false || has_other_network {
         Default::default()
     } else {
-        // The container's own mount lists just its processes. A helper that runs in a container cannot see it.
-        let pid = container.get("/State/Pid").as_u64().unwrap_or_default();
-        let own = sockets::inodes_in(Path::new(&format!("/proc/{pid}/root/proc")));
+        let own = sockets::of_container(container);
         kube_ovn::ports(&variables).map(|port| sockets::at_port(port, &own))
     };
     let mounts = container
@@ -126,7 +123,8 @@ fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldConta
         variables,
         sockets,
         mount: command::mount_over(script, mounts).map(str::to_owned),
-        derived: derived::listen(&file),
+        lacks_ipv6: !has_other_network && !sockets::has_ipv6(),
+        derived: derived::listen(&file, container.text("/Id")),
         is_derived_from_other: !derived::is_from(&file, container.text("/Id")),
     })
 }
@@ -135,17 +133,21 @@ fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldConta
 /// earlier versions continue after status 10.
 fn apply(
     path: &Path,
-    migration: &Migration,
+    migration: Migration,
     container: Option<&str>,
     output: &mut dyn Write,
 ) -> Result<()> {
+    let mut earlier = derived::tls(&read(path)?.file);
+    earlier.retain(|_, _| migration.may_lack_keys());
+    let present = Values::from_iter(earlier.clone().into_iter().chain(migration.present.clone()));
+    let migration = &migration.keeping(earlier, &present);
     store::edit(path, |file| {
         migration
             .values
             .iter()
             .for_each(|(name, value)| file.set(name, value));
         if !migration.is_refused() {
-            derived::record(file, &migration.values, container);
+            derived::record(file, migration, container);
         }
         Ok(())
     })?;
@@ -172,7 +174,7 @@ fn apply(
 }
 
 /// Returns the operator's settings. An empty value decides nothing.
-fn present_values(path: &Path, unit_variables: &[&str]) -> Result<Values> {
+pub fn present_values(path: &Path, unit_variables: &[&str]) -> Result<Values> {
     let config = read(path)?;
     config.check_syntax()?;
     let mut values = start::server_values(&config, unit_variables)?;

@@ -57,8 +57,6 @@ pub struct Options {
     pub may_hide_tls: bool,
     /// The effect of Kube-OVN's script, if that ran them.
     pub script: Option<Script>,
-    /// Whether a container that was not found may have run them.
-    pub may_be_other_container: bool,
     /// The directory of the databases, or `None` if no variable changes it.
     pub directory: Option<PathBuf>,
 }

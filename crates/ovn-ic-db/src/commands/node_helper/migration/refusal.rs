@@ -33,12 +33,6 @@ pub fn text(migration: &Migration) -> String {
             .iter()
             .map(|it| format!("  - {}", it.replace('`', "'"))),
     );
-    if migration.suspects_other_container() {
-        lines.push(
-            "If the old servers ran in a container with another name, run \"docker rename NAME ovn-ic-db\" (or podman), \
-             and start again without a decision.".to_owned(),
-        );
-    }
     lines.push(
         "Check that, and decide who may connect. Then run \"ovn-ic-db-node start\".".to_owned(),
     );

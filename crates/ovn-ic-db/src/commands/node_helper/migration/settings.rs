@@ -34,6 +34,7 @@ const GROUPS: [[&str; 3]; 2] = [
 ];
 
 pub struct Migration<'a> {
+    servers: &'a [OldServer],
     pub old: Vec<Access<'a>>,
     pub options: &'a Options,
     /// The operator's settings, which always stay.
@@ -67,6 +68,7 @@ impl<'a> Migration<'a> {
             .cloned()
             .collect();
         let mut migration = Migration {
+            servers,
             old,
             options,
             present,
@@ -82,10 +84,6 @@ impl<'a> Migration<'a> {
         if migration.is_refused() {
             // Repeating the command must not count as a decision, and `ENABLE_SSL` alone would admit plaintext.
             migration.values.clear();
-            // The other settings could contradict those of that container.
-            if migration.suspects_other_container() {
-                return migration;
-            }
         } else {
             migration.warn_of_changed_listeners();
             migration.warn_of_kept_settings();
@@ -102,15 +100,37 @@ impl<'a> Migration<'a> {
         migration
     }
 
+    /// Derives the settings again with some of an `earlier` take-over, which stay derived. `present` includes them.
+    pub fn keeping(self, earlier: Values, present: &'a Values) -> Migration<'a> {
+        if earlier.is_empty() {
+            return self;
+        }
+        let mut migration = Migration::of(self.servers, self.options, present, self.machine);
+        if !migration.is_refused() {
+            migration.values.extend(earlier);
+        }
+        migration
+    }
+
     pub fn is_refused(&self) -> bool {
         let lacks = |name: &str| !self.present.contains_key(name);
         !self.unconfirmed.is_empty()
             || !self.causes.is_empty() && (lacks(LISTEN) || self.has_tls_sign() && lacks(PLAINTEXT))
     }
 
-    /// Returns whether the old servers seem to have had no port, as they do if they ran in a container with another name.
-    pub fn suspects_other_container(&self) -> bool {
-        self.options.may_be_other_container && self.old.iter().any(|it| it.listeners.is_empty())
+    /// Returns whether Kube-OVN's script is known to have listened at all addresses, as the new server does by default.
+    pub fn has_found_script_everywhere(&self) -> bool {
+        let script = self.options.script.as_ref();
+        script.is_some_and(|it| !it.is_assumed && !it.is_default_chosen && it.default.is_wildcard())
+            && !self.present.contains_key(LISTEN)
+    }
+
+    /// Returns whether the source of the old servers' keys may be gone, as after the removal of their container.
+    pub fn may_lack_keys(&self) -> bool {
+        self.old.iter().all(|it| !it.has_key_options)
+            && self.old.iter().any(|it| {
+                self.options.is_guess || it.listeners.is_empty() || it.uses_tls && it.keys.is_none()
+            })
     }
 
     /// Returns whether Kube-OVN's script has opened a database's port, and it had no TLS at any address.

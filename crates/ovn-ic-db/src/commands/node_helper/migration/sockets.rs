@@ -12,6 +12,8 @@ use ovsdb_daemon::program;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::commands::node_helper::container::Container;
+
 /// The kernel's lists of the TCP sockets in this network namespace.
 const TABLES: [&str; 2] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 /// The state of a listening socket in these lists.
@@ -37,8 +39,19 @@ pub struct Socket {
     pub reply: Reply,
 }
 
-/// Returns the inodes of the sockets that the processes in a mount of `/proc` have, as far as they can be read. Blocks.
-pub fn inodes_in(proc: &Path) -> BTreeSet<u64> {
+/// Returns whether any interface has an IPv6 address. Blocks.
+pub fn has_ipv6() -> bool {
+    fs::read("/proc/self/net/if_inet6").is_ok_and(|it| !it.is_empty())
+}
+
+/// Returns the inodes of a running container's sockets. Its own mount of `/proc` lists just its processes, but a helper
+/// that runs in a container cannot see that. Blocks.
+pub fn of_container(container: &Container) -> BTreeSet<u64> {
+    let pid = container.get("/State/Pid").as_u64().unwrap_or_default();
+    inodes_in(Path::new(&format!("/proc/{pid}/root/proc")))
+}
+
+fn inodes_in(proc: &Path) -> BTreeSet<u64> {
     let entries = |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten();
     let descriptors = entries(proc).flat_map(|it| entries(&it.path().join("fd")));
     let inodes = descriptors.filter_map(|it| {
@@ -49,16 +62,20 @@ pub fn inodes_in(proc: &Path) -> BTreeSet<u64> {
     inodes.collect()
 }
 
+/// Returns the listening sockets of this network namespace, each with its inode. Blocks.
+pub fn listening() -> impl Iterator<Item = (SocketAddr, u64)> {
+    // A kernel without IPv6 lacks the second list.
+    let tables = TABLES.iter().filter_map(|it| File::open(it).ok());
+    let lines = tables.flat_map(|it| BufReader::new(it).lines().map_while(Result::ok));
+    lines.filter_map(|it| listening_socket(&it))
+}
+
 /// Returns the addresses at which a port listens.
 ///
 /// A proxy may have the same port at another address. So if some of the sockets are known to be the server's `own`, the
 /// others do not count.
 fn addresses(port: u16, own: &BTreeSet<u64>) -> BTreeSet<IpAddr> {
-    // A kernel without IPv6 lacks the second list.
-    let tables = TABLES.iter().filter_map(|it| File::open(it).ok());
-    let lines = tables.flat_map(|it| BufReader::new(it).lines().map_while(Result::ok));
-    let (known, others): (Vec<_>, Vec<_>) = lines
-        .filter_map(|it| listening_socket(&it))
+    let (known, others): (Vec<_>, Vec<_>) = listening()
         .filter(|(address, _)| address.port() == port)
         .partition(|(_, inode)| own.contains(inode));
     let sockets = if known.is_empty() { others } else { known };

@@ -6,7 +6,6 @@
 
 mod active;
 mod operators;
-mod starters;
 pub mod survey;
 #[cfg(test)]
 mod tests;

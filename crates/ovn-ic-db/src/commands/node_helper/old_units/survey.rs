@@ -1,20 +1,27 @@
-//! `old-units survey` and `old-units judge`: the questions of the node script about the host's units.
+//! `old-units survey` and `old-units judge`: the questions of the node script about the host's units and containers.
 //!
 //! The first verb prints a script for the host, and the second reads that script's output.
 
+use std::path::Path;
+
 use anyhow::{Result, bail};
 
-use super::{FUNCTIONS, UNITS, active, operators, starters};
+use super::{FUNCTIONS, UNITS, active, operators};
+use crate::commands::node_helper::old_containers;
 
-/// A unit or a container, as `survey.sh` describes it.
+/// A unit, a container or a directory, as `survey.sh` describes it.
 pub struct Record<'a> {
     pub name: &'a str,
-    facts: &'a str,
+    pub facts: &'a str,
     /// The files of a unit, or the JSON of a container. It is empty for a unit that is not installed.
     pub text: &'a str,
 }
 
 impl<'a> Record<'a> {
+    pub fn all(survey: &'a str) -> Vec<Self> {
+        survey.split('\0').filter_map(Record::parse).collect()
+    }
+
     fn parse(record: &'a str) -> Option<Self> {
         let (heading, text) = record.split_once('\n')?;
         let (name, facts) = heading.split_once(' ')?;
@@ -37,21 +44,29 @@ pub fn script(question: &str) -> Result<String> {
     let call = match question {
         "active" => format!("describe_old_units {units}"),
         "operators" => format!("describe_blocked_units {units}"),
-        "starters" => "describe_units_with_ids".to_owned(),
+        "files" | "starters" => "describe_containers; describe_starters".to_owned(),
+        "policies" | "targets" => "describe_containers".to_owned(),
         _ => bail!("unknown question about the units: {question}"),
     };
-    let functions = include_str!("survey.sh");
-    Ok(format!("{FUNCTIONS}\n{functions}\n{call} 2>/dev/null"))
+    let functions = [
+        FUNCTIONS,
+        include_str!("survey.sh"),
+        old_containers::FUNCTIONS,
+    ]
+    .join("\n");
+    Ok(format!("{functions}\n{{ {call}; }} 2>/dev/null"))
 }
 
 /// Returns the answer to a question, which is empty if there is nothing to say or do.
-pub fn judge(question: &str, survey: &[u8]) -> Result<String> {
+pub fn judge(path: &Path, question: &str, survey: &[u8]) -> Result<String> {
     let survey = String::from_utf8_lossy(survey);
-    let records = Vec::from_iter(survey.split('\0').filter_map(Record::parse));
+    let records = Record::all(&survey);
     match question {
         "active" => Ok(active::objection(&records).unwrap_or_default()),
         "operators" => Ok(operators::unblock(&records)),
-        "starters" => starters::check(&records),
+        "files" | "starters" | "policies" | "targets" => {
+            old_containers::judge(path, question, &records)
+        }
         _ => bail!("unknown question about the units: {question}"),
     }
 }

@@ -30,22 +30,3 @@ describe_blocked_units() {
         [ ! -e "$(drop_in_of "$unit")" ] || describe_unit "$unit" "$(print_unit "$unit")"
     done
 }
-
-# Describes the units that may have the ID of a container. Only if there are any are the engines asked, as that can
-# start Docker.
-describe_units_with_ids() {
-    names=$(for directory in /etc /run /usr/local/lib /usr/lib /lib; do
-        grep -RlE --devices=skip '[0-9a-f]{64}' "${root-}$directory/systemd/system"
-    done | sed -n 's,\.d/[^/]*\.conf$,,; s,.*/,,; s,\.service$,,p' | sort -u)
-    [ -n "$names" ] || return 0
-    printf '%s\n' "$names" | while read -r unit; do
-        describe_unit "$unit" "$(print_unit "$unit")" "$(systemctl is-enabled "$unit.service")"
-    done
-    for engine in podman docker; do
-        for name in ovn-ic-db ovn-ic-db-old; do
-            # Without other text in the format, Podman prints an array.
-            json=$($engine container inspect --format '|{{json .}}' $name) || continue
-            printf '%s container\n%s\0' $name "${json#*|}"
-        done
-    done
-}

@@ -25,13 +25,15 @@ impl Node {
             "this host has two old containers, ovn-ic-db and ovn-ic-db-old: remove or rename the one that is not to be \
              used, and repeat this command"
         );
+        let is_shared =
+            old.is_in_place && self.files.directory == Path::new(DISTRIBUTION_DIRECTORY);
         ensure!(
-            !old.is_unmounted,
+            is_shared || !old.is_unmounted,
             "the old container does not use the host's {DEFAULT_DIRECTORY}, so it would serve outdated databases: \
              create it again with -v {DEFAULT_DIRECTORY}:{DEFAULT_DIRECTORY}, or remove it"
         );
         ensure!(
-            self.files.directory == Path::new(DEFAULT_DIRECTORY),
+            is_shared || self.files.directory == Path::new(DEFAULT_DIRECTORY),
             "the databases are in {}, but the old container uses {DEFAULT_DIRECTORY}: stop the server, copy them \
              there, and unset OVN_DBDIR",
             shell_word(&self.files.directory)

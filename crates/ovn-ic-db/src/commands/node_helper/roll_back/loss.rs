@@ -72,6 +72,7 @@ impl Step {
                 format!("{engine} update --restart={policy} ovn-ic-db-old")
             }
             Step::StartContainer => format!("{engine} start ovn-ic-db"),
+            Step::Resume(it) => format!("{} start {}", it.engine, it.id),
             Step::Copy(path) => format!(
                 "mkdir -p {DISTRIBUTION_DIRECTORY} && cp --backup=numbered -p {} {DISTRIBUTION_DIRECTORY}/",
                 shell_word(path)

@@ -25,6 +25,18 @@ pub struct OldContainer {
     pub is_running: bool,
     /// Whether its `/etc/ovn` is not that of the host.
     pub is_unmounted: bool,
+    /// Whether it has the distribution's directory of the host.
+    pub is_in_place: bool,
+}
+
+/// An old container that has the current databases, and that has kept its name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeptContainer {
+    pub engine: String,
+    pub id: String,
+    /// The restart policy that it is to have.
+    pub policy: String,
+    pub is_running: bool,
 }
 
 /// What the script has found out from Docker, systemd and the processes.
@@ -38,6 +50,7 @@ pub struct Services {
     /// Whether the `/etc/ovn` of our container is not that of the host.
     pub is_unmounted: bool,
     pub old_container: Option<OldContainer>,
+    pub kept_containers: Vec<KeptContainer>,
     /// Whether `ovn-ic-db` and `ovn-ic-db-old` are both containers of old servers.
     pub has_two_old_containers: bool,
     /// The old container's restart policy at the migration, or `None` if none was recorded.
@@ -118,7 +131,19 @@ impl Services {
                     found.old_container = Some(OldContainer {
                         is_renamed: name == "old",
                         is_running: status.starts_with("running"),
-                        is_unmounted: status.ends_with(",unmounted"),
+                        is_unmounted: status.contains(",unmounted"),
+                        is_in_place: status.contains(",in-place"),
+                    });
+                }
+                ("resume", list) => {
+                    let [status, engine, id, policy] = Vec::from_iter(list.split(','))[..] else {
+                        bail!("unknown fact about the node: {fact}");
+                    };
+                    found.kept_containers.push(KeptContainer {
+                        engine: engine.to_owned(),
+                        id: id.to_owned(),
+                        policy: policy.to_owned(),
+                        is_running: status == "running",
                     });
                 }
                 ("policy", policy) => found.recorded_policy = Some(policy.to_owned()),

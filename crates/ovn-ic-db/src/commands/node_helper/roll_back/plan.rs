@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFile};
 
-use super::node::{Installation, Node, OldContainer};
+use super::node::{Installation, KeptContainer, Node, OldContainer};
 
 /// The restart policy of an old container whose own was not recorded.
 const DEFAULT_POLICY: &str = "unless-stopped";
@@ -40,6 +40,8 @@ pub enum Step {
     /// Enables the unit that starts a container of Podman at boot.
     StartAtBoot,
     StartContainer,
+    /// Gives an old container with another name its restart policy, and starts it.
+    Resume(KeptContainer),
     DisableService,
     /// Copies a file to the distribution's directory, with its date and durably.
     Copy(PathBuf),
@@ -70,6 +72,7 @@ impl fmt::Display for Step {
             Step::RenameContainer => out.write_str("rename-container"),
             Step::StartAtBoot => out.write_str("start-at-boot"),
             Step::StartContainer => out.write_str("start-container"),
+            Step::Resume(it) => write!(out, "resume {} {} {}", it.engine, it.id, it.policy),
             Step::DisableService => out.write_str("disable-service"),
             Step::Copy(path) => write!(out, "copy {}", path.display()),
             Step::Move(pattern) => write!(out, "move {}", pattern.display()),
@@ -95,7 +98,7 @@ impl Node {
                  them there, remove it, and unset any OVN_DBDIR"
             );
         }
-        let steps = match services.old_container {
+        let steps = match services.old_container.or_else(|| self.kept_target()) {
             Some(old) => self.steps_to_container(old),
             None => self.steps_to_service(),
         }?;
@@ -106,6 +109,24 @@ impl Node {
             bail!(loss.refusal(&steps, services.engine()));
         }
         Ok(steps)
+    }
+
+    /// Returns the kept containers as one, or `None` if there are none. Without a restart policy, they may be mere
+    /// leftovers beside the distribution's service.
+    fn kept_target(&self) -> Option<OldContainer> {
+        let (services, kept) = (&self.services, &self.services.kept_containers);
+        let is_in_place = self.files.directory == Path::new(DISTRIBUTION_DIRECTORY);
+        let has_service =
+            services.old_service.is_some() || services.installation != Installation::Container;
+        let is_used = |it: &KeptContainer| {
+            it.policy != "no" || it.is_running || !(is_in_place && has_service)
+        };
+        kept.iter().any(is_used).then(|| OldContainer {
+            is_renamed: false,
+            is_running: kept.iter().any(|it| it.is_running),
+            is_unmounted: false,
+            is_in_place,
+        })
     }
 
     fn steps_to_container(&self, old: OldContainer) -> Result<Vec<Step>> {
@@ -127,7 +148,9 @@ impl Node {
         }
         // Our container goes first, so that no reboot starts both.
         steps.extend(services.has_own_container.then_some(Step::RemoveContainer));
-        let mut has_policy = services.has_policy;
+        let (kept, is_named) = (&services.kept_containers, services.old_container.is_some());
+        steps.extend(kept.iter().cloned().map(Step::Resume));
+        let mut has_policy = services.has_policy || kept.iter().any(|it| it.policy != "no");
         // The migration has set `no`, so any other policy is the operator's later choice.
         if old.is_renamed && !has_policy {
             let policy = services
@@ -143,8 +166,8 @@ impl Node {
             has_policy = policy != "no";
         }
         steps.extend(old.is_renamed.then_some(Step::RenameContainer));
-        steps.extend((services.is_podman && has_policy).then_some(Step::StartAtBoot));
-        steps.extend((!old.is_running).then_some(Step::StartContainer));
+        steps.extend((is_named && services.is_podman && has_policy).then_some(Step::StartAtBoot));
+        steps.extend((is_named && !old.is_running).then_some(Step::StartContainer));
         steps.extend(
             services
                 .can_unblock_operators

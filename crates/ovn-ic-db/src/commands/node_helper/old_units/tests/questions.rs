@@ -1,28 +1,24 @@
 //! Each question's survey of a host, with its answer.
 
-use serde_json::json;
-
 use super::*;
 
 const DEBIAN: &str = "Wants=ovn-ovsdb-server-ic-nb.service\nExecStart=/bin/true";
 const WRAPPER: &str = "# Replaces ovn-ctl\r\nExecStart=/usr/local/bin/start-ic.sh\r\n";
 const NORTHBOUND: &str = "ovn-ovsdb-server-ic-nb";
-/// Files have the replies of systemd and Podman.
+/// Files have the replies of systemd.
 const PROGRAMS: &str = r##"
     systemctl() {
         [ $1 = cat ] || { cat "$1" && grep -qxE 'active|enabled' "$1"; return; }
         for it in etc usr/lib; do
             [ ! -e "$it/systemd/system/$2" ] || { echo "# /$it/systemd/system/$2"; cat "$it/systemd/system/$2"; return; }
         done
-    }
-    podman() { touch asked; printf "|"; cat "$5.json"; }
-    docker() { false; }"##;
+    }"##;
 
 impl Host {
     fn ask(&self, question: &str) -> Result<String> {
         let output = self.run(&format!("{PROGRAMS}\n{}", survey::script(question)?))?;
         Ok(
-            survey::judge(question, output.as_bytes())
+            survey::judge(Path::new("file"), question, output.as_bytes())
                 .unwrap_or_else(|it| format!("refused: {it}")),
         )
     }
@@ -121,52 +117,5 @@ fn rollback_to_the_container_keeps_only_the_distributions_units_blocked() -> Res
         );
         assert!(host.blocked().contains(NORTHBOUND));
     }
-    Ok(())
-}
-
-#[test]
-fn unit_with_the_id_of_the_old_container_is_refused() -> Result<()> {
-    let id = "1f".repeat(32);
-    let generated = format!("PIDFile=/run/containers/{id}/conmon.pid\r\n");
-    let (comment, unrelated) = (format!("#{generated}"), generated.replace("1f", "2e"));
-    let disable = "\n  systemctl disable --now 'my\\x2dic.service'\n";
-    for (text, state, name, title, expected) in [
-        (&generated, "enabled", SERVICE, "", "enable --now"),
-        (&generated, "enabled-runtime", SERVICE, "", disable),
-        (&generated, "active", SERVICE, "", "refused"),
-        (
-            &generated,
-            "enabled",
-            "ovn-ic-db-old",
-            "",
-            "can also stop this server",
-        ),
-        (&generated, "enabled", SERVICE, "ovn-ic-db", disable),
-        (&generated, "disabled", SERVICE, "", ""),
-        (&comment, "enabled", SERVICE, "", ""),
-        (&unrelated, "enabled", SERVICE, "", ""),
-    ] {
-        let host = Host::with(&[("etc", r"my\x2dic", text)])?;
-        host.write(
-            if state == "active" {
-                "is-active"
-            } else {
-                "is-enabled"
-            },
-            state,
-        )?;
-        let container =
-            json!({"Id": id, "Config": {"Labels": {"org.opencontainers.image.title": title}}});
-        host.write(&format!("{name}.json"), &container.to_string())?;
-        let said = host.ask("starters")?;
-        assert_says(&said, expected);
-        assert_eq!(
-            said.starts_with("refused"),
-            title.is_empty() && !expected.is_empty()
-        );
-    }
-    let host = Host::with(&[("etc", SERVICE, WRAPPER)])?;
-    assert_says(&host.ask("starters")?, "");
-    assert!(!host.0.path().join("asked").exists());
     Ok(())
 }

@@ -50,10 +50,18 @@ fn boot_unit_is_active_while_the_container_runs() -> Result<()> {
 
 #[test]
 fn policy_is_read_before_it_is_changed() -> Result<()> {
-    for (policy, calls) in [("no", ""), ("", ""), ("always", "kept-policy always\n")] {
+    for (policy, is_warned) in [
+        ("no", false),
+        ("", false),
+        ("on-failure", false),
+        ("always", true),
+    ] {
+        let said = run(policy, "set_policy old no")?;
+        assert!(said.ends_with("status 0\n"), "{said}");
         assert_eq!(
-            run(policy, "set_policy old no")?,
-            format!("status 0\n{calls}")
+            said.contains("keeps the restart policy"),
+            is_warned,
+            "{said}"
         );
     }
     assert!(run("always", "engine=docker; set_policy old no")?.ends_with("status 1\n"));
@@ -71,7 +79,7 @@ fn moved_files_are_synced_by_old_coreutils() -> Result<()> {
 /// The script ignores `SIGPIPE`, and so do its children. A writer then prints an error if its reader ends early.
 #[test]
 fn no_pipe_has_a_reader_that_ends_early() {
-    let scripts = [NODE_SCRIPT, FUNCTIONS, include_str!("../survey.sh")].concat();
+    let scripts = [NODE_SCRIPT, &survey::script("files").expect("a question")].concat();
     for reader in scripts.replace("||", ";").split('|').map(str::trim_start) {
         let words = Vec::from_iter(reader.split_whitespace().take(2));
         let ends_early = match words[..] {

@@ -1,0 +1,44 @@
+# shellcheck shell=sh
+# Functions that describe the host's containers to the helper, and change nothing. They follow those of
+# old_units/survey.sh, and print records of the same form.
+
+# Prints a directory that a container mounts: its identity, what it has, and the targets of any rows Connection.
+describe_directory() {
+    identity=$(stat -Lc %d:%i "$1") || return 0
+    facts=$(grep -ahoE '"p(tcp|ssl):[^" ]*"' "$1/ovn_ic_nb_db.db" "$1/ovn_ic_sb_db.db" | sort -u | tr '"\n' '  ')
+    [ ! -e "$1/ovn_ic_nb_db.db" ] && [ ! -e "$1/ovn_ic_sb_db.db" ] || facts="$facts has-databases"
+    [ ! -e "$1/ovn-ic-db.env" ] || facts="$facts has-settings"
+    printf '%s directory %s\n%s\0' "$identity" "$facts" "$1"
+}
+
+# Describes the containers that mention these databases anywhere. The helper decides which of them are servers.
+describe_containers() {
+    for engine in podman docker; do
+        # A question would start a Docker that waits at its socket.
+        [ $engine = podman ] || ! systemctl --quiet is-active docker.socket || systemctl --quiet is-active docker || continue
+        ids=$($engine ps --all --quiet | grep .) || continue
+        policy=
+        [ $engine = docker ] || podman update --help | grep -e --restart >/dev/null || policy=fixed-policy
+        # shellcheck disable=SC2086
+        $engine container inspect --format '{{range .Mounts}}|{{.Source}}{{end}}|{{json .}}' $ids |
+            grep -E 'ic-db|_ic_' | while read -r line; do
+            sources=${line%%|\{*}
+            printf '%s container %s\n%s\0' $engine "$policy" "${line#"$sources|"}"
+            printf '%s\n' "$sources" | tr '|' '\n' | while read -r source; do describe_directory "$source"; done
+        done
+    done
+}
+
+# Describes the units and the Quadlet files that may start a container.
+describe_starters() {
+    for directory in /etc /run /usr/local/lib /usr/lib /lib; do
+        grep -RlE --devices=skip 'docker|podman|[0-9a-f]{64}' "${root-}$directory/systemd/system"
+    done | sed -n 's,\.d/[^/]*\.conf$,,; s,.*/,,; s,\.service$,,p' | sort -u | while read -r unit; do
+        describe_unit "$unit" "$(print_unit "$unit")" "unit $(systemctl is-enabled "$unit.service")"
+    done
+    for directory in /etc /run /usr/share; do
+        find -L "${root-}$directory/containers/systemd" -name '*.container' -type f
+    done | while read -r file; do
+        printf 'file quadlet\n%s\n%s\0' "$file" "$(cat "$file" "$file".d/*.conf)"
+    done
+}
