@@ -57,7 +57,7 @@ impl Ledger {
             zone_rows: Table::default(),
             route_rows: Table::default(),
             port_rows: Table::default(),
-            hops: tables.withheld_hops(version),
+            hops: tables.withheld_hops(version, port_rows.rows()),
             zones: HashMap::new(),
         });
         for change in ledger.route_rows.changes_to(route_rows) {

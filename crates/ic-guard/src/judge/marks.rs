@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
 
 use ic_addresses::route_prefix;
 use ovsdb::{ColumnId, Schema, TableId, Uuid};
@@ -40,7 +41,7 @@ pub fn all_marks(before: &Version, after: &Version, rules: &Rules) -> Amendments
         };
         return unmark(tables.routes).chain(unmark(tables.ports)).collect();
     }
-    let (mut marks, hops) = tables.mark_ports(before, after);
+    let (mut marks, hops) = tables.mark_ports(before, after, after.table(tables.ports).rows());
     let mut zones: BTreeMap<Uuid, Replaced> = BTreeMap::new();
     for row in after.table(tables.routes).rows() {
         let (zone, route) = tables.read_proposed(before, &hops, row);
@@ -178,20 +179,24 @@ impl RouteTables {
             .any(|it| ports::is_relevant(proposed.before, self.ports, it))
     }
 
-    /// Returns the next hops of the ports that are marked in a version.
-    pub(super) fn withheld_hops(self, version: &Version) -> WithheldHops {
-        let rows = version.table(self.ports).rows();
+    /// Returns the next hops of those of some ports that are marked.
+    pub(super) fn withheld_hops<'a>(
+        self,
+        version: &'a Version,
+        rows: impl Iterator<Item = &'a Arc<Row>>,
+    ) -> WithheldHops {
         let ports = rows.map(|row| Cells::new(version, self.ports, row));
         WithheldHops::of(ports.filter(|it| ports::is_marked(*it)))
     }
 
-    /// Re-evaluates all ports. Returns the changed marks, and the next hops of the withheld ports.
-    pub(super) fn mark_ports(
+    /// Re-evaluates the ports of some switches. Returns the changed marks, and the next hops of the withheld ports.
+    pub(super) fn mark_ports<'a>(
         self,
-        before: &Version,
-        after: &Version,
+        before: &'a Version,
+        after: &'a Version,
+        rows: impl Iterator<Item = &'a Arc<Row>>,
     ) -> (Amendments, WithheldHops) {
-        let ports = ports::decide(before, after, self.ports);
+        let ports = ports::decide(before, after, self.ports, rows);
         let marks = ports.iter().filter_map(|(port, is_withheld)| {
             let mark = is_withheld.then(|| self.zone_name(after, port.zone()));
             marked(after, self.ports, port.row, mark)

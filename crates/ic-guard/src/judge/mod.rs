@@ -1,14 +1,15 @@
 //! Judges a transaction: takes its author and its changes, and returns any violation and the marks to set.
 //!
 //! The guard judges the changes, not the operations: `ovn-ic` rewrites columns without changing them, and an operation
-//! can change rows that it does not name. The verdict depends only on the arguments. A [`Judge`] keeps nothing but an
-//! index, so a follower that re-executes a transaction computes the same marks as the leader.
+//! can change rows that it does not name. The verdict depends only on the arguments. A [`Judge`] keeps nothing but
+//! indexes, so a follower that re-executes a transaction computes the same marks as the leader.
 
 mod bounds;
 mod cells;
 mod ledger;
 mod marks;
 mod ownership;
+mod port_index;
 mod ports;
 pub mod protection;
 mod quota;
@@ -23,6 +24,7 @@ use ovsdb_engine::{Amendments, Proposed, Version};
 use self::ledger::Ledger;
 use self::marks::RouteTables;
 pub use self::marks::{all_marks, withheld_filter};
+use self::port_index::PortIndex;
 pub use self::stored_rules::{RulesCache, global_table, has_never_had_rules, registered_zones};
 pub use self::violation::Violation;
 use crate::rules::{Mode, Rules};
@@ -63,6 +65,8 @@ pub enum Verdict {
 pub struct Judge {
     /// `None` until it is needed.
     ledger: Option<Ledger>,
+    /// `None` until it is needed.
+    ports: Option<PortIndex>,
 }
 
 impl Judge {
@@ -111,8 +115,15 @@ impl Judge {
         }
         let mut marks = Amendments::new();
         if tables.changes_ports(proposed) {
-            let (of_ports, hops) = tables.mark_ports(before, after);
-            if hops != tables.withheld_hops(before) {
+            let index = PortIndex::at(&mut self.ports, before, tables.ports);
+            let affected = index.affected_by(proposed, tables.ports);
+            let [old, new] = [before, after].map(|version| {
+                affected
+                    .iter()
+                    .filter_map(move |id| version.row(tables.ports, id))
+            });
+            let (of_ports, hops) = tables.mark_ports(before, after, new);
+            if hops != tables.withheld_hops(before, old) {
                 return all_marks(before, after, rules);
             }
             marks = of_ports;
@@ -178,9 +189,9 @@ impl Judge {
         rows(proposed.before).max(rows(proposed.after))
     }
 
-    /// Frees the index, which keeps the routes of the last judged version in memory.
+    /// Frees the indexes, which keep the routes and ports of the last judged version in memory.
     pub fn forget(&mut self) {
-        self.ledger = None;
+        *self = Judge::default();
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ic_addresses::{Mac, parse_ip, parse_mac, port_words};
 use ovsdb::{TableId, Uuid};
@@ -118,18 +119,19 @@ pub(super) fn is_relevant(version: &Version, table: TableId, change: &RowChange)
     !rows.is_some_and(|(old, new)| cells(old).differs_only_in(cells(new), &["gateway", "encap"]))
 }
 
-/// Returns all ports after a transaction, each with whether it is withheld.
+/// Returns ports of `after`, each with whether it is withheld. `rows` must have all ports of their switches.
 pub(super) fn decide<'a>(
     before: &'a Version,
     after: &'a Version,
     table: TableId,
+    rows: impl Iterator<Item = &'a Arc<Row>>,
 ) -> Vec<(Cells<'a>, bool)> {
     let cells = |row: &'a Row| Cells::new(after, table, row);
     let claimant = |row: &'a Row| {
         let old = before.row(table, &row.uuid()).map(|old| cells(old));
         Claimant::new(cells(row), old)
     };
-    let mut ports: Vec<_> = after.table(table).rows().map(|row| claimant(row)).collect();
+    let mut ports: Vec<_> = rows.map(|row| claimant(row)).collect();
     let is_taken = |owners: &HashMap<Claim<'a>, Uuid>, claims: &[Claim<'a>], zone: Uuid| {
         let mut found = claims.iter().filter_map(|it| owners.get(it));
         found.any(|owner| *owner != zone)

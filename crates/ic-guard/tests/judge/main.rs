@@ -180,8 +180,37 @@ fn operation() -> impl Strategy<Value = String> {
     })
 }
 
+/// An operation on one of a few ports, which often share a switch and an address.
+fn port_operation() -> impl Strategy<Value = String> {
+    (0..5, 0..6, 1..3, 0..3, 0..2).prop_map(|(kind, id, zone, switch, host)| match kind {
+        0..2 => format!(
+            "insert Port_Binding @{id} logical_port=p{id} tunnel_key=1{id} availability_zone=@az{zone} \
+             transit_switch=ts{switch} address=169.254.0.{host}"
+        ),
+        2 => format!("delete Port_Binding @{id}"),
+        3 => format!("update Port_Binding @{id} transit_switch=ts{switch}"),
+        _ => format!("update Port_Binding @{id} address=169.254.0.{host} external_ids={{}}"),
+    })
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn marks_of_the_changed_switches_are_those_of_a_full_check(
+        steps in prop::collection::vec((prop::collection::vec(port_operation(), 1..3), 0..8), 1..30),
+    ) {
+        let mut database = enforcing("");
+        prop_assert_eq!(database.transact(None, "insert Availability_Zone @az2 name=az2"), "ok");
+        for (operations, chance) in steps {
+            let before = database.version.clone();
+            database.transact(None, &operations.join(";"));
+            prop_assert_eq!(database.transact(None, &format!("comment {CHECK_MARKS}")), "unchanged");
+            if chance == 0 {
+                database.version = before;
+            }
+        }
+    }
 
     #[test]
     fn marks_keep_the_rule_and_do_not_depend_on_the_index(
