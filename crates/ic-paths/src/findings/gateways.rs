@@ -1,17 +1,17 @@
 //! Finds ports that no tunnel leads to, because they are not bound to a gateway.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use ic_rows::row::RowId;
 use ic_view::finding::{Issue, tool_argument};
 use ic_view::kube_ovn;
-use ic_view::text::text;
+use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Platform};
 
 use super::MISSING_GRACE;
 use super::named_zones::NamedZone;
-use super::remedies::{self, MARK_GATEWAY, MAX_FIXES};
+use super::remedies::{self, MAX_FIXES};
 use crate::analysis::Analysis;
 use crate::links::GatewayFault;
 use crate::topology::TransitPort;
@@ -35,20 +35,53 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
         let gateway = gateway.filter_map(|id| analysis.gateway(*id)).min()?;
         let zone = NamedZone::new(analysis, *id);
         let mut issue = issue(&zone, first, &gateway.host);
-        let routed = ports.iter().filter(|port| port.is_routed).take(MAX_FIXES);
-        let bind = |port: &&TransitPort| bind(&zone, port, &gateway.chassis);
-        issue.commands = routed.flat_map(bind).collect();
-        // The northbound row decides where such a port is, so the zone cannot bind it elsewhere.
-        if let Some(chassis) = first.chassis.as_ref().filter(|_| first.is_requested) {
-            issue.remedy = text!(
-                "Make that chassis a gateway, or change the port's `chassis` in the northbound database."
-            );
-            let line = format!("{MARK_GATEWAY}  # on chassis {}", ovsdb_util::text::shell_word(chassis));
-            issue.commands.insert(0, zone.command(line));
+        let (chosen, others): (Vec<&TransitPort>, Vec<&TransitPort>) = ports
+            .iter()
+            .partition(|port| is_on_chosen_chassis(analysis, &zone, port));
+        if let Some(port) = chosen.first() {
+            issue.remedy = marking_remedy(port, &gateway.host);
         }
+        let chassis = BTreeSet::from_iter(chosen.iter().flat_map(|port| &port.chassis));
+        let marks = chassis
+            .into_iter()
+            .map(|it| zone.command(remedies::mark_gateway(it)));
+        let routed = others.iter().filter(|port| port.is_routed);
+        let binds = routed
+            .take(MAX_FIXES)
+            .flat_map(|port| bind(&zone, port, &gateway.chassis));
+        issue.commands = marks.take(MAX_FIXES).chain(binds).collect();
         Some(issue)
     });
     issues.collect()
+}
+
+/// Returns whether a port should stay on its chassis, which only lacks the mark of a gateway.
+///
+/// A chassis has the port because the zone put it there, and because its `ovn-controller` runs. The zone's gateway may
+/// be the dead one that it replaces, as rows outlive their host. But Kube-OVN marks its gateways itself, and the name
+/// of another zone's gateway cannot be registered again.
+fn is_on_chosen_chassis(analysis: &Analysis, zone: &NamedZone, port: &TransitPort) -> bool {
+    port.chassis.as_ref().is_some_and(|chassis| {
+        let is_taken = analysis.topology.gateways.contains_key(chassis);
+        // The northbound row decides where a requested port is, so the zone cannot bind it elsewhere.
+        port.is_requested || !is_taken && zone.platform != Platform::KubeOvn
+    })
+}
+
+fn marking_remedy(port: &TransitPort, gateway: &str) -> Text {
+    let mark = text!("Make that chassis a gateway with `ovn-is-interconn=true`");
+    if port.is_requested {
+        return text!(
+            "{}, or change the port's `chassis` in the northbound database.",
+            mark
+        );
+    }
+    text!(
+        "{}. If the port is there by mistake, bind it to the gateway {:name} instead, after you have checked that \
+         `ovn-controller` is running there.",
+        mark,
+        gateway
+    )
 }
 
 /// Returns the commands that bind a port to a chassis. If the router's port has an HA chassis group, as with Incus,
@@ -56,10 +89,13 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
 fn bind(zone: &NamedZone, port: &TransitPort, chassis: &str) -> Vec<Command> {
     let chassis = format!("{} {TOP_PRIORITY}", tool_argument(chassis));
     zone.nbctl(|nbctl| {
+        // `ovn-nbctl` names the new row after this argument. With a UUID, a later command that names the port would
+        // add the chassis a second time, and the port would be released.
+        let name = remedies::router_port_name(nbctl, port);
         let port = remedies::router_port(nbctl, port);
         let group = format!("\"$({nbctl} get Logical_Router_Port {port} ha_chassis_group)\"");
         let to_group = format!("{nbctl} ha-chassis-group-add-chassis {group} {chassis}");
-        let to_port = format!("{nbctl} lrp-set-gateway-chassis {port} {chassis}");
+        let to_port = format!("{nbctl} lrp-set-gateway-chassis {name} {chassis}");
         match zone.platform {
             Platform::Incus => to_group,
             _ if nbctl == kube_ovn::NBCTL => to_port,
@@ -112,10 +148,17 @@ fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
         ),
         None => ("unbound", text!("{}not bound to a gateway", what)),
     };
-    let remedy = text!(
+    let mut remedy = text!(
         "Bind the port to its gateway {:name}, and check that `ovn-controller` is running there.",
         gateway
     );
+    if port.chassis.is_some() && zone.platform == Platform::KubeOvn {
+        remedy = text!(
+            "{} If the port's node is meant to replace that gateway, list it in `gw-nodes` instead, which sets \
+             `ovn-is-interconn` there.",
+            remedy
+        );
+    }
     let mut issue = zone.critical(FindingKind::NoGateway, about, what, remedy);
     issue.effect = "Other zones have no tunnel to this port.".into();
     issue.evidence = match port.chassis {

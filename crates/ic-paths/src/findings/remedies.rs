@@ -8,6 +8,7 @@ use ic_view::finding::{column_argument, tool_argument};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, IC_NBCTL};
 use ipnet::IpNet;
+use ovsdb_util::text::shell_word;
 
 use crate::links::Clash;
 use crate::topology::{Topology, TransitPort};
@@ -18,12 +19,26 @@ pub const MAX_FIXES: usize = 8;
 /// The command that makes a chassis a gateway.
 pub const MARK_GATEWAY: &str = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
 
-/// Returns shell text for the UUID of the router's port behind a port. Only the zone's own database has it. `get` prints
-/// a name with the quotes and escapes that `find` reads.
+/// Returns the command that makes a chassis a gateway, with a comment that says where to run it.
+pub fn mark_gateway(chassis: &str) -> String {
+    format!("{MARK_GATEWAY}  # on chassis {}", shell_word(chassis))
+}
+
+/// Returns shell text for the UUID of the router's port behind a port.
 pub fn router_port(nbctl: &str, port: &TransitPort) -> String {
+    router_port_column(nbctl, port, "_uuid")
+}
+
+/// Returns shell text for the name of the router's port behind a port.
+pub fn router_port_name(nbctl: &str, port: &TransitPort) -> String {
+    router_port_column(nbctl, port, "name")
+}
+
+/// Only the zone's own database has the router's port. `get` prints a name with the quotes and escapes that `find` reads.
+fn router_port_column(nbctl: &str, port: &TransitPort, column: &str) -> String {
     let name = tool_argument(&port.name);
     let get = format!("{nbctl} get Logical_Switch_Port {name} options:router-port");
-    format!("\"$({nbctl} --bare --columns=_uuid find Logical_Router_Port name=\"$({get})\")\"")
+    format!("\"$({nbctl} --bare --columns={column} find Logical_Router_Port name=\"$({get})\")\"")
 }
 
 /// Returns shell text for the router behind a port. Without one, it works in a zone that has a single router.

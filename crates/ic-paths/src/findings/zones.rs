@@ -8,10 +8,9 @@ use ic_view::finding::{Issue, column_argument, key, tool_argument};
 use ic_view::text::{Span, Text, text};
 use ic_view::view::{Command, FindingKind, IC_SBCTL, Platform};
 use ic_view::{kube_ovn, ovn_bugs};
-use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, text_key, zones_key};
-use super::remedies::{MARK_GATEWAY, MAX_FIXES, create_switch};
+use super::remedies::{MARK_GATEWAY, MAX_FIXES, create_switch, mark_gateway};
 use super::{MISSING_GRACE, list};
 use crate::analysis::Analysis;
 
@@ -76,7 +75,7 @@ pub fn no_gateway(analysis: &Analysis) -> Vec<Issue> {
             .routed(zone.id)
             .filter_map(|port| port.chassis.as_ref());
         let line = match chassis.next() {
-            Some(chassis) => format!("{MARK_GATEWAY}  # on chassis {}", shell_word(chassis)),
+            Some(chassis) => mark_gateway(chassis),
             None => MARK_GATEWAY.to_owned(),
         };
         let start = zone.command("systemctl start ovn-controller  # there, if it does not run");

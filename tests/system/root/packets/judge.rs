@@ -171,7 +171,9 @@ fn type_commands(world: &World, script: &Script, findings: &[Finding]) -> Result
             }
             let fill = |line: String, (word, value): &(String, String)| line.replace(word, value);
             let line = script.placeholders.iter().fold(command.line.clone(), fill);
-            let hosts = match command.at.as_str() {
+            // The chassis of a host is named after it.
+            let chassis_host = line.split_once("  # on chassis gw-").map(|(_, host)| host);
+            let hosts = match chassis_host.unwrap_or(&command.at) {
                 _ if is_at_node => vec![NODE],
                 "each zone" => vec!["az1", "az2", "az3"],
                 at => vec![script.typed_at.as_deref().unwrap_or(at)],
