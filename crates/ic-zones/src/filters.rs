@@ -1,14 +1,12 @@
 //! Finds the options that prevent a zone's `ovn-ic` from learning or advertising a prefix.
 
 use ic_addresses::parse_prefix;
+use ic_view::finding::tool_argument;
 use ic_view::text::{Text, text};
 use ipnet::IpNet;
 
-use crate::tables::{Options, is_on};
+use crate::tables::is_on;
 use crate::zone::{Router, RouterPort, Zone};
-
-/// The names of the zone-wide deny list, from OVN 24.09 on and before.
-const DENY_LISTS: [&str; 2] = ["ic-route-denylist", "ic-route-blacklist"];
 
 /// Whether a zone learns a route or advertises it. OVN has separate options for each direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,19 +15,81 @@ pub enum Exchange {
     Advertise,
 }
 
-/// Returns what keeps a prefix from being exchanged over a router's port, as a part of a sentence.
+/// What keeps a prefix from being exchanged.
+pub struct Obstacle {
+    /// The reason, as a part of a sentence.
+    pub why: Text,
+    pub remedy: Text,
+    /// The arguments of `ovn-nbctl` that show it.
+    pub nbctl: String,
+}
+
+/// A row whose options have filters.
+#[derive(Clone, Copy)]
+enum Holder<'a> {
+    Zone(&'a Zone),
+    Router(&'a Router),
+    Port(&'a RouterPort),
+}
+
+impl<'a> Holder<'a> {
+    fn entries(self, key: &str) -> impl Iterator<Item = IpNet> + use<'a> {
+        let options = match self {
+            Holder::Zone(zone) => &zone.options,
+            Holder::Router(router) => &router.options,
+            Holder::Port(port) => &port.options,
+        };
+        let list = options.get(key).map_or("", String::as_str);
+        list.split(',').filter_map(|it| parse_prefix(it.trim()))
+    }
+
+    /// Returns one of the row's options as a part of a sentence.
+    fn option(self, key: &str) -> Text {
+        match self {
+            Holder::Zone(_) => text!("{:code}", key),
+            Holder::Router(router) => text!("{:code} of router {:name}", key, router.name),
+            Holder::Port(port) => text!("{:code} of port {:name}", key, port.name),
+        }
+    }
+
+    fn obstacle(self, why: Text) -> Obstacle {
+        let row = match self {
+            Holder::Zone(_) => "NB_Global .".to_owned(),
+            Holder::Router(router) => format!("Logical_Router {}", tool_argument(&router.name)),
+            Holder::Port(port) => format!("Logical_Router_Port {}", tool_argument(&port.name)),
+        };
+        let mut remedy = Text::from("Change this option, or add a static route.");
+        // Kube-OVN overwrites only the options of the whole zone.
+        if let Holder::Zone(zone) = self {
+            let for_kube_ovn = text!(
+                "Change this option through Kube-OVN, or add a static route. The `auto-route` \
+                setting in the ConfigMap `ovn-ic-config` enables route learning and advertising, and \
+                `disableInterConnection` puts a subnet on the deny list."
+            );
+            remedy = zone.platform().remedy(for_kube_ovn, remedy);
+        }
+        let nbctl = format!("get {row} options");
+        Obstacle { why, remedy, nbctl }
+    }
+}
+
+/// Returns what keeps a prefix from being exchanged over a router's port.
 pub fn obstacle(
     zone: &Zone,
     router: &Router,
     port: &RouterPort,
     exchange: Exchange,
     prefix: IpNet,
-) -> Option<Text> {
+) -> Option<Obstacle> {
     if port.is_from_tsp {
-        return Some(text!(
-            "`ovn-ic` exchanges no routes over port {:name}, which was attached with `tsp-add`",
-            port.name
-        ));
+        return Some(Obstacle {
+            why: text!(
+                "`ovn-ic` exchanges no routes over port {:name}, which was attached with `tsp-add`",
+                port.name
+            ),
+            remedy: "Add a static route in each zone that must reach this subnet.".into(),
+            nbctl: format!("lr-route-list {}", tool_argument(&router.name)),
+        });
     }
     let end = match exchange {
         Exchange::Learn => "learn",
@@ -37,40 +97,50 @@ pub fn obstacle(
     };
     let switch = format!("ic-route-{end}");
     if !is_on(&zone.options, &switch) {
-        return Some(text!("{:code} is off", switch));
-    }
-    for key in DENY_LISTS {
-        if let Some(entry) = entries(&zone.options, key).find(|it| it.contains(&prefix)) {
-            return Some(text!("{:code} has {:address}", key, entry));
-        }
+        return Some(Holder::Zone(zone).obstacle(text!("{:code} is off", switch)));
     }
     let (deny, allow) = (
         format!("ic-route-deny-{end}"),
         format!("ic-route-filter-{end}"),
     );
-    let of_router = |key| entries(&router.options, key).chain(entries(&port.options, key));
-    if let Some(entry) = of_router(&deny).find(|it| it.contains(&prefix)) {
-        return Some(text!(
-            "{:code} of router {:name} has {:address}",
-            deny,
-            router.name,
-            entry
-        ));
+    let local = [Holder::Router(router), Holder::Port(port)];
+    let global = [(Holder::Zone(zone), deny_list(zone))];
+    for (holder, key) in global
+        .into_iter()
+        .chain(local.map(|it| (it, deny.as_str())))
+    {
+        if let Some(entry) = holder.entries(key).find(|it| it.contains(&prefix)) {
+            return Some(holder.obstacle(text!("{} has {:address}", holder.option(key), entry)));
+        }
     }
-    if of_router(&allow).next().is_some() && !of_router(&allow).any(|it| it.contains(&prefix)) {
-        return Some(text!(
-            "{:code} of router {:name} lacks it",
-            allow,
-            router.name
-        ));
+    // The lists of the router and its port count as one.
+    let mut allowed = local.iter().flat_map(|it| it.entries(&allow));
+    if !allowed.any(|it| it.contains(&prefix))
+        && let Some(holder) = local.iter().find(|it| it.entries(&allow).next().is_some())
+    {
+        return Some(holder.obstacle(text!("{} lacks it", holder.option(&allow))));
     }
     // Tags are columns of the offered routes that are not read, so this is only a possible reason.
     let key = tag_filter(zone, port).filter(|_| exchange == Exchange::Learn)?;
-    Some(text!(
+    let why = text!(
         "port {:name} has {:code}, which may exclude it",
         port.name,
         key
-    ))
+    );
+    Some(Holder::Port(port).obstacle(why))
+}
+
+/// Returns the name of the one zone-wide deny list that `ovn-ic` reads.
+///
+/// From OVN 24.09 on, the newer option overrides the older one, unless it is empty.
+fn deny_list(zone: &Zone) -> &'static str {
+    const NEWER: &str = "ic-route-denylist";
+    let is_set = zone.options.get(NEWER).is_some_and(|it| !it.is_empty());
+    if is_set && release(zone).is_none_or(|it| it >= (24, 9)) {
+        NEWER
+    } else {
+        "ic-route-blacklist"
+    }
 }
 
 /// Returns the option by which a port selects the routes to learn by their tags.
@@ -95,20 +165,16 @@ fn release(zone: &Zone) -> Option<(u32, u32)> {
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
 
-/// Returns the reason and the remedy, if the zone's release may deny an IPv6 prefix because of an unrelated entry.
-pub fn ipv6_deny_bug(zone: &Zone, prefix: IpNet) -> Option<(Text, Text)> {
+/// Returns an obstacle if the zone's release may deny an IPv6 prefix because of an unrelated entry.
+pub fn ipv6_deny_bug(zone: &Zone, prefix: IpNet) -> Option<Obstacle> {
     // The first fix, in 24.03.0, still denies a prefix that has all the one bits of an entry.
     let (year, _) = release(zone)?;
     if prefix.addr().is_ipv4() || year >= 25 {
         return None;
     }
-    let (key, entry) = DENY_LISTS.into_iter().find_map(|key| {
-        let mut entries = entries(&zone.options, key);
-        Some((
-            key,
-            entries.find(|it| it.addr().is_ipv6() && it.prefix_len() <= prefix.prefix_len())?,
-        ))
-    })?;
+    let (holder, key) = (Holder::Zone(zone), deny_list(zone));
+    let mut entries = holder.entries(key);
+    let entry = entries.find(|it| it.addr().is_ipv6() && it.prefix_len() <= prefix.prefix_len())?;
     let why = text!(
         "{:code} has {:address}, which many releases before OVN 25.03 also apply to unrelated IPv6 prefixes",
         key,
@@ -116,10 +182,8 @@ pub fn ipv6_deny_bug(zone: &Zone, prefix: IpNet) -> Option<(Text, Text)> {
     );
     let remedy =
         text!("If the zone's `ovn-ic` is running, upgrade its OVN, or add a static route.");
-    Some((why, remedy))
-}
-
-fn entries<'a>(options: &'a Options, key: &str) -> impl Iterator<Item = IpNet> + use<'a> {
-    let list = options.get(key).map_or("", String::as_str);
-    list.split(',').filter_map(|it| parse_prefix(it.trim()))
+    Some(Obstacle {
+        remedy,
+        ..holder.obstacle(why)
+    })
 }

@@ -5,7 +5,7 @@ use ipnet::IpNet;
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
-use crate::filters::{Exchange, ipv6_deny_bug, obstacle};
+use crate::filters::{Exchange, Obstacle, ipv6_deny_bug, obstacle};
 use crate::interconnection::{Offer, TransitPort};
 use crate::journey::Host;
 use crate::tables::is_on;
@@ -74,8 +74,7 @@ impl Evidence {
             offer.prefix,
             offer.zone
         );
-        let option = obstacle(zone, router, port, Exchange::Learn, offer.prefix)
-            .map(|it| (it, option_remedy(zone, port)));
+        let option = obstacle(zone, router, port, Exchange::Learn, offer.prefix);
         if let Some(cause) = option.or_else(|| ipv6_deny_bug(zone, offer.prefix)) {
             return by_option(Kind::NotLearned, zone, &what, cause);
         }
@@ -106,8 +105,7 @@ impl Evidence {
         let ports = own.map(|(transit, _, port)| {
             (
                 transit,
-                obstacle(zone, router, port, Exchange::Advertise, subnet)
-                    .map(|it| (it, option_remedy(zone, port))),
+                obstacle(zone, router, port, Exchange::Advertise, subnet),
             )
         });
         let Some((transit, option)) = ports.min_by_key(|(_, option)| option.is_some()) else {
@@ -147,21 +145,10 @@ impl Evidence {
     }
 }
 
-fn by_option(kind: Kind, zone: &Zone, what: &Text, (why, remedy): (Text, Text)) -> Fault {
-    Fault::new(kind, &zone.name, text!("{}: {}", what, why), remedy)
-        .listed_by("get NB_Global .", "options")
-}
-
-fn option_remedy(zone: &Zone, port: &RouterPort) -> Text {
-    if port.is_from_tsp {
-        return "Add a static route in each zone that must reach this subnet.".into();
+fn by_option(kind: Kind, zone: &Zone, what: &Text, obstacle: Obstacle) -> Fault {
+    let what = text!("{}: {}", what, obstacle.why);
+    Fault {
+        nbctl: Some(obstacle.nbctl),
+        ..Fault::new(kind, &zone.name, what, obstacle.remedy)
     }
-    zone.platform().remedy(
-        text!(
-            "Change this option through Kube-OVN, or add a static route. The `auto-route` \
-            setting in the ConfigMap `ovn-ic-config` enables route learning and advertising, and \
-            `disableInterConnection` puts a subnet on the deny list."
-        ),
-        "Change this option, or add a static route.".into(),
-    )
 }
