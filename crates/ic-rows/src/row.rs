@@ -114,6 +114,14 @@ pub enum Row {
 }
 
 impl Row {
+    /// Returns the row as its zone has written it, whether or not the guard withholds it.
+    pub fn as_written(&self) -> &Row {
+        match self {
+            Row::Withheld(row) => row,
+            row => row,
+        }
+    }
+
     /// Returns the zone of a gateway, port, route or address set.
     pub fn zone(&self) -> Option<RowId> {
         match self {

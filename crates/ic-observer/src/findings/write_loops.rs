@@ -95,33 +95,37 @@ struct Series {
 /// Returns the row that represents a commit. Commits with the same rows yield the same one. Returns `None` if the
 /// commit only deletes.
 pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
-    let identities = rows.iter().filter_map(|(_, row)| match row.as_ref()? {
-        Row::Route { prefix, switch, .. } => Some((Identity::Route { prefix, switch }, None, None)),
-        Row::Port { name, gateway, .. } => Some((Identity::Port(name), gateway.as_ref(), None)),
-        Row::Gateway { chassis, .. } => Some((Identity::Gateway(chassis), None, None)),
-        Row::Datapath { switch, owner, .. } => {
-            Some((Identity::Datapath(switch, *owner), None, None))
-        }
-        Row::HealthCheck {
-            source,
-            target,
-            backend,
-            port,
-        } => Some((
-            Identity::HealthCheck {
-                backend,
-                port: *port,
+    let identities = rows
+        .iter()
+        .filter_map(|(_, row)| match row.as_ref()?.as_written() {
+            Row::Route { prefix, switch, .. } => {
+                Some((Identity::Route { prefix, switch }, None, None))
+            }
+            Row::Port { name, gateway, .. } => Some((Identity::Port(name), gateway.as_ref(), None)),
+            Row::Gateway { chassis, .. } => Some((Identity::Gateway(chassis), None, None)),
+            Row::Datapath { switch, owner, .. } => {
+                Some((Identity::Datapath(switch, *owner), None, None))
+            }
+            Row::HealthCheck {
                 source,
                 target,
-            },
-            None,
-            None,
-        )),
-        Row::AddressSet { name, digest, .. } => {
-            Some((Identity::AddressSet(name), None, Some(*digest)))
-        }
-        _ => None,
-    });
+                backend,
+                port,
+            } => Some((
+                Identity::HealthCheck {
+                    backend,
+                    port: *port,
+                    source,
+                    target,
+                },
+                None,
+                None,
+            )),
+            Row::AddressSet { name, digest, .. } => {
+                Some((Identity::AddressSet(name), None, Some(*digest)))
+            }
+            _ => None,
+        });
     let (identity, gateway, digest) = identities.min()?;
     let identity = match identity {
         Identity::Route { prefix, switch } => Identity::Route {
@@ -325,8 +329,10 @@ fn remedy(zone: &Zone, row: &Identity<String>) -> Text {
     };
     let is_ipv6 = prefix.contains(':');
     let ports = zone.ports.iter().filter(|port| port.switch == *switch);
+    // The view lacks a port that the guard withholds, so its addresses are unknown.
+    let has_port = ports.clone().next().is_some();
     let mut addresses = ports.flat_map(|port| &port.addresses);
-    if addresses.any(|address| address.contains(':') == is_ipv6) {
+    if !has_port || addresses.any(|address| address.contains(':') == is_ipv6) {
         return unknown;
     }
     let family = if is_ipv6 { "IPv6" } else { "IPv4" };

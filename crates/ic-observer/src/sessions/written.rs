@@ -46,11 +46,14 @@ pub enum WrittenRow {
 
 /// Returns the rows of a commit that belong to a cluster.
 pub fn written_rows(rows: &[RowChange]) -> Vec<WrittenRow> {
-    let rows = rows.iter().filter_map(|(id, row)| match row {
-        Some(Row::Gateway { .. } | Row::Port { .. }) => Some(WrittenRow::Row(*id)),
-        Some(Row::Route { prefix, .. }) => Some(WrittenRow::Subnet(prefix.clone())),
-        _ => None,
-    });
+    let rows =
+        rows.iter().filter_map(
+            |(id, row)| match (row.as_ref()?, row.as_ref()?.as_written()) {
+                (Row::Gateway { .. } | Row::Port { .. }, _) => Some(WrittenRow::Row(*id)),
+                (_, Row::Route { prefix, .. }) => Some(WrittenRow::Subnet(prefix.clone())),
+                _ => None,
+            },
+        );
     rows.collect()
 }
 
