@@ -1,5 +1,6 @@
 //! The screen of `trace`.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use ic_view::format::age;
@@ -22,8 +23,8 @@ const MIN_ROOM: usize = 40;
 pub fn trace(trace: &Trace) -> String {
     let legs = trace.ways.iter().flat_map(|way| &way.legs);
     let zones = legs.flat_map(|leg| [&leg.from, &leg.to]);
-    let zones = zones.chain([&trace.from, &trace.to]);
-    let zones: Vec<Subject> = zones.cloned().map(Subject::Zone).collect();
+    let zones = BTreeSet::from_iter(zones.chain([&trace.from, &trace.to]));
+    let zones: Vec<Subject> = zones.into_iter().cloned().map(Subject::Zone).collect();
     let text = |text: &Text| sentence(text, &zones);
 
     let mut out = String::new();

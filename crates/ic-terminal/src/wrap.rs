@@ -53,14 +53,15 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
             lines.push(std::mem::take(&mut line));
             used = 0;
         }
-        while width > columns {
-            let (start, rest) = split_at_columns(word, columns);
-            // No character fits into such a narrow line.
-            if start.is_empty() || rest.is_empty() {
-                break;
+        if width > columns {
+            // A very narrow line has no room for any character.
+            while let (start, rest) = split_at_columns(word, columns)
+                && !start.is_empty()
+                && !rest.is_empty()
+            {
+                lines.push(start.to_owned());
+                word = rest;
             }
-            lines.push(start.to_owned());
-            word = rest;
             width = word.width();
         }
         if !line.is_empty() {
@@ -90,6 +91,12 @@ mod tests {
         );
         assert_eq!(wrap("", 7), [""]);
         assert_eq!(wrap("\u{301} abc", 2), ["\u{301}", "ab", "c"]);
+    }
+
+    #[test]
+    fn very_long_word_fills_its_lines() {
+        let lines = wrap(&("x".repeat(640_001) + " y"), 80);
+        assert_eq!((lines.len(), lines[8000].as_str()), (8001, "x y"));
     }
 
     proptest! {
