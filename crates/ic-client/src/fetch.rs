@@ -16,6 +16,9 @@ use crate::leader::{LeaderAccess, ServerConnection, forwarding_operation, schema
 const MAX_REPLY: usize = 1 << 30;
 /// Maximum number of attempts. An attempt fails if the schema is converted in the meantime.
 const MAX_ATTEMPTS: usize = 3;
+/// Maximum number of rows that are converted at a time, where the schema allows it. Their text and its index take
+/// several times the memory of the rows.
+const MAX_RECORD_ROWS: usize = 2048;
 
 /// The data of a database, with the versions of its rows.
 #[derive(Debug)]
@@ -131,36 +134,75 @@ async fn select_all(client: &mut Client, schema: &Schema) -> anyhow::Result<Vec<
     Ok(client.call("transact", &params).await?)
 }
 
-/// Converts the results of the `select` operations to a record of a database file and replays it. So the rows are
+/// Converts the results of the `select` operations to records of a database file and replays them. So the rows are
 /// checked like those of a file.
 fn read(text: Vec<u8>, schema: &Arc<Schema>) -> anyhow::Result<Fetched> {
     let reply = Document::parse(text)?;
-    let mut record = b"{\"_is_diff\":true".to_vec();
     let mut row_versions = Vec::with_capacity(schema.tables.len());
+    let (mut linked, mut independent) = (Vec::new(), Vec::new());
     for (position, table) in schema.tables.iter().enumerate() {
-        let rows = rows_of(reply.root(), position, table)?;
-        record.push(b',');
-        write::string(&mut record, &table.name);
-        record.push(b':');
-        let mut object = write::ObjectWriter::open(&mut record);
-        let mut versions = Vec::with_capacity(rows.len());
-        for row in rows.elements() {
-            let (uuid, version) = (id(row, "_uuid")?, id(row, "_version")?);
-            versions.push((uuid, version));
-            write_row(object.member(&uuid.to_string()), row);
+        let rows = Vec::from_iter(rows_of(reply.root(), position, table)?.elements());
+        let versions = rows
+            .iter()
+            .map(|row| Ok((id(*row, "_uuid")?, id(*row, "_version")?)));
+        row_versions.push(versions.collect::<anyhow::Result<_>>()?);
+        if can_follow_later(schema, table) {
+            independent.push((table, rows));
+        } else {
+            linked.push((table, rows));
         }
-        object.close();
-        row_versions.push(versions);
     }
-    record.push(b'}');
-    let record = Document::parse(record)?;
-    let empty = Version::empty(Arc::clone(schema));
-    let strictness = Strictness::Exact;
-    let (version, _) = record::replay(empty, record.root(), strictness, &mut Uuid::new_v4)?;
+    let first = linked.iter().map(|(table, rows)| (*table, &rows[..]));
+    let mut version = insert(Version::empty(Arc::clone(schema)), first)?;
+    for (table, rows) in &independent {
+        for part in rows.chunks(MAX_RECORD_ROWS) {
+            version = insert(version, [(*table, part)])?;
+        }
+    }
     Ok(Fetched {
         version,
         row_versions,
     })
+}
+
+/// Returns whether the rows of a table, such as the routes, can be inserted in any order after all others: no row
+/// refers to them, and none depends on their references to exist.
+fn can_follow_later(schema: &Schema, table: &TableSchema) -> bool {
+    let mut all = schema
+        .tables
+        .iter()
+        .flat_map(|it| referenced_tables(schema, it));
+    table.is_root
+        && all.all(|it| it.name != table.name)
+        && referenced_tables(schema, table).all(|it| it.is_root)
+}
+
+fn referenced_tables<'a>(
+    schema: &'a Schema,
+    table: &'a TableSchema,
+) -> impl Iterator<Item = &'a TableSchema> {
+    let types = table.columns.iter().map(|it| &it.column_type);
+    let bases = types.flat_map(|it| [&it.key].into_iter().chain(&it.value));
+    bases.filter_map(|it| Some(schema.table(it.reference()?.0)))
+}
+
+/// Replays one record with selected rows.
+fn insert<'a>(
+    version: Version,
+    tables: impl IntoIterator<Item = (&'a TableSchema, &'a [Json<'a>])>,
+) -> anyhow::Result<Version> {
+    let mut record = Vec::new();
+    let mut members = write::ObjectWriter::open(&mut record);
+    for (table, rows) in tables {
+        let mut object = write::ObjectWriter::open(members.member(&table.name));
+        for row in rows {
+            write_row(object.member(&id(*row, "_uuid")?.to_string()), *row);
+        }
+        object.close();
+    }
+    members.close();
+    let record = Document::parse(record)?;
+    Ok(record::replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
 }
 
 fn write_row(out: &mut Vec<u8>, row: Json<'_>) {
