@@ -1,8 +1,10 @@
 //! The rules: which hosts belong to which zone or to an operator, and what a zone may advertise.
 
 mod certificate;
+mod default_route;
 mod file;
 mod network;
+mod owners;
 mod pattern;
 mod stored;
 #[cfg(test)]
@@ -18,8 +20,10 @@ use ic_addresses::unquoted;
 use ipnet::IpNet;
 
 pub use certificate::{has_any_id, matches_certificate, renewable_name, without_id};
+pub use default_route::{is_default_route, missing_placeholders, summarize_routes};
 pub use file::{export, import};
 use network::NetworkMap;
+pub use owners::NetworkOwners;
 pub use pattern::matches_pattern;
 pub use stored::{KEY_PREFIX, MODE_KEY, Role, zone_key};
 
@@ -84,6 +88,7 @@ impl Hosts {
 pub struct ZoneRule {
     pub hosts: Hosts,
     /// The networks within which it may advertise. If empty, it may advertise anything outside other zones' prefixes.
+    /// A /0 is special: see [`ZoneRule::owned_prefixes`].
     pub prefixes: Vec<IpNet>,
     /// The limit of distinct prefixes that it may advertise. `None` for no limit.
     pub max_prefixes: Option<u32>,
@@ -154,7 +159,9 @@ pub struct Rules {
     broken: Vec<BrokenRule>,
     by_certificate: HashMap<String, Grant>,
     by_network: NetworkMap<Grant>,
-    zones_by_prefix: NetworkMap<BTreeSet<String>>,
+    prefix_owners: NetworkOwners,
+    host_owners: NetworkOwners,
+    uses_certificates: bool,
 }
 
 impl PartialEq for Rules {
@@ -185,7 +192,24 @@ impl Rules {
         }
         rules.stored = stored;
         rules.add_former_names();
+        rules.index_zones();
         rules
+    }
+
+    fn index_zones(&mut self) {
+        let broken = self.broken.iter();
+        let broken = Vec::from_iter(broken.filter_map(|it| Some((it.zone()?, it.readable_part()))));
+        let valid = self.zones.iter().map(|(zone, rule)| (zone.as_str(), rule));
+        let all = valid
+            .clone()
+            .chain(broken.iter().map(|(zone, rule)| (*zone, rule)));
+        self.prefix_owners =
+            NetworkOwners::new(all.map(|(zone, rule)| (zone, rule.owned_prefixes())));
+        self.uses_certificates = valid
+            .clone()
+            .any(|(_, rule)| !rule.hosts.certificates.is_empty());
+        self.host_owners =
+            NetworkOwners::new(valid.map(|(zone, rule)| (zone, rule.hosts.from.iter().copied())));
     }
 
     /// Gives the clients of renamed zones the rights of their former names, unless such a name has a rule again.
@@ -218,9 +242,6 @@ impl Rules {
         }
         let (rule, error) = stored::parse_value(value);
         if let Some(zone) = key.strip_prefix(stored::ZONE_PREFIX) {
-            for prefix in &rule.prefixes {
-                self.zones_by_prefix.entry(*prefix).insert(zone.to_owned());
-            }
             self.grant(&rule.hosts, |grant| {
                 grant.zones.extend(error.is_none().then(|| zone.to_owned()));
             });
@@ -320,7 +341,7 @@ impl Rules {
     pub fn identify(&self, address: Option<IpAddr>, certificate: Option<&str>) -> Option<&Grant> {
         let by_address = || {
             let host = IpNet::from(address?.to_canonical());
-            Some(self.by_network.containing(host).next()?.1)
+            self.by_network.containing(host).next()
         };
         let by_name = |name: &str| {
             let renewable = || self.by_certificate.get(&renewable_name(name)?);
@@ -332,20 +353,29 @@ impl Rules {
             .filter(|grant| grant.sees_all() || !grant.zones.is_empty())
     }
 
-    /// Returns the zones whose prefixes contain a network, each with that prefix, the longest first.
-    pub fn prefix_owners(&self, network: IpNet) -> impl Iterator<Item = (&str, IpNet)> {
-        self.zones_by_prefix
-            .containing(network)
-            .flat_map(|(prefix, zones)| zones.iter().map(move |zone| (zone.as_str(), prefix)))
+    /// Returns the prefixes that the zones own, also by broken rules.
+    pub fn prefix_owners(&self) -> &NetworkOwners {
+        &self.prefix_owners
+    }
+
+    /// Returns the networks that the zones with valid rules connect from.
+    pub fn host_owners(&self) -> &NetworkOwners {
+        &self.host_owners
+    }
+
+    /// Returns whether any zone is identified by a certificate.
+    pub fn uses_certificates(&self) -> bool {
+        self.uses_certificates
     }
 
     /// Returns whether a zone may advertise a prefix, apart from its limit. A zone without a rule may not.
     pub fn may_advertise(&self, zone: &str, prefix: IpNet) -> bool {
-        let (mut owners, zone) = (self.prefix_owners(prefix), self.present_name(zone));
+        let (owners, zone) = (&self.prefix_owners, self.present_name(zone));
         match self.zones.get(zone) {
             None => false,
-            Some(rule) if rule.prefixes.is_empty() => owners.next().is_none(),
-            Some(_) => owners.any(|(owner, _)| owner == zone),
+            Some(rule) if rule.prefixes.is_empty() => owners.containing(prefix).next().is_none(),
+            Some(rule) if is_default_route(&prefix) => rule.prefixes.contains(&prefix.trunc()),
+            Some(_) => owners.covers(zone, prefix),
         }
     }
 }

@@ -18,11 +18,13 @@ impl<T: Default> NetworkMap<T> {
     }
 
     /// Returns the entries that contain a network or are equal to it, the longest first.
-    pub(super) fn containing(&self, network: IpNet) -> impl Iterator<Item = (IpNet, &T)> {
-        let lengths = self.lengths.range(..=network.prefix_len()).rev();
-        lengths.filter_map(move |length| {
-            let outer = IpNet::new(network.addr(), *length).ok()?.trunc();
-            Some((outer, self.values.get(&outer)?))
-        })
+    pub(super) fn containing(&self, network: IpNet) -> impl Iterator<Item = &T> {
+        enclosing(&self.lengths, network).filter_map(|outer| self.values.get(&outer))
     }
+}
+
+/// Returns the networks with these prefix lengths that contain a network or are equal to it, the longest first.
+pub(super) fn enclosing(lengths: &BTreeSet<u8>, network: IpNet) -> impl Iterator<Item = IpNet> {
+    let lengths = lengths.range(..=network.prefix_len()).rev();
+    lengths.filter_map(move |length| Some(IpNet::new(network.addr(), *length).ok()?.trunc()))
 }

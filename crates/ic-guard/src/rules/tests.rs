@@ -87,6 +87,51 @@ fn zone_without_prefixes_may_advertise_what_no_other_has() {
 }
 
 #[test]
+fn default_route_owns_its_family_only_if_it_stands_alone() {
+    let rules = Rules::parse([
+        (
+            "guard.zone.a",
+            "from=::1 prefixes=0.0.0.0/0,10.1.0.0/16,::/0",
+        ),
+        ("guard.zone.b", "from=::2"),
+        ("guard.zone.c", "from=::3 prefixes=10.3.0.0/16"),
+        ("guard.zone.d", "from=::4 prefixes=0.0.0.0,0.0.0.0/0"),
+    ]);
+    let routes = [
+        "0.0.0.0/0",
+        "0.0.0.0/1",
+        "10.1.2.0/24",
+        "10.3.0.0/24",
+        "::/0",
+        "fd00::/64",
+    ];
+    for (zone, expected) in [
+        ("a", "0.0.0.0/0 10.1.2.0/24 ::/0 fd00::/64"),
+        ("b", "0.0.0.0/0 0.0.0.0/1"),
+        ("c", "10.3.0.0/24"),
+        ("d", "0.0.0.0/0"),
+    ] {
+        let allowed = routes
+            .into_iter()
+            .filter(|it| rules.may_advertise(zone, net(it)));
+        assert_eq!(Vec::from_iter(allowed).join(" "), expected, "{zone}");
+    }
+}
+
+#[test]
+fn summary_of_routes_has_no_lone_default() {
+    for (routes, expected) in [
+        ("10.0.0.0/9 0.0.0.0/0 10.128.0.0/9", "0.0.0.0/0 10.0.0.0/8"),
+        ("10.0.0.0/8 ::/0 ::/0", "10.0.0.0/8 ::/0 ::/128"),
+        ("0.0.0.0/0 0.0.0.0/32", "0.0.0.0/0 0.0.0.0/32"),
+        ("0.0.0.0/1 128.0.0.0/1", "0.0.0.0/1 128.0.0.0/1"),
+    ] {
+        let expected = Vec::from_iter(expected.split(' ').map(net));
+        assert_eq!(summarize_routes(routes.split(' ').map(net)), expected);
+    }
+}
+
+#[test]
 fn what_does_not_parse_opens_nothing() {
     for mistake in [
         "max-prefixes=ten",

@@ -14,7 +14,7 @@ use ic_view::view::{Command, Connection, Refusal, RefusalKind, Zone};
 use ovsdb_util::text::shell_word;
 
 use super::refusals::inserted_switch;
-use super::remedies::{command, uses_certificates, zone_command};
+use super::remedies::{command, zone_command};
 use crate::renaming::rename_commands;
 use crate::reports::guard::{GuardClient, address_of, known_writers};
 use crate::reports::member::Sighting;
@@ -176,7 +176,7 @@ impl Adviser<'_> {
         let is_by_certificate = refusal.certificate.is_some()
             || rules.values().all(has_only_certificates)
             || candidates.iter().any(needs_certificate);
-        if uses_certificates(self.rules) && is_by_certificate {
+        if self.rules.uses_certificates() && is_by_certificate {
             let remedy = text!(
                 "{} A zone's client needs the certificate in its rule, and a new zone needs \
                  `ovn-ic-db guard zone NAME --certificate COMMON-NAME`.",
@@ -281,7 +281,7 @@ impl Adviser<'_> {
                 let has_wildcard = rule.hosts.certificates.iter().any(|it| has_any_id(it));
                 certificate_flag("--add-certificate", name, has_wildcard)
             }
-            (Some(name), None) if uses_certificates(self.rules) => {
+            (Some(name), None) if self.rules.uses_certificates() => {
                 certificate_flag("--certificate", name, true)
             }
             (_, Some(_)) => Some(format!("--add-from {host}")),

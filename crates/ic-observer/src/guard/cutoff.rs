@@ -1,6 +1,7 @@
 //! Which clients the rules cut off while they are enforced.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::hash::Hash;
 
 use ic_guard::rules::Rules;
 use ic_view::format::short_name;
@@ -10,7 +11,7 @@ use super::privileged_hosts::role_of;
 use crate::reports::guard::{GuardClient, known_writers};
 
 /// A client or a zone that loses its rights.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Lockout {
     /// The zone. `None` for other clients.
     pub zone: Option<String>,
@@ -37,6 +38,19 @@ pub struct Cutoff {
     pub warnings: Vec<Lockout>,
     /// The zones that the guard does not confine, as they are connected from an operator's host.
     pub unconfined: Vec<String>,
+}
+
+impl Cutoff {
+    /// Removes the problems that `known` has too.
+    pub fn remove_known(&mut self, known: &Cutoff) {
+        fn remove<T: Eq + Hash>(all: &mut Vec<T>, known: &[T]) {
+            let known: HashSet<&T> = known.iter().collect();
+            all.retain(|it| !known.contains(it));
+        }
+        remove(&mut self.obstacles, &known.obstacles);
+        remove(&mut self.warnings, &known.warnings);
+        remove(&mut self.unconfined, &known.unconfined);
+    }
 }
 
 /// Returns the effect of enforcing the rules. `registered` lists the zones in the database, which the view may not have

@@ -1,7 +1,10 @@
 //! Predicts how a change to the southbound rows affects routes and paths.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
+use ic_guard::rules::NetworkOwners;
 use ic_paths::analysis::Analysis;
 use ic_rows::network::Network;
 use ic_rows::row::{Row, RowId};
@@ -15,8 +18,8 @@ const MAX_TRACES: usize = 2_000;
 /// Number of examined rows after which no further path is traced. Each trace examines the ports and routes of its source.
 const MAX_EXAMINED_ROWS: usize = 400_000;
 
-/// The rows of the southbound database.
-pub type Rows = HashMap<RowId, Row>;
+/// The rows of the southbound database. Two states of it share the rows that are the same.
+pub type Rows = HashMap<RowId, Arc<Row>>;
 
 /// The effects of a change. Each entry is a sentence without a full stop.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -39,7 +42,8 @@ struct Offer<'a> {
 fn offers(rows: &Rows) -> BTreeMap<&str, Offer<'_>> {
     let mut offers: BTreeMap<&str, Offer> = BTreeMap::new();
     for (id, row) in rows {
-        let Some(Row::Zone { name }) = rows.get(&row.zone().unwrap_or(*id)) else {
+        let row: &Row = row;
+        let Some(Row::Zone { name }) = rows.get(&row.zone().unwrap_or(*id)).map(Arc::as_ref) else {
             continue;
         };
         let offer = offers.entry(name).or_default();
@@ -79,6 +83,12 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
     let mut effects = Effects::default();
     // The subnets to which a path may be lost, each with its zone.
     let mut at_risk: BTreeSet<(&str, IpNet)> = BTreeSet::new();
+    let subnets = LazyCell::new(|| {
+        NetworkOwners::new(
+            new.iter()
+                .map(|(zone, it)| (*zone, prefixes(&it.published))),
+        )
+    });
     for (zone, was) in &old {
         let (is, name) = (new.get(zone).unwrap_or(&none), short_name(zone));
         let gone: Vec<_> = was.published.difference(&is.published).collect();
@@ -112,17 +122,9 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
         let routes = counted(published.len(), "route");
         let text = format!("this publishes {routes} of {name}: {}", listed(&published));
         // A newly published route diverts traffic from any subnet that contains it.
-        let published: BTreeSet<IpNet> = prefixes(published).collect();
-        let is_entered = |outer: &IpNet| {
-            published
-                .range(*outer..)
-                .next()
-                .is_some_and(|it| outer.contains(it))
-        };
-        let others = new.iter().filter(|(other, _)| *other != zone);
-        let mut victims =
-            others.filter(|(_, it)| prefixes(&it.published).any(|it| is_entered(&it)));
-        match victims.next() {
+        let victims = prefixes(published)
+            .filter_map(|it| subnets.containing(it).find(|(other, _)| other != zone));
+        match victims.min() {
             Some((other, _)) => effects
                 .harms
                 .push(format!("{text}, in a subnet of {}", short_name(other))),
@@ -168,31 +170,33 @@ fn lost_paths(
     sources: &[&str],
     targets: &BTreeSet<(&str, IpNet)>,
 ) -> Vec<String> {
-    let [mut before, mut after] = [before, after].map(|rows| {
-        let mut analysis = Analysis::default();
-        analysis.set_northbound_unknown();
-        analysis.apply(rows.iter().map(|(id, row)| (*id, Some(row.clone()))));
-        analysis
-    });
+    let mut analysis = Analysis::default();
+    analysis.set_northbound_unknown();
+    analysis.apply(before.iter().map(|(id, row)| (*id, Some(Row::clone(row)))));
     let traced = (MAX_TRACES / sources.len().max(1)).max(1);
+    let mut former = Vec::new();
+    for (zone, prefix) in targets.iter().take(traced) {
+        let others = Vec::from_iter(sources.iter().copied().filter(|it| it != zone));
+        let (reaching, is_complete) =
+            select_sources(&mut analysis, &others, *prefix, true, MAX_EXAMINED_ROWS / 2);
+        former.push((*zone, prefix, reaching, is_complete));
+        if !is_complete {
+            break;
+        }
+    }
+
+    // Changing the analysis costs less time and memory than making a second one.
+    let removed = before.keys().filter(|id| !after.contains_key(id));
+    let changed = after.iter().filter(|(id, row)| before.get(id) != Some(row));
+    analysis.apply(removed.map(|id| (*id, None)));
+    analysis.apply(changed.map(|(id, row)| (*id, Some(Row::clone(row)))));
+    analysis.forget_deleted_routes();
     let mut lost: BTreeMap<(&str, Vec<&str>), Vec<IpNet>> = BTreeMap::new();
     let mut untraced = targets.len();
-    for (zone, prefix) in targets.iter().take(traced) {
-        let has_path = |analysis: &mut Analysis, from| {
-            analysis
-                .trace(0, from, &prefix.to_string())
-                .is_ok_and(|it| it.has_path)
-        };
-        let (mut losers, mut is_complete) = (Vec::new(), true);
-        for from in sources.iter().copied().filter(|it| it != zone) {
-            if before.examined_rows() + after.examined_rows() > MAX_EXAMINED_ROWS {
-                is_complete = false;
-                break;
-            }
-            if has_path(&mut before, from) && !has_path(&mut after, from) {
-                losers.push(from);
-            }
-        }
+    for (zone, prefix, reaching, was_complete) in former {
+        let (losers, is_complete) =
+            select_sources(&mut analysis, &reaching, *prefix, false, MAX_EXAMINED_ROWS);
+        let is_complete = was_complete && is_complete;
         // Beside a complete list of zones, a partial one would suggest that the others keep their path.
         if !losers.is_empty() && (is_complete || lost.is_empty()) {
             lost.entry((zone, losers)).or_default().push(*prefix);
@@ -221,6 +225,27 @@ fn lost_paths(
         .collect()
 }
 
+/// Returns the zones that have a path to a subnet, or those that lack one, and whether all were traced before the
+/// analysis had examined `max_rows`.
+fn select_sources<'a>(
+    analysis: &mut Analysis,
+    sources: &[&'a str],
+    subnet: IpNet,
+    has_path: bool,
+    max_rows: usize,
+) -> (Vec<&'a str>, bool) {
+    let (mut selected, subnet) = (Vec::new(), subnet.to_string());
+    for from in sources {
+        if analysis.examined_rows() > max_rows {
+            return (selected, false);
+        }
+        if analysis.trace(0, from, &subnet).is_ok_and(|it| it.has_path) == has_path {
+            selected.push(*from);
+        }
+    }
+    (selected, true)
+}
+
 #[cfg(test)]
 mod tests {
     use ic_rows::testing::rows::changes;
@@ -242,7 +267,8 @@ mod tests {
             }
         }
         let rows = changes(&text).into_iter();
-        rows.filter_map(|(id, row)| Some((id, row?))).collect()
+        rows.filter_map(|(id, row)| Some((id, Arc::new(row?))))
+            .collect()
     }
 
     #[test]

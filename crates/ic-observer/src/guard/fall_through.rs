@@ -1,6 +1,6 @@
 //! Finds the clients that lose their zone's rule, but that another rule still admits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use ic_addresses::network_text;
 use ic_guard::rules::{Hosts, Mode, Role, Rules, matches_certificate, typed, without_id};
@@ -22,13 +22,69 @@ pub struct FallThrough<'a> {
     pub clients: &'a [GuardClient],
 }
 
+/// The change, with indexes that save a scan of all zones and clients for each zone.
+struct Search<'a> {
+    old: &'a Rules,
+    new: &'a Rules,
+    clients: &'a [GuardClient],
+    /// The known addresses of each zone's `ovn-ic`.
+    addresses: HashMap<&'a str, Vec<IpNet>>,
+    /// The clients at each address.
+    at_address: HashMap<IpNet, Vec<&'a GuardClient>>,
+    /// The clients that had the rights of each zone.
+    former_clients: HashMap<&'a str, Vec<&'a GuardClient>>,
+}
+
 impl FallThrough<'_> {
     /// Returns, by zone, a sentence for each other rule that admits it, with the command that ends that.
     pub fn warnings(&self) -> BTreeMap<String, Vec<String>> {
+        let search = Search::new(self);
         let registered = self.view.zones.iter().map(|it| &it.name);
         let zones: BTreeSet<_> = self.old.zones().keys().chain(registered).collect();
-        let all = zones.into_iter().map(|it| (it.clone(), self.of_zone(it)));
+        let all = zones.into_iter().map(|it| (it.clone(), search.of_zone(it)));
         all.filter(|(_, found)| !found.is_empty()).collect()
+    }
+}
+
+impl<'a> Search<'a> {
+    fn new(change: &FallThrough<'a>) -> Search<'a> {
+        let FallThrough {
+            old,
+            new,
+            view,
+            clients,
+        } = *change;
+        let mut search = Search {
+            old,
+            new,
+            clients,
+            addresses: HashMap::new(),
+            at_address: HashMap::new(),
+            former_clients: HashMap::new(),
+        };
+        for zone in &view.zones {
+            let hosts = known_writers(zone)
+                .iter()
+                .filter_map(|it| address_of(&it.host));
+            search
+                .addresses
+                .entry(&zone.name)
+                .or_default()
+                .extend(hosts.map(IpNet::from));
+        }
+        for client in clients {
+            if let Some(address) = client.address() {
+                search
+                    .at_address
+                    .entry(address.into())
+                    .or_default()
+                    .push(client);
+            }
+            for zone in client.grant(old).into_iter().flat_map(|it| &it.zones) {
+                search.former_clients.entry(zone).or_default().push(client);
+            }
+        }
+        search
     }
 
     /// Names every rule that matches, because removing the most specific one uncovers the next.
@@ -75,14 +131,8 @@ impl FallThrough<'_> {
         found
     }
 
-    /// Returns the known addresses of a zone's `ovn-ic`.
     fn addresses(&self, zone: &str) -> Vec<IpNet> {
-        let zones = self.view.zones.iter().filter(|it| it.name == zone);
-        let writers = zones.flat_map(|it| known_writers(it));
-        writers
-            .filter_map(|it| address_of(&it.host))
-            .map(IpNet::from)
-            .collect()
+        self.addresses.get(zone).cloned().unwrap_or_default()
     }
 
     /// Returns the addresses and certificates of a zone's clients that its own rule does not admit any more.
@@ -96,7 +146,9 @@ impl FallThrough<'_> {
             let grant = self.old.identify(None, it.certificate.as_deref())?;
             Some(grant.zones.contains(zone))
         };
-        let own = self.clients.iter().filter(|it| {
+        let nearby = addresses.iter().filter_map(|it| self.at_address.get(it));
+        let candidates = nearby.chain(self.former_clients.get(zone)).flatten();
+        let own = candidates.filter(|it| {
             by_certificate(it).unwrap_or_else(|| match it.address() {
                 Some(address) if !addresses.is_empty() => addresses.contains(&address.into()),
                 _ => has_rights(it, self.old, zone),
@@ -200,9 +252,7 @@ pub fn ineffective_removals(old: &Rules, new: &Rules) -> Vec<String> {
 pub fn bypassed_certificate(rules: &Rules, zone: &str) -> Option<String> {
     let hosts = hosts_of(rules, zone).filter(|it| !it.certificates.is_empty())?;
     let neighbor = |own: &IpNet| {
-        let overlaps = |it: &IpNet| it.contains(own) || own.contains(it);
-        let mut others = rules.zones().iter().filter(|(other, _)| *other != zone);
-        let (other, _) = others.find(|(_, rule)| rule.hosts.from.iter().any(overlaps))?;
+        let (other, _) = rules.host_owners().overlapping(zone, *own).next()?;
         Some((*own, short_name(other)))
     };
     let (shared, others): (Vec<_>, BTreeSet<_>) = hosts.from.iter().filter_map(neighbor).unzip();
@@ -227,17 +277,20 @@ fn has_rights(client: &GuardClient, rules: &Rules, zone: &str) -> bool {
 
 /// Returns the entries of a rule that admit any of `clients`.
 fn matching(rule: &Hosts, clients: &Hosts) -> Hosts {
-    let mut entries = rule.clone();
-    entries
-        .from
-        .retain(|network| clients.from.iter().any(|it| network.contains(it)));
-    entries.certificates.retain(|listed| {
-        clients
+    let is_used = |network: &&IpNet| clients.from.iter().any(|it| network.contains(it));
+    let is_presented = |listed: &&String| {
+        let mut names = clients.certificates.iter();
+        names.any(|it| matches_certificate(listed, it))
+    };
+    Hosts {
+        from: rule.from.iter().filter(is_used).copied().collect(),
+        certificates: rule
             .certificates
             .iter()
-            .any(|it| matches_certificate(listed, it))
-    });
-    entries
+            .filter(is_presented)
+            .cloned()
+            .collect(),
+    }
 }
 
 fn networks(networks: &[IpNet]) -> String {

@@ -1,6 +1,5 @@
 //! The findings of the guard.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use ic_guard::rules::{BrokenRule, MODE_KEY, Mode, Rules};
@@ -31,7 +30,7 @@ const MAX_NAMED: usize = 3;
 pub fn withheld(
     zone: &GuardedZone,
     rules: &Rules,
-    zones: &[Arc<Zone>],
+    details: Option<&Zone>,
     privileged: Option<&str>,
 ) -> Issue {
     let is_enforced = rules.mode() == Mode::Enforce;
@@ -101,7 +100,7 @@ pub fn withheld(
     if (1..zone.withheld_count).contains(&zone.withheld.len().min(MAX_NAMED)) {
         issue.what = text!("{}, ...", issue.what);
     }
-    issue.commands = remedies::for_withheld(zone, rules, zones);
+    issue.commands = remedies::for_withheld(zone, rules, details);
     issue.commands.push(command("guard"));
     issue.since = zone.withheld_since;
     issue

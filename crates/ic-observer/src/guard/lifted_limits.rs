@@ -7,7 +7,7 @@ use ic_guard::rules::{Rules, ZoneRule};
 
 use super::effects::listed;
 
-/// Returns a sentence about the zones whose rule loses its last prefix, and one about those whose rule loses its limit.
+/// Returns a sentence for each way to free zones: their rules lose the last prefix, the last one beside a /0, or the limit.
 pub fn lifted_limits(old: &Rules, new: &Rules) -> Vec<String> {
     let names = old.zones().keys().chain(new.zones().keys());
     let valid = names.filter_map(|zone| Some((zone.as_str(), old.rule_of(zone)?.clone())));
@@ -15,10 +15,10 @@ pub fn lifted_limits(old: &Rules, new: &Rules) -> Vec<String> {
     let broken = old.broken().iter();
     let broken = broken.filter_map(|it| Some((it.zone()?, it.readable_part())));
     let former: BTreeMap<&str, ZoneRule> = valid.chain(broken).collect();
-    let sentence = |has: fn(&ZoneRule) -> bool, what: &str, result: &str| {
+    let sentence = |is_lifted: fn(&ZoneRule, &ZoneRule) -> bool, what: &str, result: &str| {
         let zones = former.iter();
         let zones =
-            zones.filter(|(zone, rule)| has(rule) && new.rule_of(zone).is_some_and(|it| !has(it)));
+            zones.filter(|(zone, rule)| new.rule_of(zone).is_some_and(|it| is_lifted(rule, it)));
         let zones: Vec<&str> = zones.map(|(zone, _)| *zone).collect();
         let subject = match zones.len() {
             0 => return None,
@@ -32,12 +32,17 @@ pub fn lifted_limits(old: &Rules, new: &Rules) -> Vec<String> {
     };
     let sentences = [
         sentence(
-            |it| !it.prefixes.is_empty(),
+            |old, new| !old.prefixes.is_empty() && new.prefixes.is_empty(),
             "all prefixes",
             "whatever no other zone owns",
         ),
         sentence(
-            |it| it.max_prefixes.is_some(),
+            |old, new| new.widened_default(old).is_some(),
+            "all prefixes beside the /0",
+            "any address of that family",
+        ),
+        sentence(
+            |old, new| old.max_prefixes.is_some() && new.max_prefixes.is_none(),
             "the limit (max-prefixes)",
             "any number of prefixes",
         ),
@@ -90,6 +95,16 @@ mod tests {
         for (new, expected) in cases {
             assert_eq!(removed(old, new), expected, "{new}");
         }
+    }
+
+    #[test]
+    fn default_route_that_is_left_alone_counts() {
+        let (narrow, lone) = (
+            "a from=::1 prefixes=::/0,fd00::/8",
+            "a from=::1 prefixes=::/0",
+        );
+        assert_eq!(removed(narrow, lone), ["all prefixes beside the /0 of a"]);
+        assert!(removed(lone, narrow).is_empty() && removed(lone, lone).is_empty());
     }
 
     #[test]

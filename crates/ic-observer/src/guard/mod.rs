@@ -6,6 +6,7 @@ mod effects;
 mod fall_through;
 mod issues;
 mod lifted_limits;
+mod lone_default;
 mod privileged_hosts;
 mod refusals;
 mod remedies;
@@ -19,7 +20,7 @@ mod tests;
 mod unconfined;
 mod withheld_in_trace;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use ic_guard::rules::{Mode, Role, Rules};
@@ -143,11 +144,12 @@ impl GuardObserver {
             return all;
         };
         let holding = view.zones.iter().filter(|zone| zone.withheld_count > 0);
-        all.extend(
-            holding
-                .clone()
-                .map(|zone| issues::withheld(zone, rules, &self.zones, self.privileged.first())),
-        );
+        let zones: HashMap<&str, &Zone> = self.zones.iter().map(|it| (&*it.name, &**it)).collect();
+        all.extend(holding.clone().map(|zone| {
+            let details = zones.get(zone.name.as_str()).copied();
+            issues::withheld(zone, rules, details, self.privileged.first())
+        }));
+        all.extend(self.routes.lone_defaults().cloned());
         all.extend(holding.filter_map(|zone| unconfined::overlap(zone)));
         all.extend(self.unconfined.issues(rules));
         all.extend(self.privileged.issues(rules));

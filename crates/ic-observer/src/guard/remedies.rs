@@ -1,9 +1,7 @@
 //! The commands that fix the guard's findings.
 
-use std::sync::Arc;
-
 use ic_addresses::route_prefix;
-use ic_guard::rules::{Mode, Rules};
+use ic_guard::rules::{Mode, Rules, is_default_route, missing_placeholders};
 use ic_view::finding::shell_argument;
 use ic_view::view::{Command, GuardedZone, WithheldReason, Zone};
 use ipnet::IpNet;
@@ -23,34 +21,45 @@ pub fn zone_command(zone: &str, flags: &str) -> Command {
     })
 }
 
+/// Returns whether a prefix can be added to a zone's rule without overlapping another zone's.
+fn is_free(rules: &Rules, zone: &str, prefix: IpNet) -> bool {
+    let owners = rules.prefix_owners();
+    if is_default_route(&prefix) {
+        // Beside other prefixes, it does not own the networks within it.
+        return owners.containing(prefix).all(|(owner, _)| owner == zone);
+    }
+    owners.overlapping(zone, prefix).next().is_none()
+}
+
 /// Returns the commands that publish a zone's withheld routes, but none that overlaps another zone's prefixes.
-pub fn for_withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> Vec<Command> {
+/// `details` is the zone in the view, if it is known.
+pub fn for_withheld(zone: &GuardedZone, rules: &Rules, details: Option<&Zone>) -> Vec<Command> {
     let name = rules.present_name(&zone.name);
-    let is_free = |prefix: &IpNet| {
-        let others = rules.zones().iter().filter(|(other, _)| *other != name);
-        let mut taken = others.flat_map(|(_, rule)| &rule.prefixes);
-        !taken.any(|it| it.contains(prefix) || prefix.contains(it))
-    };
     let forbidden = zone
         .withheld
         .iter()
         .filter(|it| it.reason != WithheldReason::Limit);
-    let free = forbidden
+    let mut free: Vec<IpNet> = forbidden
         .filter_map(|it| route_prefix(&it.network))
-        .filter(is_free);
-    let free = free.map(|it| it.to_string()).collect::<Vec<_>>().join(",");
+        .filter(|it| is_free(rules, name, *it))
+        .collect();
+    let needed = zone.routes + zone.above_limit + free.len();
+    if free.iter().any(is_default_route) {
+        let present = rules.rule_of(name).map_or(&[][..], |it| &it.prefixes);
+        let all = [present, &free].concat();
+        let is_added = |it: &IpNet| free.iter().any(|default| default.contains(it));
+        free.extend(Vec::from_iter(missing_placeholders(&all).filter(is_added)));
+    }
+    let free = Vec::from_iter(free.iter().map(IpNet::to_string)).join(",");
     let Some(rule) = &zone.rule else {
         // Removing its rule is how an operator shuts a zone out.
         if rules.mode() == Mode::Enforce {
             return Vec::new();
         }
-        let known = zones
-            .iter()
-            .filter(|it| it.name == name)
-            .flat_map(|it| known_writers(it));
+        let known = details.into_iter().flat_map(known_writers);
         return vec![
             match Vec::from_iter(known.filter_map(|it| address_of(&it.host)))[..] {
-                [host] if !free.is_empty() && !uses_certificates(rules) => {
+                [host] if !free.is_empty() && !rules.uses_certificates() => {
                     zone_command(name, &format!("--from {host} --prefixes {free}"))
                 }
                 _ => command("guard suggest"),
@@ -58,7 +67,6 @@ pub fn for_withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> V
         ];
     };
     let mut flags = Vec::from_iter((!free.is_empty()).then(|| format!("--add-prefixes {free}")));
-    let needed = zone.routes + zone.above_limit + free.split_terminator(',').count();
     if rule
         .max_prefixes
         .is_some_and(|limit| needed > limit as usize)
@@ -66,12 +74,4 @@ pub fn for_withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> V
         flags.push(format!("--max-prefixes {needed}"));
     }
     Vec::from_iter((!flags.is_empty()).then(|| zone_command(name, &flags.join(" "))))
-}
-
-/// Returns whether any zone is identified by a certificate.
-pub fn uses_certificates(rules: &Rules) -> bool {
-    rules
-        .zones()
-        .values()
-        .any(|it| !it.hosts.certificates.is_empty())
 }

@@ -1,6 +1,6 @@
 //! Tracks which of each zone's routes are published and which are withheld.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -9,9 +9,12 @@ use ic_rows::contents::Contents;
 use ic_rows::network::Network;
 use ic_rows::row::{Row, RowChange, RowId};
 use ic_rows::shrink::shrink_if_sparse;
+use ic_view::finding::Issue;
 use ic_view::name_order::compare_names;
 use ic_view::view::{GuardedZone, ShownRule, Timestamp, WithheldReason, WithheldRoute};
 use ipnet::IpNet;
+
+use super::lone_default;
 
 /// Maximum number of a zone's withheld prefixes that a view names.
 const MAX_NAMED: usize = 10;
@@ -32,6 +35,8 @@ pub struct GuardedRoutes {
     ports: HashMap<RowId, (RowId, String, Vec<IpAddr>)>,
     zone_of_marked: HashMap<RowId, RowId>,
     summaries: BTreeMap<String, Arc<GuardedZone>>,
+    /// The findings about rules with a lone /0, by zone. Their commands depend on the routes.
+    lone_defaults: BTreeMap<String, Issue>,
     /// The zones whose routes have changed since the last update.
     changed: BTreeSet<RowId>,
     /// Whether the summaries are valid apart from `changed`.
@@ -110,23 +115,20 @@ impl GuardedRoutes {
     /// Returns the prefixes of a zone's marked routes, except routes through a withheld port, which has its own
     /// finding.
     fn marked_of(&self, zone: RowId) -> impl Iterator<Item = &Network> {
-        let ports: Vec<_> = self
-            .ports
-            .values()
+        let routes = self.marked.get(&zone);
+        let ports = routes.iter().flat_map(|_| self.ports.values());
+        let hops: HashSet<(&String, IpAddr)> = ports
             .filter(|(owner, ..)| *owner == zone)
+            .flat_map(|(_, switch, addresses)| addresses.iter().map(move |it| (switch, *it)))
             .collect();
-        let routes = self
-            .marked
-            .get(&zone)
+        let routes = routes
             .into_iter()
-            .flat_map(|it| it.values());
-        let routes = routes.filter(move |route| {
-            let mut on_switch = ports
-                .iter()
-                .filter(|(_, switch, _)| *switch == route.switch);
-            !on_switch
-                .any(|(.., addresses)| route.next_hop.is_some_and(|it| addresses.contains(&it)))
-        });
+            .flat_map(HashMap::values)
+            .filter(move |route| {
+                route
+                    .next_hop
+                    .is_none_or(|it| !hops.contains(&(&route.switch, it)))
+            });
         routes.map(|route| &route.network)
     }
 
@@ -145,6 +147,10 @@ impl GuardedRoutes {
             }
         }
         for name in &names {
+            match lone_default::issue(name, contents, rules) {
+                Some(issue) => self.lone_defaults.insert(name.clone(), issue),
+                None => self.lone_defaults.remove(name),
+            };
             let former = self.summaries.remove(name);
             if let Some(mut zone) = self.summarize(name, contents, rules) {
                 let since = former.and_then(|former| former.withheld_since);
@@ -161,6 +167,10 @@ impl GuardedRoutes {
         routes
             .map(|it| (it.network.to_string(), it.switch.clone()))
             .collect()
+    }
+
+    pub fn lone_defaults(&self) -> impl Iterator<Item = &Issue> {
+        self.lone_defaults.values()
     }
 
     pub fn withheld_ports(&self) -> usize {
@@ -245,7 +255,8 @@ fn withheld_route(rules: &Rules, zone: &str, network: &Network) -> WithheldRoute
     };
     let owner = match network {
         Network::Prefix(prefix) if reason != WithheldReason::Limit => rules
-            .prefix_owners(*prefix)
+            .prefix_owners()
+            .containing(*prefix)
             .find(|(owner, _)| *owner != rules.present_name(zone)),
         _ => None,
     };

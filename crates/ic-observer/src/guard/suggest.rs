@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
-use ic_guard::rules::{Hosts, Mode, Rules, ZoneRule, renewable_name, without_id, zone_key};
+use ic_guard::rules::{
+    Hosts, Mode, Rules, ZoneRule, is_default_route, renewable_name, summarize_routes, without_id,
+    zone_key,
+};
 use ic_view::format::sentence_list;
 use ic_view::view::{View, Zone};
 use ipnet::IpNet;
@@ -34,7 +37,7 @@ pub struct Suggestion {
 }
 
 /// Returns a rule for each zone, and one for a caller that is not an operator or a reader yet. A rule that exists
-/// is only extended.
+/// is only extended, which narrows a lone /0.
 pub fn suggest(
     rules: &Rules,
     advertised: &Advertised,
@@ -77,9 +80,23 @@ fn add_prefixes(suggestion: &mut Suggestion, prefixes: &BTreeSet<IpNet>, has_rul
     let rule = &mut suggestion.rule;
     // An existing rule without prefixes is more permissive than any list, so leave it empty.
     if !has_rule || !rule.prefixes.is_empty() {
-        rule.prefixes.extend(prefixes);
+        // Without any route of its family, nothing shows what a lone /0 should be narrowed to.
+        let is_unused = |default: &IpNet| !prefixes.iter().any(|it| default.contains(it));
+        let kept = Vec::from_iter(rule.lone_defaults().filter(is_unused));
+        let listed = rule.prefixes.iter().filter(|it| !kept.contains(it));
+        rule.prefixes = summarize_routes(listed.chain(prefixes).copied());
+        rule.prefixes.extend(kept);
+        rule.prefixes.sort();
     }
-    rule.prefixes = IpNet::aggregate(&rule.prefixes);
+    let defaults = rule.prefixes.iter().filter(|it| is_default_route(it));
+    for address in defaults
+        .map(IpNet::addr)
+        .filter(|it| rule.prefixes.contains(&(*it).into()))
+    {
+        suggestion.notes.push(format!(
+            "{address} stands in for subnets, so that {address}/0 permits only the default route"
+        ));
+    }
     let count = u32::try_from(prefixes.len()).unwrap_or(u32::MAX);
     if rule.max_prefixes.map_or(!has_rule, |limit| limit < count) {
         let limit = count.saturating_mul(2).max(1).div_ceil(LIMIT_STEP);
@@ -103,29 +120,34 @@ fn note_overlaps(suggestions: &mut [Suggestion], present: &Rules) {
         stored.extend(key.map(|key| (key, suggestion.rule.to_value())));
     }
     let rules = Rules::parse(stored);
-    let mut others: HashMap<String, BTreeSet<String>> = HashMap::new();
-    let suggested = suggestions.iter();
-    let suggested = suggested.filter_map(|it| Some((it.zone.as_ref()?, &it.rule)));
-    for (zone, rule) in suggested.chain(present.zones()) {
-        let owners = rule.prefixes.iter().flat_map(|it| rules.prefix_owners(*it));
-        for (owner, _) in owners.filter(|(owner, _)| owner != zone) {
-            for (one, other) in [(zone.as_str(), owner), (owner, zone)] {
-                let named = others.entry(one.to_owned()).or_default();
-                if named.len() < MAX_NAMED {
-                    named.insert(other.to_owned());
-                }
-            }
-        }
-    }
     for suggestion in suggestions {
-        if let Some(others) = suggestion.zone.as_ref().and_then(|zone| others.get(zone)) {
-            let others = sentence_list(&others.iter().collect::<Vec<_>>());
-            suggestion.needs_force = true;
+        let Some(zone) = &suggestion.zone else {
+            continue;
+        };
+        let overlapping = |rules| overlapping_zones(rules, zone, &suggestion.rule);
+        let others = overlapping(&rules);
+        // The commands run one by one, so another zone's lone /0 may not be narrowed yet.
+        suggestion.needs_force = !others.is_empty() || !overlapping(present).is_empty();
+        if !others.is_empty() {
+            let others = sentence_list(&Vec::from_iter(others));
             suggestion.notes.push(format!(
                 "its prefixes overlap those of {others} today: remove any that do not belong to it"
             ));
         }
     }
+}
+
+/// Returns the first other zones whose prefixes overlap those of a rule.
+fn overlapping_zones<'a>(rules: &'a Rules, zone: &str, rule: &ZoneRule) -> BTreeSet<&'a str> {
+    let prefixes = rule.owned_prefixes();
+    let mut others = BTreeSet::new();
+    for (owner, _) in prefixes.flat_map(|it| rules.prefix_owners().overlapping(zone, it)) {
+        others.insert(owner);
+        if others.len() == MAX_NAMED {
+            break;
+        }
+    }
+    others
 }
 
 /// The data that distinguishes the zones' hosts from each other.
@@ -134,6 +156,8 @@ struct ZoneHosts<'a> {
     clients: HashMap<&'a str, Vec<&'a GuardClient>>,
     /// The hosts that present each certificate.
     certificates: HashMap<&'a str, BTreeSet<&'a str>>,
+    /// Number of distinct certificates that each pattern for renewals matches, the caller's included.
+    renewals: HashMap<String, usize>,
     /// The zones that write from each host.
     zones_at: HashMap<&'a str, BTreeSet<&'a str>>,
     /// The zones that have a writer or a gateway in each site's network.
@@ -146,6 +170,7 @@ impl<'a> ZoneHosts<'a> {
             caller,
             clients: HashMap::new(),
             certificates: HashMap::new(),
+            renewals: HashMap::new(),
             zones_at: HashMap::new(),
             zones_in: HashMap::new(),
         };
@@ -155,6 +180,11 @@ impl<'a> ZoneHosts<'a> {
                 let users = hosts.certificates.entry(name).or_default();
                 users.insert(&client.host);
             }
+        }
+        let names = hosts.certificates.keys().copied();
+        let names = BTreeSet::from_iter(names.chain(caller.certificate.as_deref()));
+        for pattern in names.into_iter().filter_map(renewable_name) {
+            *hosts.renewals.entry(pattern).or_default() += 1;
         }
         for zone in &view.zones {
             let writers = known_writers(zone).iter().map(|writer| &writer.host);
@@ -252,18 +282,7 @@ impl<'a> ZoneHosts<'a> {
     /// Returns a name that also matches renewals of the certificate, unless only the ID distinguishes it from another
     /// client's.
     fn lasting_name(&self, name: &str) -> String {
-        let names = self
-            .certificates
-            .keys()
-            .copied()
-            .chain(self.caller.certificate.as_deref());
-        let others = || {
-            names
-                .clone()
-                .filter(|other| *other != name)
-                .filter_map(renewable_name)
-        };
-        let renewable = renewable_name(name).filter(|it| !others().any(|other| other == *it));
+        let renewable = renewable_name(name).filter(|it| self.renewals.get(it) == Some(&1));
         renewable.unwrap_or_else(|| name.to_owned())
     }
 

@@ -392,3 +392,92 @@ fn suggested_prefixes_withhold_nothing_of_today() {
         expected
     );
 }
+
+#[test]
+fn suggested_default_route_owns_nothing() {
+    let lines = ["az1 10.0.1.1/az1", "az2 10.0.1.2/az2", "az3 10.0.1.3/az3"];
+    let routes = [
+        "10.16.0.0/16 0.0.0.0/0 ::/0",
+        "0.0.0.0/0 ::/0",
+        "10.18.0.0/16",
+    ];
+    let expected = [
+        "certificate=az1 prefixes=0.0.0.0/0,10.16.0.0/16,::/0,:: max-prefixes=100",
+        "certificate=az2 prefixes=0.0.0.0/0,0.0.0.0,::/0,:: max-prefixes=100",
+        "certificate=az3 prefixes=10.18.0.0/16 max-prefixes=100",
+    ];
+    assert_eq!(suggested(&Rules::default(), "", &lines, &routes), expected);
+
+    // Until a lone /0 is narrowed, the rules of the other zones overlap it.
+    let lone = (
+        "guard.zone.az1",
+        "certificate=az1 prefixes=0.0.0.0/0 max-prefixes=100",
+    );
+    let found = suggested(&rules("report", &[lone]), "", &lines, &routes);
+    assert_eq!(
+        found,
+        [expected[0], expected[1], &format!("{}!", expected[2])]
+    );
+}
+
+/// Returns the first command of each finding of a kind.
+fn first_commands(view: &View, kind: FindingKind) -> Vec<&str> {
+    let findings = view.findings.iter().filter(|it| it.kind == kind);
+    findings.map(|it| it.commands[0].line.as_str()).collect()
+}
+
+#[test]
+fn lone_default_is_a_finding_with_the_narrower_rule() {
+    let lone = ("guard.zone.az1", "from=10.0.1.1 prefixes=0.0.0.0/0,::/0");
+    let prefixes = ["0.0.0.0/0", "::/0", "10.16.0.1/16", "10.17.5.1/24"];
+    let rows = Vec::from(prefixes.map(|it| route(1, it)));
+    let mut observer = observer(&rules("enforce", &[lone, AZ2]), rows);
+    let view = view_at(&mut observer, 0);
+    assert_eq!(
+        first_commands(&view, FindingKind::ZoneUnconfined),
+        ["ovn-ic-db guard zone az1 --add-prefixes 10.16.0.0/16,::/128"]
+    );
+    assert!(screen(&view).contains("10.17.5.0/24"), "{}", screen(&view));
+
+    let narrow = (
+        lone.0,
+        "from=10.0.1.1 prefixes=0.0.0.0/0,::/0,10.16.0.0/16,::/128",
+    );
+    for (now, rules) in [(1, rules("enforce", &[narrow])), (2, rules("off", &[lone]))] {
+        observer.set_rules(now, [Arc::clone(&rules), rules]);
+        assert_eq!(
+            findings(&view_at(&mut observer, now), FindingKind::ZoneUnconfined),
+            []
+        );
+    }
+}
+
+#[test]
+fn advice_for_a_withheld_default_route_adds_no_lone_one() {
+    let rows = vec![withheld(2, "0.0.0.0/0"), withheld(2, "::/0")];
+    let mut observer = observer(&rules("enforce", &[AZ1, AZ2]), rows);
+    assert_eq!(
+        first_commands(&view_at(&mut observer, 0), FindingKind::RoutesWithheld),
+        ["ovn-ic-db guard zone az2 --add-prefixes 0.0.0.0/0,::/0,::/128"]
+    );
+}
+
+#[test]
+fn loop_of_a_withheld_route_is_a_finding() {
+    let mut observer = observer(&rules("enforce", &[AZ1]), Vec::new());
+    for step in 0..300 {
+        let (time, id) = (step * 100, u128::from(step) + 10);
+        observer.tick(time);
+        let rows = vec![(id - 1, None), (id, Some(withheld(1, "fd00:11::1/64")))];
+        observer.commit(Commit {
+            time,
+            origin: None,
+            rows,
+        });
+    }
+    let what = "az1 rewrites its route fd00:11::1/64 in a loop".to_owned();
+    assert_eq!(
+        findings(&view_at(&mut observer, 30_000), FindingKind::WriteLoop),
+        [(Severity::Critical, what)]
+    );
+}

@@ -1,6 +1,6 @@
 //! Detects zones that the guard does not confine, because their hosts have additional rights.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use ic_addresses::network_text;
@@ -28,7 +28,11 @@ struct Opening {
 
 /// The unconfined zones by name.
 #[derive(Debug, Default)]
-pub struct Unconfined(BTreeMap<String, Opening>);
+pub struct Unconfined {
+    openings: BTreeMap<String, Opening>,
+    /// The first unconfined zones that have the rights of a zone, or for `None` those of an operator.
+    holders: HashMap<Option<String>, Vec<String>>,
+}
 
 impl Unconfined {
     /// Finds the unconfined zones among the connected clients.
@@ -38,7 +42,14 @@ impl Unconfined {
         let mut at_host: HashMap<&str, Vec<&GuardClient>> = HashMap::new();
         for client in clients {
             at_host.entry(&client.host).or_default().push(client);
-            let granted = client.grant(rules).into_iter().flat_map(|it| &it.zones);
+        }
+        // Many clients can have the same rights, which many zones can share. The last such client stands for them.
+        let mut seen = HashSet::new();
+        for client in clients.iter().rev() {
+            let grant = client
+                .grant(rules)
+                .filter(|it| seen.insert(std::ptr::from_ref(*it)));
+            let granted = grant.into_iter().flat_map(|it| &it.zones);
             let granted: Vec<&String> = granted.filter(|it| registered.contains(it)).collect();
             if granted
                 .iter()
@@ -48,7 +59,9 @@ impl Unconfined {
                     let others = granted.iter().take(MAX_NAMED).chain([zone]);
                     let (client, zones) =
                         (client.clone(), others.map(|it| (*it).clone()).collect());
-                    found.insert((*zone).clone(), Opening { client, zones });
+                    found
+                        .entry((*zone).clone())
+                        .or_insert(Opening { client, zones });
                 }
             }
         }
@@ -60,27 +73,44 @@ impl Unconfined {
                 found.insert(zone.name.clone(), Opening { client, zones });
             }
         }
-        Unconfined(found)
+        let mut holders: HashMap<Option<String>, Vec<String>> = HashMap::new();
+        for (holder, Opening { zones, .. }) in &found {
+            let rights = zones.iter().cloned().map(Some);
+            for right in rights.chain(zones.is_empty().then_some(None)) {
+                let first = holders.entry(right).or_default();
+                // One more than a text names, as a zone is among its own holders.
+                if first.len() <= MAX_NAMED {
+                    first.push(holder.clone());
+                }
+            }
+        }
+        Unconfined {
+            openings: found,
+            holders,
+        }
     }
 
     /// Returns the first other zones that see the withheld routes of a zone.
     pub fn seeing(&self, zone: &str) -> Vec<String> {
-        let others = self.0.iter().filter(|(other, it)| {
-            *other != zone && (it.zones.is_empty() || it.zones.contains(zone))
-        });
-        others
-            .take(MAX_NAMED)
-            .map(|(other, _)| other.clone())
-            .collect()
+        let rights = [None, Some(zone.to_owned())];
+        let holders = rights
+            .iter()
+            .filter_map(|it| self.holders.get(it))
+            .flatten();
+        let others = BTreeSet::from_iter(holders.filter(|it| *it != zone));
+        others.into_iter().take(MAX_NAMED).cloned().collect()
     }
 
     /// Returns the hosts of the zones.
     pub fn hosts(&self) -> BTreeSet<&str> {
-        self.0.values().map(|it| it.client.host.as_str()).collect()
+        self.openings
+            .values()
+            .map(|it| it.client.host.as_str())
+            .collect()
     }
 
     pub fn issues(&self, rules: &Rules) -> impl Iterator<Item = Issue> {
-        self.0.iter().map(|(zone, Opening { client, zones })| {
+        self.openings.iter().map(|(zone, Opening { client, zones })| {
             let others: Vec<_> = zones.iter().filter(|it| *it != zone).cloned().collect();
             let (why, remedy, line) = match (others.is_empty(), client.address()) {
                 (false, _) => (

@@ -40,7 +40,7 @@ impl GuardObserver {
                 let text = text!("There is no path {}{:name}", direction, end);
                 let text = text!("{}: the guard {}{}.", text, verb, found.routes);
                 trace.conclude(Answer::NoPath, text);
-                let issue = issues::withheld(found.zone, rules, &[], None);
+                let issue = issues::withheld(found.zone, rules, None, None);
                 trace.finding = Some(issue.key);
                 (trace.remedy, trace.commands) = (issue.remedy, issue.commands);
             } else if let Some(way) = trace.ways.first_mut() {

@@ -291,9 +291,11 @@ finding_kinds! {
     ///
     /// Fix: Change the port's address.
     PortWithheld,
-    /// Guard: A zone matches a rule other than its own, or has full access through the Unix socket.
+    /// Guard: A zone matches a rule other than its own, has full access through the Unix socket, or owns every address
+    /// through a [lone /0](guard.md#the-default-route).
     ///
-    /// Fix: Give the zone its own address or certificate instead of a shared one, and connect it to the TCP ports.
+    /// Fix: Give the zone its own address or certificate instead of a shared one, and connect it to the TCP ports. Add
+    /// its subnets beside a /0.
     ZoneUnconfined,
     /// Guard: The guard rejects a host's writes.
     ///

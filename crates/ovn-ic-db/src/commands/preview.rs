@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal, Write};
+use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use ic_client::view_query::ViewQuery;
@@ -51,8 +52,38 @@ fn rows(version: &Version, amendments: &Amendments) -> Rows {
         .tables()
         .flat_map(|(id, table)| table.rows().map(move |row| (id, &**row)));
     let all = stored.chain(amendments.iter().map(|(id, row)| (*id, row)));
-    all.filter_map(|(table, row)| Some((row.uuid().as_u128(), reader.read(table, row)?)))
+    all.filter_map(|(table, row)| Some((row.uuid().as_u128(), reader.read(table, row)?.into())))
         .collect()
+}
+
+/// Returns the effects of replacing `before` with `after` and its marks. Reads only once the rows that both have.
+fn effects_of(before: &Version, after: &Version, marks: &Amendments) -> Effects {
+    let old = || rows(before, &Amendments::new());
+    if !Arc::ptr_eq(before.schema(), after.schema()) {
+        return effects(&old(), &rows(after, marks));
+    }
+    let changes = before.changes_to(after);
+    if changes.is_empty() && marks.is_empty() {
+        return Effects::default();
+    }
+    let (old, reader) = (old(), RowReader::new(after.schema()));
+    let mut new = old.clone();
+    let changed = changes.tables.iter().flat_map(|table| {
+        table
+            .rows
+            .iter()
+            .map(|it| (table.table, it.uuid, it.new.as_deref()))
+    });
+    let marked = marks
+        .iter()
+        .map(|(table, row)| (*table, row.uuid(), Some(row)));
+    for (table, uuid, row) in changed.chain(marked) {
+        match row.and_then(|it| reader.read(table, it)) {
+            Some(row) => new.insert(uuid.as_u128(), row.into()),
+            None => new.remove(&uuid.as_u128()),
+        };
+    }
+    effects(&old, &new)
 }
 
 /// Checks that all members will understand the rules that a change stores.
@@ -93,7 +124,7 @@ impl Preview {
             );
         }
         harms.extend(lifted_limits(old, new));
-        let (shared, now) = (shared_hosts(old), shared_hosts(new));
+        let (shared, now) = (BTreeSet::from_iter(shared_hosts(old)), shared_hosts(new));
         let begins = old.mode() != Mode::Enforce && new.mode() == Mode::Enforce;
         harms.extend(now.into_iter().filter(|it| begins || !shared.contains(it)));
         let notes = &mut preview.effects.notes;
@@ -121,7 +152,8 @@ impl Preview {
                 ..Preview::default()
             });
         };
-        let [old, stored] = [before, after].map(|it| RulesCache::default().rules_of(it));
+        let mut cache = RulesCache::default();
+        let [old, stored] = [before, after].map(|it| cache.rules_of(it));
         let new = rules.unwrap_or(&stored);
         let mut preview = Preview::of_rules(&old, new);
         if new.mode() == Mode::Enforce && *old != *new {
@@ -155,10 +187,7 @@ impl Preview {
             };
             preview.add_cutoff(&known, under(new), change.warnings());
         }
-        let found = effects(
-            &rows(before, &Amendments::new()),
-            &rows(after, &all_marks(before, after, new)),
-        );
+        let found = effects_of(before, after, &all_marks(before, after, new));
         preview.effects.harms.extend(found.harms);
         preview.effects.notes.extend(found.notes);
         Ok(preview)
@@ -198,9 +227,7 @@ impl Preview {
         mut found: Cutoff,
         admitted: BTreeMap<String, Vec<String>>,
     ) {
-        found.obstacles.retain(|it| !known.obstacles.contains(it));
-        found.warnings.retain(|it| !known.warnings.contains(it));
-        found.unconfined.retain(|it| !known.unconfined.contains(it));
+        found.remove_known(known);
         let cut_off = found
             .obstacles
             .iter()

@@ -1,11 +1,15 @@
 //! Computes the new rules that each `guard` subcommand stores.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use ic_addresses::{network_text, parse_network, unquoted};
-use ic_guard::rules::{Hosts, MODE_KEY, Role, Rules, ZoneRule, zone_key};
+use ic_guard::rules::{
+    Hosts, MODE_KEY, NetworkOwners, Role, Rules, ZoneRule, is_default_route, zone_key,
+};
 use ic_view::format::short_name;
+use ipnet::IpNet;
 
 use super::store::StoredRules;
 use crate::command_line::{GuardZoneFlags, Networks};
@@ -38,40 +42,31 @@ pub fn zone_name(
     Ok(name)
 }
 
-/// Returns a sentence for each overlap of the prefixes of two zones, of which one is `zone` unless that is `None`.
-fn overlaps(rules: &Rules, zone: Option<&str>) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    for (name, rule) in rules.zones() {
-        for inner in &rule.prefixes {
-            let counts =
-                |owner: &str| owner != name && zone.is_none_or(|it| it == owner || it == name);
-            for (owner, outer) in rules
-                .prefix_owners(*inner)
-                .filter(|(owner, _)| counts(owner))
-            {
-                let (name, owner) = (short_name(name), short_name(owner));
-                found.insert(format!(
-                    "{inner} of zone {name} overlaps {outer} of zone {owner}"
-                ));
-            }
-        }
-    }
-    found
-}
-
-/// Checks that there are no other overlaps than the `accepted` ones.
+/// Checks that no two zones' prefixes overlap, unless `accepted` has both. With `zone`, checks only its prefixes.
 fn check_overlaps(
     stored: &StoredRules,
     zone: Option<&str>,
-    accepted: &BTreeSet<String>,
+    accepted: &NetworkOwners,
 ) -> anyhow::Result<()> {
-    match overlaps(&Rules::parse(stored), zone)
-        .difference(accepted)
-        .next()
-    {
-        Some(overlap) => bail!("{overlap}; --force lets both advertise it"),
-        None => Ok(()),
+    let rules = Rules::parse(stored);
+    let zones = rules.zones().iter();
+    for (name, rule) in zones.filter(|(name, _)| zone.is_none_or(|it| it == *name)) {
+        for own in rule.owned_prefixes().filter(|it| !accepted.has(name, *it)) {
+            // Of two zones with the same lone /0, one has to be narrowed first.
+            let is_accepted = |owner: &str, other: IpNet| {
+                is_default_route(&other) && accepted.has(name, other) && accepted.has(owner, other)
+            };
+            let mut overlaps = rules.prefix_owners().overlapping(name, own);
+            if let Some((owner, other)) = overlaps.find(|(owner, it)| !is_accepted(owner, *it)) {
+                let mut pair = [(name.as_str(), own), (owner, other)];
+                pair.sort_by_key(|(zone, prefix)| (Reverse(prefix.prefix_len()), *zone));
+                let [inner, outer] =
+                    pair.map(|(zone, it)| format!("{it} of zone {}", short_name(zone)));
+                bail!("{inner} overlaps {outer}; --force lets both advertise it");
+            }
+        }
     }
+    Ok(())
 }
 
 /// Returns the rules with a zone's rule as the flags set or edit it. What the flags omit keeps its value.
@@ -90,14 +85,14 @@ pub fn set_zone(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> anyhow::Re
     );
     let rule = edited(&with_parts(rules, zone, &given)?, flags)?;
     let accepted = if given.prefixes.is_empty() {
-        overlaps(rules, Some(zone))
+        rules.prefix_owners()
     } else {
-        BTreeSet::new()
+        &NetworkOwners::default()
     };
     let mut stored = rules.stored().clone();
     stored.insert(zone_key(zone), rule.to_value());
     if !flags.force {
-        check_overlaps(&stored, Some(zone), &accepted)?;
+        check_overlaps(&stored, Some(zone), accepted)?;
     }
     Ok(stored)
 }
@@ -188,6 +183,13 @@ fn edited(present: &ZoneRule, flags: &GuardZoneFlags) -> anyhow::Result<ZoneRule
             "free"
         }
     );
+    if let Some(default) = rule.widened_default(present).filter(|_| !flags.force) {
+        bail!(
+            "{default} would be left alone, and then allows every address; remove it too, or keep only the default route \
+             with --add-prefixes {}; --force frees the zone",
+            default.addr()
+        );
+    }
     Ok(rule)
 }
 
@@ -235,7 +237,7 @@ pub fn replace_all(
         _ => {}
     }
     if !force {
-        check_overlaps(&stored, None, &overlaps(rules, None))?;
+        check_overlaps(&stored, None, rules.prefix_owners())?;
     }
     Ok(stored)
 }
