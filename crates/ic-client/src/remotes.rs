@@ -10,7 +10,6 @@ use ic_settings::directories::Directories;
 use ic_settings::node_file::NodeFile;
 use ic_settings::{Environment, KeyFlags, SettingError, Settings, key_list};
 use ovsdb_daemon::program;
-use ovsdb_daemon::settings::Sources;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::keys;
 use ovsdb_net::tls::{LoadError, Tls};
@@ -177,14 +176,13 @@ impl ServerAddresses {
 
     /// Uses TLS for each database that the server on this machine serves only with TLS because of its rows, as the
     /// other nodes have the same rows. The keys are the server's, unless a flag or a variable names others. Nothing
-    /// changes if `ENABLE_SSL` is set, or if this user cannot read the server's keys.
+    /// changes if `ENABLE_SSL` is true, or if this user cannot read the server's keys.
     fn with_tls_of_rows(
         mut self,
         flags: &ServerFlags,
         environment: &Environment<'_>,
     ) -> Result<ServerAddresses, RemotesError> {
-        let sources = Sources { environment };
-        if sources.boolean("ENABLE_SSL")?.is_some() {
+        if ic_settings::tls_enabled(environment)? {
             return Ok(self);
         }
         let named = Settings::run_folder(&flags.run_dir, environment)?;

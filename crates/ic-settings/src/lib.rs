@@ -302,6 +302,11 @@ impl Settings {
         !self.listens_everywhere() && matches!(self.listen_source, "OVN_IC_DB_LISTEN" | "--listen")
     }
 
+    /// Returns whether no setting selects the addresses for clients, so that the rows of `Connection` can.
+    pub fn leaves_addresses_to_rows(&self) -> bool {
+        self.listens_everywhere() && self.own_name_to_bind.is_none()
+    }
+
     /// Returns the client port of a database.
     pub fn port(&self, database: IcDatabase) -> u16 {
         match database {

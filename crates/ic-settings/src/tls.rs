@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
 
-use ovsdb_daemon::settings::{Environment, SettingError, Sources};
+use ovsdb_daemon::settings::{Environment, Given, SettingError, Sources};
 use ovsdb_net::tls::{Files, Tls, TlsParameters};
 use ovsdb_server::admission::Plaintext;
 
@@ -18,7 +18,7 @@ const DEFAULT_TLS_DIR: &str = "/var/run/tls";
 pub struct TlsSettings {
     /// The files with the private key, the certificate and the authorities.
     pub files: Files,
-    /// Whether clients without TLS are accepted.
+    /// Whether the settings accept clients without TLS. The rows [can still refuse them](crate::tls_rows::demand::plain_clients).
     pub plaintext: Plaintext,
     /// Whether a new member uses TLS. For an existing member, the address in its file decides.
     pub cluster: bool,
@@ -28,25 +28,28 @@ pub struct TlsSettings {
 
 /// What the settings leave to the rows `SSL` and `Connection` of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RowAuthority {
-    /// The rows can turn TLS on, and refuse clients without it.
-    Full,
-    /// The rows can turn TLS on. `OVN_IC_DB_PLAINTEXT` allows clients without it.
-    Keys,
-    /// `ENABLE_SSL` decides. `is_plaintext_set` is whether `OVN_IC_DB_PLAINTEXT` is given, too.
-    Nothing { is_plaintext_set: bool },
+pub struct RowAuthority {
+    /// The value of `OVN_IC_DB_PLAINTEXT`. If it is `None`, the rows can refuse clients without TLS.
+    pub plaintext: Option<Plaintext>,
+    /// Whether `ENABLE_SSL=true` supplies the keys. Otherwise, the row `SSL` can.
+    pub has_own_keys: bool,
 }
 
 impl RowAuthority {
     pub(super) fn resolve(flags: &RunFlags, sources: &Sources<'_>) -> Result<Self, SettingError> {
-        let plaintext = sources.either("--plaintext", &flags.plaintext, "OVN_IC_DB_PLAINTEXT")?;
-        Ok(
-            match (sources.boolean("ENABLE_SSL")?, plaintext.is_some()) {
-                (None, false) => RowAuthority::Full,
-                (None, true) => RowAuthority::Keys,
-                (Some(_), is_plaintext_set) => RowAuthority::Nothing { is_plaintext_set },
-            },
-        )
+        let given = sources.either("--plaintext", &flags.plaintext, "OVN_IC_DB_PLAINTEXT")?;
+        Ok(RowAuthority {
+            plaintext: given.as_ref().map(plaintext_policy).transpose()?,
+            has_own_keys: enabled(sources.environment)?,
+        })
+    }
+}
+
+fn plaintext_policy(given: &Given) -> Result<Plaintext, SettingError> {
+    match given.word().as_str() {
+        "allow" => Ok(Plaintext::Allow),
+        "refuse" => Ok(Plaintext::Refuse),
+        _ => Err(given.reject("must be allow or refuse")),
     }
 }
 
@@ -72,18 +75,11 @@ impl TlsSettings {
         let enabled = enabled(sources.environment)?;
         let plaintext = sources.either("--plaintext", &flags.plaintext, "OVN_IC_DB_PLAINTEXT")?;
         let cluster = sources.either("--raft-tls", &flags.raft_tls, "OVN_IC_DB_RAFT_TLS")?;
-        let refuses_plaintext = match &plaintext {
-            None => false,
-            Some(given) => match given.word().as_str() {
-                "allow" => false,
-                "refuse" => true,
-                _ => return Err(given.reject("must be allow or refuse")),
-            },
-        };
+        let policy = plaintext.as_ref().map(plaintext_policy).transpose()?;
         let in_cluster = cluster.as_ref().map(|given| given.boolean()).transpose()?;
         if !enabled {
             // Settings that require encryption must not be ignored.
-            let plaintext = plaintext.filter(|_| refuses_plaintext);
+            let plaintext = plaintext.filter(|_| policy == Some(Plaintext::Refuse));
             if let Some(given) = plaintext.or(cluster.filter(|_| in_cluster == Some(true))) {
                 return Err(given.reject("needs TLS: set ENABLE_SSL=true, too"));
             }
@@ -98,11 +94,7 @@ impl TlsSettings {
         }
         Ok(Some(TlsSettings {
             files: files(&flags.keys, sources.environment)?,
-            plaintext: if refuses_plaintext {
-                Plaintext::Refuse
-            } else {
-                Plaintext::Allow
-            },
+            plaintext: policy.unwrap_or(Plaintext::Allow),
             cluster: in_cluster.unwrap_or(true),
             is_cluster_set: in_cluster.is_some(),
         }))
@@ -200,16 +192,18 @@ mod tests {
 
     #[test]
     fn rows_decide_what_no_setting_does() {
-        let (allow, off) = (("OVN_IC_DB_PLAINTEXT", "allow"), ("ENABLE_SSL", "false"));
-        let nothing = |is_plaintext_set| RowAuthority::Nothing { is_plaintext_set };
-        for (variables, expected) in [
-            (&[][..], RowAuthority::Full),
-            (&[("ENABLE_SSL", "")], RowAuthority::Full),
-            (&[("OVN_IC_DB_RAFT_TLS", "false")], RowAuthority::Full),
-            (&[allow], RowAuthority::Keys),
-            (&[off], nothing(false)),
-            (&[("ENABLE_SSL", "true"), allow], nothing(true)),
+        let (allow, on) = (("OVN_IC_DB_PLAINTEXT", "allow"), ("ENABLE_SSL", "true"));
+        for (variables, plaintext, has_own_keys) in [
+            (&[][..], None, false),
+            (&[("ENABLE_SSL", "false")], None, false),
+            (&[on, ("OVN_IC_DB_PLAINTEXT", "")], None, true),
+            (&[allow], Some(Plaintext::Allow), false),
+            (&[on, allow], Some(Plaintext::Allow), true),
         ] {
+            let expected = RowAuthority {
+                plaintext,
+                has_own_keys,
+            };
             let found = resolve(variables).expect("settings").row_authority;
             assert_eq!(found, expected, "{variables:?}");
         }

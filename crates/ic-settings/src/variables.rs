@@ -56,7 +56,8 @@ pub const VARIABLES: &[Variable] = variables! {
         "Whether to hold back zones that have seen data that the server lacks. They would otherwise delete \
          their transit switches.";
     clients: "OVN_IC_DB_LISTEN", Some("--listen"), "all addresses",
-        "Comma-separated addresses or host names on which to listen for clients.";
+        "Comma-separated addresses or host names on which to listen for clients. If unset, the `Connection` rows can \
+         limit the addresses.";
     files: "OVN_IC_DB_DURABLE", Some("--durable"), "always",
         "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
          `asked`, a power failure can lose the writes since the last sync.";
@@ -115,9 +116,9 @@ pub const VARIABLES: &[Variable] = variables! {
         "TLS certificate that matches the private key.";
     tls: "OVN_IC_DB_CA_CERT", Some("--ca-cert"), "/var/run/tls/cacert",
         "CA certificates used to verify TLS peers.";
-    tls: "OVN_IC_DB_PLAINTEXT", Some("--plaintext"), "allow",
-        "Whether to `allow` or `refuse` plaintext clients when TLS is enabled. If neither this nor `ENABLE_SSL` is set, \
-         the `SSL` and `Connection` tables can require TLS.";
+    tls: "OVN_IC_DB_PLAINTEXT", Some("--plaintext"), "by the rows",
+        "Whether to `allow` or `refuse` plaintext clients when TLS is enabled. If unset, they are allowed unless the \
+         `Connection` rows require TLS.";
     tls: "OVN_IC_DB_RAFT_TLS", Some("--raft-tls"), "as ENABLE_SSL",
         "Whether to use TLS between members. It applies only when this node creates or joins a cluster.";
     clients: "ENABLE_BIND_LOCAL_IP", None, "by POD_IP",

@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::admission::MAX_PENDING_CONNECTIONS;
+use crate::counters::ClientRejection;
 use crate::listener::Listener;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
@@ -43,6 +44,11 @@ impl Service {
             next.set(next_client());
             let admission = listener.admission().cloned();
             match (accepted, admission.or_else(|| remotes.admission())) {
+                (Ok(connection), _) if !remotes.admits_address(&connection) => {
+                    self.counters
+                        .rejected_clients
+                        .count(ClientRejection::Address);
+                }
                 (Ok(connection), Some(admission)) => {
                     let counters = Arc::clone(&self.counters);
                     let admit = admission.admit(connection, Arc::clone(&remotes), counters);

@@ -112,7 +112,7 @@ impl Admission {
                         "{peer}: connection rejected: no row of Connection names the address that it has connected to"
                     );
                 });
-                Err(Some(ClientRejection::Handshake))
+                Err(Some(ClientRejection::Address))
             }
             Ok(Some(TLS_HANDSHAKE_BYTE)) => Ok(self.accept_tls(socket, peer).await?),
             Ok(Some(_)) if !remotes.admits(&socket, false) => {

@@ -132,6 +132,11 @@ pub trait RemoteLookup: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether clients are admitted at the address of a connection that was just accepted. Logs a rejection.
+    fn admits_address(&self, _connection: &Connection) -> bool {
+        true
+    }
+
     /// Returns whether a connection is admitted, given its socket and whether it uses TLS.
     fn admits(&self, _socket: &TcpStream, _uses_tls: bool) -> bool {
         true

@@ -117,6 +117,7 @@ pub(super) async fn load(
                     server,
                 )
                 .await?;
+                server.spawn(async move { tls_rows.follow_changes().await });
             }
             local_file => {
                 let context = Arc::clone(server.context());

@@ -3,7 +3,6 @@
 mod listen_hosts;
 mod loading;
 mod own_name_to_bind;
-mod row_addresses;
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -212,12 +211,15 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
         process, servers, files, &decisions, &schemas, &hold, &failed,
     )
     .await?;
-    for (database, server) in IcDatabase::BOTH.into_iter().zip(servers) {
-        row_addresses::start(database, settings, server);
-    }
     crate::service_manager::report_ready();
     if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
-        StartScreen::new(settings, directories, ports, http_origin).show();
+        let mut by_rows = servers.iter().filter_map(|server| {
+            let remotes = server.context().remote_reconciler.remotes();
+            remotes.served_port()?.row_hosts()
+        });
+        StartScreen::new(settings, directories, ports, http_origin)
+            .limited_to(by_rows.next())
+            .show();
     }
     // The program exits if one database fails. Otherwise, the node would appear healthy without it.
     match failures.recv().await {

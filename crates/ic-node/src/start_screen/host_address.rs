@@ -18,12 +18,6 @@ pub fn for_clients(listen: IpAddr) -> IpAddr {
     choose(&addresses, default_interface(&routes))
 }
 
-/// Returns whether this machine has an IPv6 address that can be routed.
-pub fn has_ipv6() -> bool {
-    let mut addresses = interface_addresses().into_iter();
-    addresses.any(|(_, address)| address.is_ipv6() && is_routable(address))
-}
-
 fn is_routable(address: IpAddr) -> bool {
     !address.is_loopback() && !is_link_local(address.into())
 }

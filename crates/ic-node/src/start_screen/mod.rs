@@ -1,10 +1,10 @@
 //! The screen that `run` shows on a terminal: the addresses for the zones, and how to check the server's status.
 
-pub(crate) mod host_address;
+mod host_address;
 
 use std::fmt;
 use std::io::{self, Write};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use ic_files::local_file;
@@ -13,6 +13,7 @@ use ic_settings::Settings;
 use ic_settings::directories::Directories;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
+use ovsdb_server::remotes::RowHosts;
 use ovsdb_util::text::shell_word;
 
 /// The information on the start screen.
@@ -71,6 +72,15 @@ impl StartScreen {
             database_directory: directories.databases.clone(),
             log_directory: directories.logs.clone(),
         }
+    }
+
+    /// Shows an address of the rows, if they limit a standalone server to those.
+    pub fn limited_to(mut self, rows: Option<RowHosts>) -> Self {
+        if let Some(rows) = rows.filter(|_| !self.is_clustered) {
+            let loopback = Host::V4(Ipv4Addr::LOCALHOST);
+            self.hosts = vec![rows.local_host().cloned().unwrap_or(loopback)];
+        }
+        self
     }
 
     /// Prints the screen after any pending warnings. Uses a thread, because a suspended terminal must not block the

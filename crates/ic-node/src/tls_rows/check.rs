@@ -20,6 +20,7 @@ use ovsdb_util::panics::catch_blocking;
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
 
+use super::decision::RowFacts;
 use super::mismatch::{self, PortFacts, RowKeys};
 use crate::view::sessions::is_ovn_ic;
 
@@ -34,8 +35,6 @@ const MAX_NAME: usize = 128;
 pub struct TlsCheck {
     database: IcDatabase,
     authority: RowAuthority,
-    /// Whether the settings name the keys.
-    has_own_keys: bool,
     /// The last result, without the hosts.
     last: Mutex<TlsReport>,
 }
@@ -50,7 +49,6 @@ impl TlsCheck {
         let check = Arc::new(TlsCheck {
             database,
             authority: settings.row_authority,
-            has_own_keys: settings.tls.is_some(),
             last: Mutex::default(),
         });
         tokio::spawn(Arc::clone(&check).run(Arc::downgrade(context)));
@@ -90,22 +88,34 @@ impl TlsCheck {
             }
             _ => RowKeys::Usable,
         };
+        let key_error = if self.authority.has_own_keys {
+            super::own_key_error(remotes.keys())
+        } else {
+            loaded.and_then(Result::err)
+        };
+        let by_rows = port.row_admission().map(|it| it.plaintext);
         let mismatch = mismatch::find(&PortFacts {
-            port: port.port(),
-            targets: &Vec::from_iter(rows.targets()),
+            rows: RowFacts {
+                port: port.port(),
+                targets: rows.targets().collect(),
+                has_ssl_row: rows.has_ssl_row,
+                authority: self.authority,
+                by_rows,
+            },
             keys,
+            has_key_error: key_error.is_some(),
             has_unknown_protocols: rows.parameters().has_unknown_protocols,
-            authority: self.authority,
-            has_own_keys: self.has_own_keys,
-            by_rows: port.row_admission().map(|it| it.plaintext),
             has_keys: in_use.is_some(),
         });
-        let key_error = loaded.and_then(Result::err).filter(|_| !self.has_own_keys);
+        // A member keeps its own address, and the rows may name those of the others.
+        let is_standalone = port.addressing().member_address.is_none();
+        let foreign = port
+            .row_hosts()
+            .filter(|it| is_standalone && it.are_foreign());
         Some(TlsReport {
             port: port.port(),
-            needs_tls: port
-                .row_admission()
-                .is_some_and(|it| it.plaintext == Plaintext::Refuse),
+            needs_tls: by_rows == Some(Plaintext::Refuse),
+            foreign_addresses: foreign.map(|it| it.to_string()),
             mismatch: port.key_failure().map(|_| TlsMismatch::Closed).or(mismatch),
             key_error,
             ..TlsReport::default()

@@ -7,9 +7,10 @@ use ovsdb_engine::Version;
 use ovsdb_raft::entry::{Index, Payload};
 use ovsdb_raft::file::Replayed;
 
-/// Returns the data after all entries, or `None` if the file mentions neither `pssl:` nor a TLS version. Blocks.
-pub(super) fn version_with_tls_rows(file: &Replayed) -> Option<Version> {
-    let is_possible = ["pssl:", "TLSv1"]
+/// Returns the data after all entries, or `None` if the file mentions neither `pssl:`, a TLS version nor an address for
+/// the client port. Blocks.
+pub(super) fn version_with_rows(file: &Replayed, port: u16) -> Option<Version> {
+    let is_possible = ["pssl:", "TLSv1", &format!("ptcp:{port}:")]
         .iter()
         .any(|it| inspection::mentions(file, it));
     is_possible.then(|| inspection::latest_version(file))?

@@ -1,10 +1,10 @@
 //! Detects whether a database's rows request a different TLS configuration than its client port serves.
 
 use ic_observer::reports::tls::TlsMismatch;
-use ic_settings::RowAuthority;
-use ic_settings::tls_rows::demand::{self, PlainClients};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
+
+use super::decision::{self, RowFacts};
 
 /// The state of the keys named in the `SSL` row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,63 +19,45 @@ pub(super) enum RowKeys {
 
 /// The rows, the settings and the state of a client port.
 pub(super) struct PortFacts<'a> {
-    pub port: u16,
-    /// The targets of the `Connection` rows.
-    pub targets: &'a [&'a str],
+    pub rows: RowFacts<'a>,
     pub keys: RowKeys,
+    /// Whether the keys with which the port would serve TLS are unusable, be they the row's or the settings'.
+    pub has_key_error: bool,
     /// Whether `ssl_protocols` is ignored.
     pub has_unknown_protocols: bool,
-    pub authority: RowAuthority,
-    /// Whether the settings name the keys.
-    pub has_own_keys: bool,
-    /// The plaintext policy that the rows set at startup. `None` if they did not turn TLS on.
-    pub by_rows: Option<Plaintext>,
     /// Whether any keys are loaded.
     pub has_keys: bool,
 }
 
 /// Returns the most serious difference, or `None` if there is none or the operator has chosen it.
 pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
-    let asked = demand::of(facts.targets.iter().copied(), facts.port);
-    let tls_ports: Vec<_> = facts
+    let rows = &facts.rows;
+    let (asked, has_own_keys) = (rows.demand(), rows.authority.has_own_keys);
+    let mut targets = rows
         .targets
         .iter()
-        .filter_map(|it| NetworkTarget::parse(it).filter(|it| it.is_tls))
-        .map(|it| it.port.unwrap_or(facts.port))
-        .collect();
+        .filter_map(|it| NetworkTarget::parse(it));
+    let has_tls_row = targets.any(|it| it.is_tls);
     let lacks_keys = matches!(facts.keys, RowKeys::Missing | RowKeys::Unusable);
-    let is_chosen = matches!(
-        facts.authority,
-        RowAuthority::Keys
-            | RowAuthority::Nothing {
-                is_plaintext_set: true
-            }
-    );
-    let has_setting = matches!(facts.authority, RowAuthority::Nothing { .. });
-    let is_open = asked.is_some_and(|it| it != PlainClients::Everywhere)
-        && facts.by_rows != Some(Plaintext::Refuse);
-    let has_tls_by_rows = facts.by_rows.is_some() && facts.has_keys;
-    let has_tls = facts.has_own_keys || facts.by_rows.is_some();
+    // With usable keys, the port is about to close.
+    let is_open = facts.has_key_error && decision::wanted(rows) == Some(Plaintext::Refuse);
+    let has_tls_by_rows = rows.by_rows.is_some() && facts.has_keys && !has_own_keys;
+    let has_tls = has_own_keys || rows.by_rows.is_some();
     Some(match facts.keys {
-        _ if is_open && !is_chosen => match facts.keys {
-            _ if has_setting => TlsMismatch::OpenBySetting,
-            RowKeys::Missing => TlsMismatch::OpenWithoutKeys,
-            _ if tls_ports.contains(&facts.port) => TlsMismatch::OpenUntilRestart,
-            _ => TlsMismatch::ClosesAtRestart,
-        },
+        RowKeys::Missing if is_open && !has_own_keys => TlsMismatch::OpenWithoutKeys,
+        _ if is_open => TlsMismatch::OpenUntilRestart,
         // `OVN_IC_DB_PLAINTEXT` has no effect on the clients that use TLS now.
         keys if has_tls_by_rows && (asked.is_none() || keys == RowKeys::Missing) => {
             TlsMismatch::EndsAtRestart
         }
         RowKeys::Unusable if has_tls_by_rows => TlsMismatch::KeysUnusable,
-        _ if is_chosen => return None,
-        _ if lacks_keys && !facts.has_own_keys && !tls_ports.is_empty() => {
-            TlsMismatch::KeysUnusable
+        _ if rows.authority.plaintext.is_some() => return None,
+        _ if asked.is_none() && rows.by_rows == Some(Plaintext::Refuse) && has_own_keys => {
+            TlsMismatch::OpensAtRestart
         }
-        _ if asked.is_some() && !has_tls && has_setting => TlsMismatch::OffBySetting,
-        _ if asked.is_some() && !has_tls => TlsMismatch::OffUntilRestart,
-        RowKeys::Other if facts.has_own_keys => TlsMismatch::OtherKeys,
-        _ if facts.has_unknown_protocols && (has_tls || !tls_ports.is_empty()) => {
+        _ if lacks_keys && !has_own_keys && has_tls_row => TlsMismatch::KeysUnusable,
+        RowKeys::Other if has_own_keys => TlsMismatch::OtherKeys,
+        _ if facts.has_unknown_protocols && (has_tls || has_tls_row) => {
             TlsMismatch::UnknownProtocols
         }
         _ => return None,
@@ -88,31 +70,23 @@ mod tests {
 
     use super::*;
 
-    /// Runs the check for port 1. `words` lists the targets, and the differences from a server without settings or TLS.
+    /// Runs the check for port 1. `words` has those of [`RowFacts::parse`], and the state of the keys.
     fn decide(words: &str) -> Option<TlsMismatch> {
-        let words: Vec<_> = words.split(' ').collect();
-        let has = |word| words.contains(&word);
+        let has = |word| words.split(' ').any(|it| it == word);
         let keys = [
             ("no-row", RowKeys::Missing),
             ("unusable", RowKeys::Unusable),
             ("other", RowKeys::Other),
         ];
-        let modes = [("refuses", Plaintext::Refuse), ("allows", Plaintext::Allow)];
+        let rows = RowFacts::parse(words);
         find(&PortFacts {
-            port: 1,
-            targets: &words,
             keys: keys
                 .iter()
                 .find(|it| has(it.0))
                 .map_or(RowKeys::Usable, |it| it.1),
+            has_key_error: has("expired") || !has("ssl=true") && (has("no-row") || has("unusable")),
+            rows,
             has_unknown_protocols: has("typo"),
-            authority: match (has("ssl=true") || has("ssl=false"), has("plaintext")) {
-                (true, is_plaintext_set) => RowAuthority::Nothing { is_plaintext_set },
-                (false, true) => RowAuthority::Keys,
-                (false, false) => RowAuthority::Full,
-            },
-            has_own_keys: has("ssl=true"),
-            by_rows: modes.iter().find(|it| has(it.0)).map(|it| it.1),
             has_keys: !has("keyless"),
         })
     }
@@ -130,10 +104,10 @@ mod tests {
             "pssl:1 ptcp:1 allows",
             "pssl:1 ptcp:1 ssl=true no-row",
             "pssl:2 ptcp:1",
-            "pssl:2 ptcp:1 ssl=false",
+            "pssl:1 refuses ssl=true no-row",
             "pssl:1 plaintext",
             "pssl:1 plaintext allows unusable keyless",
-            "pssl:1 plaintext ssl=false",
+            "pssl:1 refuses ssl=true unusable",
             "pssl:1 plaintext ssl=true other",
             "ptcp:1 refuses keyless",
         ] {
@@ -144,15 +118,14 @@ mod tests {
     #[test]
     fn each_difference_is_named_with_its_cause() {
         for (words, expected) in [
-            ("pssl:1", OpenUntilRestart),
-            ("pssl:1:db1.test", OpenUntilRestart),
-            ("pssl:x", OpenUntilRestart),
-            ("pssl:1 allows", OpenUntilRestart),
-            ("pssl:1 ptcp:1:127.0.0.1", OpenUntilRestart),
-            ("pssl:2", ClosesAtRestart),
-            ("pssl:2 unusable", ClosesAtRestart),
-            ("pssl:1 ssl=true", OpenBySetting),
-            ("pssl:2 ssl=false", OpenBySetting),
+            ("pssl:1 unusable", OpenUntilRestart),
+            ("pssl:1:db1.test unusable", OpenUntilRestart),
+            ("pssl:x unusable", OpenUntilRestart),
+            ("pssl:1 allows unusable", OpenUntilRestart),
+            ("pssl:1 ptcp:1:127.0.0.1 unusable", OpenUntilRestart),
+            ("pssl:2 unusable", OpenUntilRestart),
+            ("pssl:1 ssl=true no-row expired", OpenUntilRestart),
+            ("refuses ssl=true", OpensAtRestart),
             ("pssl:1 no-row", OpenWithoutKeys),
             ("refuses", EndsAtRestart),
             ("pssl:1 refuses no-row", EndsAtRestart),
@@ -160,8 +133,7 @@ mod tests {
             ("pssl:1 refuses unusable", KeysUnusable),
             ("pssl:1 ptcp:1 allows unusable keyless", KeysUnusable),
             ("pssl:2 ptcp:1 no-row", KeysUnusable),
-            ("pssl:1 ptcp:1", OffUntilRestart),
-            ("pssl:1 ptcp:1 ssl=false", OffBySetting),
+            ("pssl:1 ptcp:1 unusable", KeysUnusable),
             ("pssl:1 ptcp:1 ssl=true other", OtherKeys),
             ("ssl=true typo", UnknownProtocols),
         ] {

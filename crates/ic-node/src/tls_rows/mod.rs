@@ -1,19 +1,22 @@
-//! Applies the TLS configuration in the `SSL` and `Connection` rows to a client port.
+//! Applies the `SSL` and `Connection` rows to a client port.
 //!
 //! `ovsdb-server` opens only the ports that it is told to, whereas this program always has a client port. If the rows
-//! ask for TLS only, a port that accepted any client would open the databases to all hosts.
+//! ask for TLS only, or for one address, a port that accepted any client would open the databases to all hosts.
 //!
-//! The rows are read from the file before the first client is accepted, and again when a member has caught up with its
-//! cluster. Once a port follows the rows, it does so until the program exits. Meanwhile, `check` reports any difference
-//! between the rows and the port.
+//! The rows are read from the file before the first client is accepted, again when a member has caught up with its
+//! cluster, and from then on after each change. The port itself follows their addresses. `decision` says what happens to
+//! its TLS, and `check` reports any difference that remains.
 
 mod check;
+mod decision;
 mod leadership;
 mod log;
 mod mismatch;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Once};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -22,13 +25,13 @@ use ic_settings::key_list;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_daemon::logging;
 use ovsdb_engine::Version;
-use ovsdb_net::address::Host;
 use ovsdb_net::client::keys;
+use ovsdb_net::tls::{SharedTls, Tls};
 use ovsdb_raft::entry::Index;
 use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_server::remotes::{RowAdmission, ServedPort};
+use ovsdb_server::remotes::{Addressing, RowAdmission, ServedPort};
 use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
@@ -36,9 +39,9 @@ use tokio::sync::watch;
 use tracing::Instrument as _;
 
 pub use self::check::TlsCheck;
+use self::decision::{RowFacts, WithoutKeys};
 use ic_files::local_file::LocalFile;
 use ic_settings::directories::Directories;
-use ic_settings::tls_rows::demand::{self, PlainClients};
 use ic_settings::tls_rows::{TlsConfig, unusable_keys};
 use ic_settings::{RowAuthority, Settings};
 
@@ -46,34 +49,27 @@ use ic_settings::{RowAuthority, Settings};
 const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the progress of a member is checked while its port is paused.
 const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
-
-/// What a server does if its port must accept only TLS, but the keys are unusable.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WithoutKeys {
-    Exit,
-    /// Keep running, because a member that exits could break the quorum. The port opens when the reconciler has loaded
-    /// the keys.
-    ClosePort,
-}
+/// Minimum time between two looks at the rows. Commits in between are covered by the next one.
+const MIN_CHANGE_INTERVAL: Duration = Duration::from_millis(100);
+/// Time after which the rows are examined again if they have asked for a change.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One database's client port, and how far its rows may configure it.
 pub(crate) struct TlsRows {
     database: IcDatabase,
     authority: RowAuthority,
-    /// Whether the settings name the keys.
-    has_own_keys: bool,
     context: Arc<ServerContext>,
     port: Arc<ServedPort>,
-    /// This node's address in its cluster, or `None` for a standalone server.
-    member_address: Option<Host>,
     key_list: PathBuf,
-    /// Whether the port follows the rows.
-    is_decided: watch::Sender<bool>,
+    /// Whether the rows configure the port's TLS. Each change of its policy is sent.
+    follows_rows: watch::Sender<bool>,
+    /// Whether the rows in the node's file have limited the port's addresses.
+    has_addresses_in_file: AtomicBool,
     /// Index of the entry that the member must apply before the port is released, unless it catches up first. `None` if
     /// the port is not paused.
     paused_until: Mutex<Option<Index>>,
-    /// Ensures that the warning about a port that ignores the rows is logged only once.
-    warning: Once,
+    /// The last reason why the port could not follow the rows, so that each is logged only once.
+    key_error: Mutex<Option<String>>,
 }
 
 impl TlsRows {
@@ -89,27 +85,30 @@ impl TlsRows {
         file: &LocalFile,
         is_member: bool,
     ) -> anyhow::Result<Arc<TlsRows>> {
+        let port = context.remote_reconciler.remotes().served_port().cloned();
+        let port = port.context("no client port is open")?;
         let own = settings.cluster.as_ref().map(|it| it.nodes.own.clone());
-        let member_address = file.host().or(own);
+        port.set_addressing(Addressing {
+            is_left_to_rows: settings.leaves_addresses_to_rows(),
+            member_address: file.host().or(own),
+        });
         let version = match file {
             LocalFile::Standalone(file) => Some(file.version().clone()),
             LocalFile::Clustered(file) => {
-                run_blocking(|| log::version_with_tls_rows(file.replayed()))
+                run_blocking(|| log::version_with_rows(file.replayed(), port.port()))
             }
             LocalFile::Missing(_) | LocalFile::Removed(_) | LocalFile::Damaged(_) => None,
         };
-        let port = context.remote_reconciler.remotes().served_port().cloned();
         let rows = Arc::new(TlsRows {
             database,
             authority: settings.row_authority,
-            has_own_keys: settings.tls.is_some(),
-            port: port.context("no client port is open")?,
+            port,
             context,
-            member_address,
             key_list: directories.run.join(Directories::key_list_name(database)),
-            is_decided: watch::Sender::new(false),
+            follows_rows: watch::Sender::new(false),
+            has_addresses_in_file: AtomicBool::new(false),
             paused_until: Mutex::default(),
-            warning: Once::new(),
+            key_error: Mutex::default(),
         });
         if let Some(version) = version {
             let without_keys = if is_member {
@@ -117,7 +116,7 @@ impl TlsRows {
             } else {
                 WithoutKeys::Exit
             };
-            rows.examine(version, without_keys).await?;
+            rows.examine_file(version, without_keys).await?;
         }
         Ok(rows)
     }
@@ -129,17 +128,20 @@ impl TlsRows {
     /// # Errors
     /// If the blocking task fails.
     pub async fn before_member_starts(self: &Arc<Self>, file: &Replayed) -> anyhow::Result<()> {
+        let is_restricted = || {
+            self.has_addresses_in_file.load(Ordering::Relaxed)
+                || self.authority.plaintext.is_none() && *self.follows_rows.borrow()
+        };
         // A repair may have changed the file since startup.
-        if !*self.is_decided.borrow()
-            && let Some(version) = run_blocking(|| log::version_with_tls_rows(file))
+        if !is_restricted()
+            && let Some(version) = run_blocking(|| log::version_with_rows(file, self.port.port()))
         {
-            self.examine(version, WithoutKeys::ClosePort).await?;
+            self.examine_file(version, WithoutKeys::ClosePort).await?;
         }
         let paused_until = match file.membership() {
             // Whatever the settings are, the first snapshot may be older than the guard's rules.
             FileMembership::Joining | FileMembership::NotAMember => Some(Index::MAX),
-            _ if self.authority != RowAuthority::Full => None,
-            FileMembership::Member if *self.is_decided.borrow() => {
+            FileMembership::Member if is_restricted() => {
                 Some(run_blocking(|| log::last_change_of_rows(file)))
             }
             FileMembership::Member | FileMembership::Left => None,
@@ -151,7 +153,8 @@ impl TlsRows {
     }
 
     /// Resumes the port once the member has applied the rows in its file. Then waits until the member has caught up
-    /// with its cluster, and examines the rows again. If that closes the port, keeps the member from being the leader.
+    /// with its cluster, and follows the rows until it is cancelled. If they close the port, keeps the member from being
+    /// the leader.
     ///
     /// # Errors
     /// If the blocking task fails.
@@ -171,21 +174,67 @@ impl TlsRows {
         // The member owns the sender, so waiting cannot fail.
         drop(leadership.wait_for(|it| it.connected && has_data()).await);
         self.examine_member(member).await?;
-        leadership::avoid_while_closed(self.database, member, &self.port).await;
+        tokio::join!(
+            leadership::avoid_while_closed(self.database, member, &self.port),
+            self.follow_changes()
+        );
         Ok(())
+    }
+
+    /// Applies each change of the rows to the running port, until it is cancelled. The rows must be up to date: those
+    /// that a member passes while it catches up may have been removed since.
+    pub async fn follow_changes(self: &Arc<Self>) {
+        let service = &self.context.service;
+        loop {
+            let mut change = pin!(service.database_changes().notified());
+            // Before the rows are read, so that no change is missed.
+            change.as_mut().enable();
+            if matches!(self.apply_change().await, Ok(false)) {
+                change.await;
+                tokio::time::sleep(MIN_CHANGE_INTERVAL).await;
+            } else {
+                // Key files can appear without any change of the rows.
+                ticks::pause(RETRY_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Applies the current rows to the running port. Returns whether they asked for a change.
+    async fn apply_change(self: &Arc<Self>) -> anyhow::Result<bool> {
+        let Some(database) = self.context.service.database(self.database.database()) else {
+            return Ok(false);
+        };
+        let (this, version) = (Arc::clone(self), database.committed().version.clone());
+        let changed = spawn_blocking_work(move || {
+            let rows = TlsConfig::read(this.database, version);
+            this.wanted(&rows).map(|_| rows)
+        });
+        let Some(rows) = changed.await? else {
+            *self.key_error.lock() = None;
+            return Ok(false);
+        };
+        // The port must know the `ptcp:` rows first, or it would disconnect their clients too.
+        self.reconcile().await;
+        self.examine(rows, WithoutKeys::KeepServing).await?;
+        Ok(true)
     }
 
     /// Examines the member's current rows, and applies them to the port.
     async fn examine_member(self: &Arc<Self>, member: &ClusteredDatabase) -> anyhow::Result<()> {
         if let Some(database) = member.database() {
             let version = database.committed().version.clone();
-            self.examine(version, WithoutKeys::ClosePort).await?;
+            let rows = run_blocking(|| TlsConfig::read(self.database, version));
+            self.examine(rows, WithoutKeys::ClosePort).await?;
         }
+        self.reconcile().await;
+        Ok(())
+    }
+
+    async fn reconcile(&self) {
         let span = logging::of_database(self.database.short());
         let reconciling = self.context.remote_reconciler.reconcile();
         // The reconciler logs its own errors.
         let _ = reconciling.instrument(span).await;
-        Ok(())
     }
 
     /// Returns whether the rows make the port refuse clients without TLS.
@@ -198,11 +247,12 @@ impl TlsRows {
     pub async fn keep_key_list(self: Arc<Self>) {
         // The first iteration also removes the list left by an earlier process.
         let mut listed = None;
-        let mut decision = self.is_decided.subscribe();
+        let mut decision = self.follows_rows.subscribe();
         loop {
-            let is_decided = *decision.borrow_and_update();
+            // Commands find the keys of the settings by themselves.
+            let has_row_keys = *decision.borrow_and_update() && !self.authority.has_own_keys;
             let rules = self.port.row_admission();
-            let rules = rules.filter(|rules| rules.plaintext == Plaintext::Refuse);
+            let rules = rules.filter(|rules| has_row_keys && rules.plaintext == Plaintext::Refuse);
             let keys = rules.and_then(|rules| rules.keys.current());
             let files = keys.map(|keys| keys.files().clone());
             if listed.replace(files.clone()).as_ref() != Some(&files) {
@@ -213,7 +263,7 @@ impl TlsRows {
                     tracing::warn!(db, "{path}: cannot be written: {error}");
                 }
             }
-            if is_decided {
+            if has_row_keys {
                 ticks::pause(KEY_LIST_INTERVAL).await
             } else {
                 drop(decision.changed().await)
@@ -221,65 +271,77 @@ impl TlsRows {
         }
     }
 
-    async fn examine(
+    /// Applies the rows of a file, which the reconciler has not seen.
+    async fn examine_file(
         self: &Arc<Self>,
         version: Version,
         without_keys: WithoutKeys,
     ) -> anyhow::Result<()> {
-        if *self.is_decided.borrow() {
-            return Ok(());
+        let rows = run_blocking(|| TlsConfig::read(self.database, version));
+        if self.authority.has_own_keys {
+            let _span = logging::of_database(self.database.short()).entered();
+            self.keys().restrict(rows.parameters());
         }
-        let (rows, span) = (
+        if self.port.addressing().is_left_to_rows && rows.hosts(self.port.port()).is_some() {
+            self.has_addresses_in_file.store(true, Ordering::Relaxed);
+        }
+        self.examine(rows, without_keys).await
+    }
+
+    async fn examine(
+        self: &Arc<Self>,
+        rows: TlsConfig,
+        without_keys: WithoutKeys,
+    ) -> anyhow::Result<()> {
+        let (this, span) = (
             Arc::clone(self),
             logging::of_database(self.database.short()),
         );
-        spawn_blocking_work(move || span.in_scope(|| rows.examine_blocking(version, without_keys)))
+        spawn_blocking_work(move || span.in_scope(|| this.examine_blocking(&rows, without_keys)))
             .await?
     }
 
-    fn examine_blocking(&self, version: Version, without_keys: WithoutKeys) -> anyhow::Result<()> {
+    fn examine_blocking(&self, rows: &TlsConfig, without_keys: WithoutKeys) -> anyhow::Result<()> {
         let (name, port) = (self.database.database(), self.port.port());
-        let rows = TlsConfig::read(self.database, version);
-        let shared = self.context.remote_reconciler.remotes().keys();
-        if self.has_own_keys {
-            shared.restrict(rows.parameters());
-        }
-        let Some(plain_clients) = demand::of(rows.targets(), port) else {
+        let Some(plaintext) = self.wanted(rows) else {
             return Ok(());
         };
-        let has_ssl_row = rows.has_ssl_row;
-        let asks_for_tls_only = plain_clients != PlainClients::Everywhere;
-        let plaintext = match self.authority {
-            RowAuthority::Full if has_ssl_row && asks_for_tls_only => Plaintext::Refuse,
-            RowAuthority::Full | RowAuthority::Keys if has_ssl_row => Plaintext::Allow,
-            RowAuthority::Full
-            | RowAuthority::Nothing {
-                is_plaintext_set: false,
-            } if asks_for_tls_only => {
-                self.warning.call_once(|| tracing::warn!(
-                    "{name}: the rows of Connection ask for TLS only, but port {port} accepts clients without TLS; \
-                     to refuse them, set ENABLE_SSL=true with the keys, and OVN_IC_DB_PLAINTEXT=refuse"
-                ));
-                return Ok(());
-            }
-            _ => return Ok(()),
-        };
-        match rows.load_keys_for_start(self.authority, port) {
-            Ok(tls) => {
-                tracing::info!("TLS is on by the row SSL: {}", tls.current());
-                shared.set(Some(tls));
-            }
-            Err(error)
-                if plaintext == Plaintext::Refuse && plain_clients == PlainClients::Nowhere =>
-            {
-                let why = unusable_keys(name, port, &error);
-                match without_keys {
-                    WithoutKeys::Exit => bail!(why),
-                    WithoutKeys::ClosePort => tracing::error!("port {port} stays closed: {why}"),
+        let loaded = self.load_keys(rows);
+        if let Err(error) = &loaded {
+            let facts = self.facts(rows);
+            match decision::without_keys(&facts, plaintext, without_keys) {
+                // The reconciler logs the error, and tries the keys again.
+                None => {}
+                Some(WithoutKeys::Exit) => bail!(unusable_keys(name, port, error)),
+                Some(WithoutKeys::ClosePort) => {
+                    tracing::error!(
+                        "port {port} stays closed: {}",
+                        unusable_keys(name, port, error)
+                    )
+                }
+                Some(WithoutKeys::KeepServing) => {
+                    let is_new =
+                        self.key_error.lock().replace(error.clone()).as_ref() != Some(error);
+                    if is_new && plaintext == Plaintext::Refuse {
+                        tracing::warn!(
+                            "{name}: the rows of Connection ask for TLS only, but port {port} accepts clients without \
+                             TLS until it has usable keys: {error}"
+                        );
+                    }
+                    return Ok(());
                 }
             }
-            // Clients without TLS can be served. The reconciler logs the error, and tries the keys again.
-            Err(_) => {}
+        }
+        *self.key_error.lock() = None;
+        let keys = self.keys().clone();
+        if let Ok(Some(tls)) = loaded {
+            if !*self.follows_rows.borrow() {
+                tracing::info!("TLS is on by the row SSL: {}", tls.current());
+            }
+            // Keys of the reconciler must stay, as only those are reloaded when their files change.
+            if keys.current().is_none() {
+                keys.set(Some(tls));
+            }
         }
         if plaintext == Plaintext::Refuse {
             tracing::info!(
@@ -287,14 +349,43 @@ impl TlsRows {
                  Connection ask; OVN_IC_DB_PLAINTEXT=allow admits them"
             );
         }
-        keys::share_for_port(port, shared.clone());
-        let rules = RowAdmission {
-            keys: shared.clone(),
-            plaintext,
-            member_address: self.member_address.clone(),
-        };
+        keys::share_for_port(port, keys.clone());
+        let rules = RowAdmission { keys, plaintext };
         self.port.follow_rows(rules, &self.context.service);
-        self.is_decided.send_replace(true);
+        self.follows_rows.send_replace(true);
         Ok(())
     }
+
+    fn keys(&self) -> &SharedTls {
+        self.context.remote_reconciler.remotes().keys()
+    }
+
+    /// Loads the keys of the row `SSL`. Returns `None` if the settings supply keys, and those are valid. Blocks.
+    fn load_keys(&self, rows: &TlsConfig) -> Result<Option<Arc<Tls>>, String> {
+        if self.authority.has_own_keys {
+            return own_key_error(self.keys()).map_or(Ok(None), Err);
+        }
+        let port = self.port.port();
+        rows.load_keys_for_start(self.authority, port).map(Some)
+    }
+
+    /// Returns the policy that the rows ask for, or `None` if the port needs no change.
+    fn wanted(&self, rows: &TlsConfig) -> Option<Plaintext> {
+        decision::wanted(&self.facts(rows))
+    }
+
+    fn facts<'a>(&self, rows: &'a TlsConfig) -> RowFacts<'a> {
+        RowFacts {
+            port: self.port.port(),
+            targets: rows.targets().collect(),
+            has_ssl_row: rows.has_ssl_row,
+            authority: self.authority,
+            by_rows: self.port.row_admission().map(|it| it.plaintext),
+        }
+    }
+}
+
+/// Returns why no handshake can succeed with the keys of the settings, or `None` if one can.
+fn own_key_error(keys: &SharedTls) -> Option<String> {
+    Some(keys.current()?.date_error()?.to_string())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Severity, Timestamp};
+use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Timestamp};
 
 use super::links::is_address_of;
 use super::phrases::issue;
@@ -25,6 +25,15 @@ fn closed_ports(report: &MemberReport) -> impl Iterator<Item = &TlsReport> {
     ports.filter(|it| it.mismatch == Some(TlsMismatch::Closed))
 }
 
+/// Returns whether a server cannot query the same port of the others, as the rows ask for TLS and it has no keys.
+fn lacks_keys(tls: &TlsReport) -> bool {
+    match tls.mismatch {
+        Some(TlsMismatch::Closed) => true,
+        Some(TlsMismatch::OpenUntilRestart) => tls.key_error.is_some(),
+        _ => false,
+    }
+}
+
 impl Members {
     /// Returns the TLS report for this server's southbound port, if it has a southbound Raft connection to `host`.
     fn own_port_if_connected(&self, host: &str) -> Option<&TlsReport> {
@@ -36,8 +45,7 @@ impl Members {
 
     /// Returns whether a member runs, but this server lacks the keys to ask it for its report.
     pub(super) fn cannot_ask(&self, host: &str) -> bool {
-        self.own_port_if_connected(host)
-            .is_some_and(|it| it.mismatch == Some(TlsMismatch::Closed))
+        self.own_port_if_connected(host).is_some_and(lacks_keys)
     }
 
     /// Returns whether an entry of [`MemberReport::unreachable`] is due to missing keys at either end.
@@ -50,9 +58,43 @@ impl Members {
         let to = self
             .fresh_reports(now)
             .filter(|it| is_address_of(address, &it.host));
-        let mut ports = to.chain([from]).flat_map(closed_ports);
+        let own = from.databases.iter().map(|it| &it.tls);
+        let mut ports = to
+            .flat_map(closed_ports)
+            .chain(own.filter(|it| lacks_keys(it)));
         ports.any(|it| address.contains(&format!(":{} (", it.port)))
     }
+}
+
+/// Returns an issue if the rows limit a server's port to addresses that its host lacks.
+pub(super) fn without_address(report: &MemberReport) -> Option<Issue> {
+    let mut limited = report.databases.iter().filter_map(|it| {
+        let is_northbound = Side::Northbound.is_named(&it.name);
+        let tool = if is_northbound { IC_NBCTL } else { IC_SBCTL };
+        Some((tool, it.tls.port, it.tls.foreign_addresses.as_ref()?))
+    });
+    let tools = Vec::from_iter(limited.clone().map(|(tool, ..)| tool));
+    let (host, (_, port, addresses)) = (&report.host, limited.next()?);
+    let ports = match limited.next() {
+        Some((_, other, _)) => format!("ports {port} and {other}"),
+        None => format!("port {port}"),
+    };
+    let what = text!(
+        "The Connection rows leave {:address} no address for zones on {}",
+        host,
+        ports
+    );
+    let remedy = text!(
+        "They name {}, which this host lacks. Correct them with `set-connection`, or remove them with \
+         `del-connection`; neither needs a restart. `OVN_IC_DB_LISTEN` overrides them.",
+        addresses
+    );
+    let kind = FindingKind::PortClosed;
+    let mut issue = issue(kind, Severity::Critical, "no-address", host, what, remedy);
+    issue.effect = Text::from("Only clients on this host can connect.");
+    let command = |tool| Command::new(host, format!("{tool} get-connection"));
+    issue.commands = tools.into_iter().map(command).collect();
+    Some(issue)
 }
 
 /// Returns an issue if a member reports a closed port, or its port behaves like one.

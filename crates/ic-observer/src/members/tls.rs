@@ -30,6 +30,11 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let mut issues: Vec<_> = hosts
         .filter_map(|it| closed_ports::closed(members, now, it))
         .collect();
+    issues.extend(
+        members
+            .fresh_reports(now)
+            .filter_map(closed_ports::without_address),
+    );
     issues.extend(members.fresh_reports(now).filter_map(expired_authority));
     issues.extend(members.fresh_reports(now).filter_map(future_certificate));
     for side in Side::BOTH {
@@ -110,12 +115,6 @@ fn future_certificate(report: &MemberReport) -> Option<Issue> {
 fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> {
     const OPEN: &str = "accepts clients without TLS, although the Connection rows require TLS";
     const OFF: &str = "does not serve TLS, although a Connection row asks for it";
-    let decide = || {
-        text!(
-            "To refuse such clients, provide the keys and set `ENABLE_SSL=true` and \
-               `OVN_IC_DB_PLAINTEXT=refuse`. To allow them, set `OVN_IC_DB_PLAINTEXT=allow`."
-        )
-    };
     let restart = || {
         text!(
             "To keep accepting clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`. \
@@ -127,14 +126,18 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
             "overridden",
             OPEN,
             text!(
-                "The `ENABLE_SSL` setting overrides the Connection rows. {}",
-                decide()
+                "Before version 0.11.0, `ENABLE_SSL` overrides the Connection rows. To refuse such clients, provide \
+                 the keys and set `ENABLE_SSL=true` and `OVN_IC_DB_PLAINTEXT=refuse`. To allow them, set \
+                 `OVN_IC_DB_PLAINTEXT=allow`."
             ),
         ),
         OpenWithoutKeys => (
             "keyless",
             OPEN,
-            text!("No key files are configured in the SSL table. {}", decide()),
+            text!(
+                "To refuse such clients, name the key files with `set-ssl`, or set `ENABLE_SSL=true`. \
+                 To allow them, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`."
+            ),
         ),
         OpenUntilRestart => (
             "open",
@@ -152,6 +155,14 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
             text!(
                 "To keep TLS, recreate the SSL and Connection rows with `set-ssl` and `set-connection`. \
                  Otherwise add a `ptcp:` row, move all clients to it, and restart one node at a time."
+            ),
+        ),
+        OpensAtRestart => (
+            "opening",
+            "will accept clients without TLS after the next start, because no Connection row requires TLS",
+            text!(
+                "To keep refusing them, recreate the `pssl:` row with `set-connection`, or set \
+                 `OVN_IC_DB_PLAINTEXT=refuse`. To admit them at once, add a `ptcp:` row without an address."
             ),
         ),
         KeysUnusable => (
@@ -207,7 +218,7 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
     if let Some((host, error)) = key_error {
         if begins {
             remedy = text!(
-                "Before any restart, install the key files and move all clients to TLS, or, to keep \
+                "Before any restart, move all clients to TLS and then install valid key files, or, to keep \
                  accepting clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`."
             );
         }

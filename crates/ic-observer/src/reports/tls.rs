@@ -14,11 +14,14 @@ pub const MAX_ZONE_CERTIFICATES: usize = 100;
 #[serde(default)]
 pub struct TlsReport {
     pub port: u16,
-    /// Whether the rows made it require TLS at startup.
+    /// Whether the rows make it require TLS.
     pub needs_tls: bool,
+    /// The addresses to which the rows limit it, as text, if that leaves none for other hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub foreign_addresses: Option<String>,
     /// `None` if it serves what the rows ask for, or what the operator has chosen.
     pub mismatch: Option<TlsMismatch>,
-    /// Why the keys of the rows cannot be loaded. `None` if they can, or are not needed.
+    /// Why the keys for the port cannot be used. `None` if they can, or are not needed.
     pub key_error: Option<String>,
     /// The hosts whose `ovn-ic` is connected without TLS, at any port of the database.
     pub plain_hosts: Vec<String>,
@@ -75,6 +78,8 @@ pub struct ExpiredAuthority {
 }
 
 /// How a client port differs from what the `SSL` and `Connection` rows ask for.
+///
+/// Only members before 0.11.0 report `OpenBySetting`, `ClosesAtRestart`, `OffBySetting` and `OffUntilRestart`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TlsMismatch {
@@ -84,12 +89,15 @@ pub enum TlsMismatch {
     OpenBySetting,
     /// It should accept only TLS, but there is no `SSL` row.
     OpenWithoutKeys,
-    /// It should accept only TLS, according to rows that were written after startup.
+    /// It should accept only TLS, according to rows that were written after startup. Since 0.11.0, only unusable keys
+    /// keep it open.
     OpenUntilRestart,
     /// The rows name only other ports, all with TLS, so that the next start requires TLS here too.
     ClosesAtRestart,
     /// It serves TLS because of rows that have since been removed.
     EndsAtRestart,
+    /// It refuses plaintext because of rows that have since been removed. Its keys are those of the settings.
+    OpensAtRestart,
     /// A row asks for TLS, and the files cannot be loaded.
     KeysUnusable,
     /// It should also accept TLS, but `ENABLE_SSL` is false.

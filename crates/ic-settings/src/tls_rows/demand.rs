@@ -1,14 +1,35 @@
 //! Derives the TLS requirements of a client port from the `Connection` rows.
 
 use ovsdb_net::address::Host;
+use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
 
-/// Where the rows of a port with TLS admit clients without it.
+use crate::RowAuthority;
+
+/// Where a port admits clients without TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlainClients {
     Nowhere,
     AtSomeAddresses,
     Everywhere,
+}
+
+/// Returns where a client port admits clients without TLS after a start, given the settings and its database's rows.
+///
+/// Rows that ask for TLS have no effect while neither the settings nor a row `SSL` name any keys.
+pub fn plain_clients<'a>(
+    authority: RowAuthority,
+    has_ssl_row: bool,
+    targets: impl Iterator<Item = &'a str>,
+    port: u16,
+) -> PlainClients {
+    match authority.plaintext {
+        Some(Plaintext::Refuse) => PlainClients::Nowhere,
+        None if has_ssl_row || authority.has_own_keys => {
+            of(targets, port).unwrap_or(PlainClients::Everywhere)
+        }
+        Some(Plaintext::Allow) | None => PlainClients::Everywhere,
+    }
 }
 
 /// Returns what the `targets` of a database's rows ask of its client port, or `None` if they do not ask for TLS there.
@@ -35,15 +56,26 @@ pub fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<Plain
     })
 }
 
+/// Returns whether a `ptcp:` row admits clients at all addresses of the client port.
+pub fn has_wildcard_plain_row<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> bool {
+    plain_hosts(targets, port).any(|host| host.ip().is_some_and(|ip| ip.is_unspecified()))
+}
+
 /// Returns whether a `ptcp:` row lets other hosts connect to the client port.
 pub fn has_public_plain_row<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> bool {
-    let plain = targets
-        .filter_map(NetworkTarget::parse)
-        .filter(|it| !it.is_tls && it.port == Some(port));
-    plain.filter_map(|it| it.host).any(|host| match host {
+    plain_hosts(targets, port).any(|host| match host {
         Host::Name(name) => name != "localhost",
         address => address.ip().is_some_and(|ip| !ip.is_loopback()),
     })
+}
+
+fn plain_hosts<'a>(
+    targets: impl Iterator<Item = &'a str>,
+    port: u16,
+) -> impl Iterator<Item = Host> {
+    let targets = targets.filter_map(NetworkTarget::parse);
+    let plain = targets.filter(move |it| !it.is_tls && it.port == Some(port));
+    plain.filter_map(|it| it.host)
 }
 
 #[cfg(test)]
@@ -75,6 +107,27 @@ mod tests {
             ("pssl:6645 ptcp:6645:[::]", Some(Everywhere)),
         ] {
             assert_eq!(of(targets.split(' '), 6645), expected, "{targets}");
+        }
+    }
+
+    #[test]
+    fn only_the_setting_for_plaintext_overrides_the_rows() {
+        let (allow, refuse) = (Some(Plaintext::Allow), Some(Plaintext::Refuse));
+        for (plaintext, has_own_keys, has_ssl_row, target, expected) in [
+            (None, false, true, "pssl:1", Nowhere),
+            (None, true, true, "pssl:1", Nowhere),
+            (None, true, false, "pssl:1", Nowhere),
+            (None, false, false, "pssl:1", Everywhere),
+            (None, true, true, "ptcp:1", Everywhere),
+            (allow, true, true, "pssl:1", Everywhere),
+            (refuse, true, false, "ptcp:1", Nowhere),
+        ] {
+            let authority = RowAuthority {
+                plaintext,
+                has_own_keys,
+            };
+            let found = plain_clients(authority, has_ssl_row, [target].into_iter(), 1);
+            assert_eq!(found, expected, "{authority:?} {has_ssl_row} {target}");
         }
     }
 

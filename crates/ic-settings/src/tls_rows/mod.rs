@@ -9,7 +9,9 @@ use ic_schemas::IcDatabase;
 use ovsdb_daemon::tls_sources::{ResolvedTls, TlsSources};
 use ovsdb_engine::Version;
 use ovsdb_net::tls::{Tls, TlsParameters};
-use ovsdb_server::remotes::{ColumnPath, DefaultOptions, DesiredRemotes};
+use ovsdb_server::admission::Plaintext;
+use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::{ColumnPath, DefaultOptions, DesiredRemotes, RowHosts};
 use ovsdb_server::service::DatabaseLookup;
 
 use self::demand::PlainClients;
@@ -44,6 +46,17 @@ impl TlsConfig {
         self.remotes.keys().map(String::as_str)
     }
 
+    /// Returns [where the client port admits plaintext](demand::plain_clients) after a start.
+    pub fn plain_clients(&self, authority: RowAuthority, port: u16) -> PlainClients {
+        demand::plain_clients(authority, self.has_ssl_row, self.targets(), port)
+    }
+
+    /// Returns the addresses to which the rows limit the client port unless a setting selects them, or `None` if they
+    /// do not limit it.
+    pub fn hosts(&self, port: u16) -> Option<RowHosts> {
+        RowHosts::of(self.targets().filter_map(NetworkTarget::parse), port)
+    }
+
     pub fn parameters(&self) -> TlsParameters {
         self.resolved.parameters()
     }
@@ -67,11 +80,9 @@ impl TlsConfig {
         authority: RowAuthority,
         port: u16,
     ) -> Result<Arc<Tls>, String> {
-        let accepts_plaintext = match authority {
-            RowAuthority::Full => demand::has_public_plain_row(self.targets(), port),
-            RowAuthority::Keys => true,
-            RowAuthority::Nothing { .. } => return self.load_keys(),
-        };
+        let accepts_plaintext = !authority.has_own_keys
+            && (authority.plaintext == Some(Plaintext::Allow)
+                || demand::has_public_plain_row(self.targets(), port));
         match self.sources.files(&self.resolved) {
             Some(files) if accepts_plaintext && demand::of(self.targets(), port).is_some() => {
                 Tls::load_ignoring_dates(files, self.parameters()).map_err(|it| it.to_string())
@@ -92,7 +103,7 @@ pub fn unusable_keys(name: &str, port: u16, error: &str) -> String {
     format!(
         "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
          To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
-         to use other keys, set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
+         to use other keys, set ENABLE_SSL=true and their paths"
     )
 }
 
@@ -106,9 +117,8 @@ pub fn keys_for_start(
     version: Version,
 ) -> anyhow::Result<Option<Arc<Tls>>> {
     let (rows, port) = (TlsConfig::read(database, version), settings.port(database));
-    let are_needed = rows.has_ssl_row
-        && settings.row_authority == RowAuthority::Full
-        && demand::of(rows.targets(), port) == Some(PlainClients::Nowhere);
+    let are_needed = !settings.row_authority.has_own_keys
+        && rows.plain_clients(settings.row_authority, port) == PlainClients::Nowhere;
     match rows.load_keys_for_start(settings.row_authority, port) {
         Err(error) if are_needed => bail!(unusable_keys(database.database(), port, &error)),
         keys => Ok(keys.ok()),

@@ -385,10 +385,10 @@ finding_kinds! {
     ///
     /// Fix: Correct the `SSL` and `Connection` tables or the key files, or set `OVN_IC_DB_PLAINTEXT`.
     TlsMismatch,
-    /// Nodes: A member accepts no clients, because it lacks the key files that the `SSL` table names, or because no
-    /// name in `OVN_IC_DB_LISTEN` resolves to it.
+    /// Nodes: A member accepts no clients, because it lacks the key files that the `SSL` table names, because no
+    /// name in `OVN_IC_DB_LISTEN` resolves to it, or because the `Connection` rows name only addresses that it lacks.
     ///
-    /// Fix: Copy the files to its node, or correct the name resolution. No restart is needed.
+    /// Fix: Copy the files to its node, or correct the name resolution or the rows. No restart is needed.
     PortClosed,
     /// Nodes: A database keeps its old schema, because some rows violate the [selected one](schemas.md).
     ///

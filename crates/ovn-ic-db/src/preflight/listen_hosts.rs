@@ -1,4 +1,4 @@
-//! Checks `OVN_IC_DB_LISTEN`.
+//! Checks `OVN_IC_DB_LISTEN`, and the addresses in the rows that apply without it.
 
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ pub(super) fn check(
     predecessor: Predecessor<'_>,
     found: &mut Objections,
 ) {
+    found.warnings.extend(foreign_rows(settings, files));
     let running = match predecessor {
         Predecessor::Known(running) => Some(running.listen_hosts.as_slice()),
         Predecessor::None | Predecessor::Unknown => None,
@@ -51,4 +52,29 @@ pub(super) fn check(
             ));
         }
     }
+}
+
+/// Returns a warning for each port that the rows would leave without an address for other hosts. It is no error, as the
+/// host may get a virtual address later. Blocks.
+fn foreign_rows(settings: &Settings, files: &[ExistingFile]) -> Vec<String> {
+    let is_member = settings.cluster.is_some() || files.iter().any(|it| it.member().is_some());
+    if is_member || !settings.leaves_addresses_to_rows() {
+        return Vec::new();
+    }
+    let warning = |file: &ExistingFile| {
+        let port = settings.port(file.database);
+        let rows = file.tls_rows()?.hosts(port)?;
+        // A failure leaves the names unresolved.
+        let _ = program::block_on(names::resolve_all(
+            rows.hosts().iter().collect(),
+            LOOKUP_TIME,
+        ));
+        rows.are_foreign().then(|| {
+            format!(
+                "the rows of Connection limit port {port} to {rows}, which this host lacks, so no zone could connect; \
+                 correct them with set-connection, or set OVN_IC_DB_LISTEN"
+            )
+        })
+    };
+    files.iter().filter_map(warning).collect()
 }

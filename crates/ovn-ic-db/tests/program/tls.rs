@@ -185,29 +185,51 @@ fn unreadable_keys_fail_the_start_and_change_nothing() -> Result<()> {
     }
     ensure!(fs::read(program.database("nb")?)? == before && !program.database("sb")?.exists());
 
-    for (name, value) in [("OVN_IC_DB_PLAINTEXT", "allow"), ("ENABLE_SSL", "false")] {
-        program = program.unset("OVN_IC_DB_PLAINTEXT").set(name, value);
-        program.start()?;
-        ensure!(
-            serves_plain("nb", Client::tcp(([127, 0, 0, 1], nb).into())),
-            "{name}"
-        );
-        program.stop()?;
-    }
-    ensure!(program.said().contains("ask for TLS only, but port"));
-    Ok(())
+    let mut program = program.set("ENABLE_SSL", "false");
+    ensure!(program.run_to_end()?.0 == 1);
+    let mut program = program.set("OVN_IC_DB_PLAINTEXT", "allow");
+    program.start()?;
+    ensure!(serves_plain("nb", Client::tcp(([127, 0, 0, 1], nb).into())));
+    program.stop()
+}
+
+#[test]
+fn keys_of_the_settings_do_not_override_the_rows() -> Result<()> {
+    let (program, nb, sb) = with_tls_rows(r#"{"target":"pssl:PORT"}"#)?;
+    let is_open = |db, port| serves_plain(db, Client::tcp(([127, 0, 0, 1], port).into()));
+    let keys = program.path("own");
+    create_pki(&keys)?;
+    let mut program = with_tls(program, &keys);
+    program.start()?;
+    ensure!(!is_open("nb", nb) && is_open("sb", sb));
+    // These keys need no row `SSL`.
+    program.init_with_connection("sb", &format!("pssl:{sb}"))?;
+    program.wait(
+        "the closed port",
+        |_| Ok((!is_open("sb", sb)).then_some(())),
+    )?;
+    let remove = serde_json::json!({"op": "update", "table": "IC_SB_Global", "where": [],
+        "row": {"connections": ["set", []]}});
+    program.transact("sb", &[remove])?;
+    program
+        .cli()
+        .wait_shown("doctor --format json", "tls-opening-southbound")?;
+    ensure!(!is_open("sb", sb));
+    program.stop()?;
+
+    let mut program = program.set("OVN_IC_DB_PLAINTEXT", "allow");
+    program.start()?;
+    ensure!(is_open("nb", nb));
+    program.stop()
 }
 
 #[test]
 fn member_without_keys_keeps_its_port_closed_until_it_has_them() -> Result<()> {
     let (program, nb, _) = with_tls_rows(r#"{"target":"pssl:PORT:[::]"}"#)?;
     let is_open = || serves_plain("nb", Client::tcp(([127, 0, 0, 1], nb).into()));
-    let mut program = program.single_member()?.set("ENABLE_SSL", "false");
+    let mut program = program.single_member()?.set("OVN_IC_DB_PLAINTEXT", "allow");
     program.start()?;
     program.cli().wait("health", 0, "healthy")?;
-    program
-        .cli()
-        .wait_shown("doctor --format json", "tls-overridden-northbound")?;
     ensure!(is_open());
     // A plain remote on loopback is of no use to zones.
     let local = [
@@ -225,7 +247,9 @@ fn member_without_keys_keeps_its_port_closed_until_it_has_them() -> Result<()> {
     );
     program.stop()?;
 
-    let mut program = program.unset("ENABLE_SSL");
+    let mut program = program
+        .unset("OVN_IC_DB_PLAINTEXT")
+        .set("ENABLE_SSL", "false");
     program.start()?;
     program
         .cli()

@@ -64,6 +64,8 @@ pub enum ClientRejection {
     TimedOut,
     /// The client has disconnected, or the handshake has failed for another reason.
     Handshake,
+    /// The client has connected to an address that the remotes do not name.
+    Address,
 }
 
 impl ClientRejection {
@@ -92,6 +94,7 @@ impl CounterLabel for ClientRejection {
         ClientRejection::Alert,
         ClientRejection::TimedOut,
         ClientRejection::Handshake,
+        ClientRejection::Address,
     ];
 
     fn index(self) -> usize {
@@ -106,6 +109,7 @@ impl CounterLabel for ClientRejection {
             ClientRejection::Alert => "alert",
             ClientRejection::TimedOut => "timed_out",
             ClientRejection::Handshake => "handshake",
+            ClientRejection::Address => "address",
         }
     }
 }

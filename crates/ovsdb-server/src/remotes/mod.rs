@@ -23,7 +23,6 @@ use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
 use host_names::HostNames;
-use served_port::RemoteRelation;
 
 use crate::admission::{Admission, Plaintext};
 use crate::dial;
@@ -34,7 +33,7 @@ use crate::service::Service;
 
 pub use column::{ColumnPath, Lookup};
 pub use rows::{StatusLookup, differences};
-pub use served_port::{RowAdmission, ServedPort};
+pub use served_port::{Addressing, RowAdmission, RowHosts, ServedPort};
 pub use status::RemoteStatus;
 
 /// The configured remotes by name, with their options.
@@ -172,7 +171,7 @@ impl RemoteManager {
         let mut others = desired.clone();
         others.retain(|name, _| {
             let resolved = state.names.resolve(name);
-            !resolved.is_ok_and(|it| self.relation_to(&it) == RemoteRelation::Same)
+            !resolved.is_ok_and(|it| self.is_served_port(&it))
         });
         let desired = &others;
         let closed: Vec<(String, Open)> = state
@@ -279,17 +278,12 @@ impl RemoteManager {
         }
     }
 
-    fn relation_to(&self, name: &str) -> RemoteRelation {
-        let served = self.served.as_ref();
-        served.map_or(RemoteRelation::Other, |served| served.relation_to(name))
+    fn is_served_port(&self, name: &str) -> bool {
+        self.served.as_ref().is_some_and(|it| it.serves(name))
     }
 
     fn open(&self, name: &str, options: &SessionOptions, state: &State) -> io::Result<Open> {
         let resolved = state.names.resolve(name)?;
-        if self.relation_to(&resolved) == RemoteRelation::NeedsTls {
-            let why = "this port is served without TLS; ENABLE_SSL=true turns it on, or without that variable a restart with the keys in the row SSL";
-            return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
-        }
         let kind = match resolved.parse::<Remote>() {
             Ok(remote) => OpenKind::Passive(Arc::new(self.listen(&remote, options)?)),
             Err(why) => match dial::address(name) {

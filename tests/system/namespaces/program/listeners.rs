@@ -18,10 +18,16 @@ use test_harness::wait::eventually;
 
 use super::cluster_names::Hosts;
 
+/// Two addresses of [`network`] that are not loopback.
+const NAMED: &str = "192.0.2.1";
+const OTHER: &str = "192.0.2.2";
+
 /// Returns a network namespace with a loopback device.
 fn network() -> Result<Namespace> {
     let network = Namespace::network()?;
-    network.ip("link set lo up\n")?;
+    network.ip(&format!(
+        "link set lo up\naddress add {NAMED}/32 dev lo\naddress add {OTHER}/32 dev lo\n"
+    ))?;
     Ok(network)
 }
 
@@ -133,7 +139,10 @@ fn options_for_the_default_port_are_applied() -> Result<()> {
     // The port cannot use TLS, as no TLS files are configured.
     program.ctl("nb", &["set-connection", &format!("pssl:{port}")])?;
     program.wait("the reason", |program| {
-        Ok(program.said().contains("served without TLS").then_some(()))
+        Ok(program
+            .said()
+            .contains("until it has usable keys")
+            .then_some(()))
     })?;
     connect()?.call("list_dbs", json!([]))?;
     let rows = connection_rows(&program)?;
@@ -143,20 +152,20 @@ fn options_for_the_default_port_are_applied() -> Result<()> {
 
 #[test]
 fn port_is_served_as_its_rows_ask() -> Result<()> {
-    let (program, nb, sb) = with_tls_rows(r#"{"target":"pssl:PORT:127.0.0.1"}"#)?;
+    let (program, nb, sb) = with_tls_rows(r#"{"target":"pssl:PORT:192.0.2.1"}"#)?;
     let network = network()?;
     let mut program = program.on_all_addresses(&network.enter());
     let keys = program.path("keys");
     create_pki(&keys)?;
     program.start()?;
     program.wait_for_output("OVN_IC_DB_PLAINTEXT=allow admits them")?;
-    program.wait_for_output("to restrict it, set OVN_IC_DB_LISTEN")?;
     // The tool gives up if its handshake takes more than a second.
-    eventually(|| ctl_with_tls(&network.enter(), &keys, "127.0.0.1", nb, "ts-add kept"))?;
-    ensure!(ctl_with_tls(&network.enter(), &keys, "127.0.0.2", nb, "ts-list").is_err());
+    eventually(|| ctl_with_tls(&network.enter(), &keys, NAMED, nb, "ts-add kept"))?;
+    eventually(|| ctl_with_tls(&network.enter(), &keys, "127.0.0.1", nb, "ts-list"))?;
+    ensure!(ctl_with_tls(&network.enter(), &keys, OTHER, nb, "ts-list").is_err());
     ensure!(
         !serves_plain("nb", connect(&network, "127.0.0.1", nb))
-            && !serves_plain("nb", connect(&network, "127.0.0.2", nb))
+            && !serves_plain("nb", connect(&network, NAMED, nb))
     );
     let remotes = program.control("nb", &["ovsdb-server/list-remotes"])?;
     ensure!(remotes.contains("pssl:") && !remotes.contains("ptcp:"));
@@ -184,6 +193,106 @@ fn port_is_served_as_its_rows_ask() -> Result<()> {
         eventually(|| ctl_with_tls(&network.enter(), &keys, "127.0.0.1", nb, "ts-list"))?
             .contains("kept")
     );
+    program.stop()
+}
+
+/// Waits until the northbound port serves plaintext at exactly these of the namespace's addresses.
+fn wait_until_plain_at(network: &Namespace, port: u16, expected: &[&str]) -> Result<()> {
+    eventually(|| {
+        let mut open = vec![NAMED, OTHER, "127.0.0.1"];
+        open.retain(|host| serves_plain("nb", connect(network, host, port)));
+        ensure!(open == expected, "plaintext at {open:?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn tls_rows_close_a_running_port_once_their_keys_load() -> Result<()> {
+    let (network, all) = (network()?, [NAMED, OTHER, "127.0.0.1"]);
+    let mut program = Node::new()?.on_all_addresses(&network.enter());
+    program.start()?;
+    let (keys, port) = (program.path("keys"), program.port("nb")?);
+    let mut session = connect(&network, NAMED, port)?;
+    let at = keys.display();
+    let line = format!("set-ssl {at}/key {at}/cert {at}/cacert -- set-connection pssl:{port}");
+    program.ctl("nb", &Vec::from_iter(line.split(' ')))?;
+    program
+        .cli()
+        .wait("doctor", 1, "the keys cannot be loaded")?;
+    session.call("list_dbs", json!([]))?;
+    wait_until_plain_at(&network, port, &all)?;
+
+    create_pki(&keys)?;
+    wait_until_plain_at(&network, port, &[])?;
+    ensure!(session.call("list_dbs", json!([])).is_err());
+    // The tool gives up if its handshake takes more than a second.
+    eventually(|| ctl_with_tls(&network.enter(), &keys, NAMED, port, "ts-list"))?;
+
+    program.ctl("nb", &["del-connection"])?;
+    program.cli().wait_shown("doctor", "after the next start")?;
+    wait_until_plain_at(&network, port, &[])?;
+    program.ctl("nb", &["set-connection", &format!("ptcp:{port}")])?;
+    wait_until_plain_at(&network, port, &all)?;
+    program.stop()
+}
+
+#[test]
+fn rows_with_addresses_limit_a_port_unless_the_setting_selects_them() -> Result<()> {
+    let (network, all) = (network()?, [NAMED, OTHER, "127.0.0.1"]);
+    let mut program = Node::new()?
+        .arguments(&["run"])
+        .on_all_addresses(&network.enter());
+    program.start()?;
+    let mut sessions = [
+        connect(&network, NAMED, 6645)?,
+        connect(&network, OTHER, 6645)?,
+    ];
+    for session in &mut sessions {
+        session.call("list_dbs", json!([]))?;
+    }
+    program.ctl("nb", &["set-connection", &format!("ptcp:6645:{NAMED}")])?;
+    wait_until_plain_at(&network, 6645, &[NAMED, "127.0.0.1"])?;
+    let are_open = sessions.map(|mut it| it.call("list_dbs", json!([])).is_ok());
+    ensure!(are_open == [true, false] && serves_plain("sb", connect(&network, OTHER, 6646)));
+    program.ctl("nb", &["del-connection"])?;
+    wait_until_plain_at(&network, 6645, &all)?;
+
+    // The server starts without the row's address, and serves it as soon as the host has it.
+    program.ctl("nb", &["set-connection", "ptcp:6645:192.0.2.3"])?;
+    program.stop()?;
+    program.start()?;
+    ensure!(!serves_plain("nb", connect(&network, NAMED, 6645)));
+    program
+        .cli()
+        .wait("doctor", 1, "no address for zones on port 6645")?;
+    network.ip("address add 192.0.2.3/32 dev lo\n")?;
+    ensure!(serves_plain("nb", connect(&network, "192.0.2.3", 6645)));
+    program.cli().wait("doctor", 0, "")?;
+    program.stop()?;
+
+    let mut program = program.set("OVN_IC_DB_LISTEN", "::");
+    program.start()?;
+    wait_until_plain_at(&network, 6645, &all)?;
+    program.stop()
+}
+
+#[test]
+fn member_keeps_its_own_address_beside_those_of_the_rows() -> Result<()> {
+    let network = network()?;
+    let mut program = Node::new()?
+        .arguments(&["run"])
+        .on_all_addresses(&network.enter())
+        .set("NODE_IPS", NAMED)
+        .set("LOCAL_IP", NAMED);
+    program.start()?;
+    let rows = ["set-connection", "ptcp:6645:192.0.2.3"];
+    program.wait("a leader", |it| Ok(it.ctl("nb", &rows).ok()))?;
+    wait_until_plain_at(&network, 6645, &[NAMED, "127.0.0.1"])?;
+    program.stop()?;
+    // The row is only in the log, and not in the snapshot from which the member starts.
+    program.start()?;
+    ensure!(!serves_plain("nb", connect(&network, OTHER, 6645)));
+    wait_until_plain_at(&network, 6645, &[NAMED, "127.0.0.1"])?;
     program.stop()
 }
 

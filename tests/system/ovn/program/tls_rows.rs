@@ -91,3 +91,40 @@ fn members_serve_no_plain_client_and_reach_each_other() -> Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn rows_close_the_ports_of_all_running_members() -> Result<()> {
+    let mut cluster = Cluster::new(&Options {
+        election_timer: Some(30_000),
+        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+    })?;
+    for node in 0..2 {
+        cluster.launch_with(
+            node,
+            &format!("NODE_IPS=@0,@1 LOCAL_IP=@{node} ENABLE_SSL=false"),
+        )?;
+    }
+    for node in 0..2 {
+        cluster.wait(node, "health", 0, "healthy")?;
+    }
+    let hosts = [0, 1].map(|node| cluster.network().address(node));
+    let ports = cluster.network().ports();
+    let first = cluster.node_mut(0);
+    let keys = first.path("keys");
+    create_pki(&keys)?;
+    for (db, port) in [("nb", ports.northbound), ("sb", ports.southbound)] {
+        let is_open = |host: &_| serves_plain(db, Client::tcp((*host, port).into()));
+        ensure!(hosts.iter().all(is_open));
+        let keys = keys.display();
+        let line =
+            format!("set-ssl {keys}/key {keys}/cert {keys}/cacert -- set-connection pssl:{port}");
+        first.ctl(db, &Vec::from_iter(line.split(' ')))?;
+        first.wait("the closed ports", |_| {
+            Ok((!hosts.iter().any(is_open)).then_some(()))
+        })?;
+    }
+    let second = hosts[1].to_string();
+    // The tool gives up if its handshake takes more than a second.
+    eventually(|| ctl_with_tls(&[], &keys, &second, ports.northbound, "ts-list"))?;
+    Ok(())
+}

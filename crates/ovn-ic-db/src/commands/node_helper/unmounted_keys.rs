@@ -101,7 +101,7 @@ fn add_explanation(
     let step = match (are_of_rows, is_fatal) {
         (false, _) => format!("set {VARIABLES} to the copies"),
         (true, true) => format!(
-            "name the copies in the row SSL. Or name them in {VARIABLES}, and set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
+            "name the copies in the row SSL. Or name them in {VARIABLES}, and set ENABLE_SSL=true"
         ),
         (true, false) => {
             "name the copies in the row SSL. Until then, no client can use TLS".to_owned()

@@ -2,6 +2,8 @@
 //! same port, no second socket is opened. Instead, the remote's options apply to the clients that match it, and its row
 //! shows their number. A port that follows the rows also takes its TLS settings and admission rules from them.
 
+mod row_hosts;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -13,25 +15,16 @@ use ovsdb_net::tls::SharedTls;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
+pub use self::row_hosts::RowHosts;
 use crate::admission::{Admission, Plaintext};
 use crate::listener::{Listener, includes};
+use crate::per_host_log_limit::PerHostLogLimit;
 use crate::remote::{NetworkTarget, Remote};
 use crate::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
 use crate::remotes::DesiredRemotes;
 use crate::remotes::host_names::HostNames;
 use crate::remotes::status::RemoteStatus;
 use crate::service::Service;
-
-/// The relation of a remote to the served port.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum RemoteRelation {
-    /// The remote is this port.
-    Same,
-    /// The remote requires TLS on this port, which is served without TLS.
-    NeedsTls,
-    /// The remote is independent of this port.
-    Other,
-}
 
 /// The server address and protocol of a client's connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +51,14 @@ pub struct RowAdmission {
     pub keys: SharedTls,
     /// With `Allow`, all clients are admitted. With `Refuse`, only those that a remote describes.
     pub plaintext: Plaintext,
-    /// The address at which the other nodes of a cluster query this one. TLS is accepted there without a remote.
+}
+
+/// What decides at which of its addresses a port admits clients.
+#[derive(Debug, Clone, Default)]
+pub struct Addressing {
+    /// Whether the remotes limit the port to their [addresses](RowHosts), loopback and `member_address`.
+    pub is_left_to_rows: bool,
+    /// The address at which the other nodes of a cluster query this one. It needs no remote.
     pub member_address: Option<Host>,
 }
 
@@ -108,6 +108,8 @@ pub struct ServedPort {
     tls: bool,
     /// Options of clients that no remote matches.
     defaults: SessionOptions,
+    /// Rate limit for log lines about connections to an address that the rows lack.
+    rejected: PerHostLogLimit,
     state: Mutex<State>,
 }
 
@@ -121,6 +123,9 @@ struct State {
     address_error: Option<String>,
     /// All `ptcp:` and `pssl:` remotes, with the addresses of those host names that have resolved.
     targets: Vec<(NetworkTarget, SessionOptions)>,
+    addressing: Addressing,
+    /// `None` unless the remotes limit the port's addresses.
+    row_hosts: Option<RowHosts>,
     /// Matching remotes, sorted by name.
     remotes: Vec<MatchingRemote>,
     /// The `pssl:` remotes of all ports.
@@ -139,7 +144,24 @@ impl State {
         self.addresses.iter().any(|own| includes(*own, ip))
     }
 
+    fn is_member_address(&self, ip: IpAddr) -> bool {
+        let own = self.addressing.member_address.as_ref();
+        own.is_some_and(|own| names::has_address(own, ip))
+    }
+
+    fn admits_address(&self, ip: IpAddr) -> bool {
+        let Some(rows) = &self.row_hosts else {
+            return true;
+        };
+        // A name that has not resolved stands for no address.
+        let mut named = rows.hosts().iter().filter_map(Host::ip);
+        ip.is_loopback() || named.any(|it| it.to_canonical() == ip) || self.is_member_address(ip)
+    }
+
     fn admits(&self, endpoint: ClientEndpoint) -> bool {
+        if !self.admits_address(endpoint.address) {
+            return false;
+        }
         let Some((rules, _)) = &self.by_rows else {
             return true;
         };
@@ -147,10 +169,8 @@ impl State {
             // A name that has not resolved stands for no address, not for all of them.
             let mut targets = self.targets.iter();
             !targets.any(|(it, _)| it.is_tls && it.host.is_some())
-                || rules
-                    .member_address
-                    .iter()
-                    .any(|own| names::has_address(own, endpoint.address))
+                || self.is_member_address(endpoint.address)
+                || self.row_hosts.is_some() && endpoint.address.is_loopback()
                 || best_match(&self.tls_remotes, endpoint).is_some()
         };
         rules.plaintext == Plaintext::Allow
@@ -173,6 +193,7 @@ impl ServedPort {
             port: addresses.first().map_or(number, SocketAddr::port),
             tls: has_tls,
             defaults,
+            rejected: PerHostLogLimit::default(),
             state: Mutex::new(State {
                 addresses: addresses.iter().map(SocketAddr::ip).collect(),
                 ..State::default()
@@ -180,9 +201,13 @@ impl ServedPort {
         })
     }
 
-    /// Returns the addresses of the listeners.
-    pub fn addresses(&self) -> Vec<IpAddr> {
-        self.state.lock().addresses.clone()
+    /// Sets what decides about the addresses. Must be called before the port has remotes.
+    pub fn set_addressing(&self, addressing: Addressing) {
+        self.state.lock().addressing = addressing;
+    }
+
+    pub fn addressing(&self) -> Addressing {
+        self.state.lock().addressing.clone()
     }
 
     /// Reserves an address for a further listener. Returns false if the port includes it already.
@@ -218,28 +243,19 @@ impl ServedPort {
         self.state.lock().late_remotes.clone()
     }
 
-    /// Returns the configured remotes of all ports, with the addresses of those host names that have resolved.
-    pub fn targets(&self) -> Vec<NetworkTarget> {
-        let state = self.state.lock();
-        state.targets.iter().map(|(it, _)| it.clone()).collect()
+    /// Returns the addresses to which the rows limit the port, with those of the host names that have resolved. `None`
+    /// if they do not limit it.
+    pub fn row_hosts(&self) -> Option<RowHosts> {
+        self.state.lock().row_hosts.clone()
     }
 
-    /// Returns the relation of a remote to this port.
-    pub(crate) fn relation_to(&self, name: &str) -> RemoteRelation {
-        let (address, tls) = match name.parse() {
-            Ok(Remote::Tcp(address)) => (address, false),
-            Ok(Remote::Tls(address)) => (address, true),
-            _ => return RemoteRelation::Other,
+    /// Returns whether a remote stands for this port, so that it needs no socket of its own.
+    pub(crate) fn serves(&self, name: &str) -> bool {
+        let Ok(Remote::Tcp(address) | Remote::Tls(address)) = name.parse() else {
+            return false;
         };
         let ip = address.ip();
-        let state = self.state.lock();
-        let here = ip.is_unspecified() || state.has_address(ip);
-        let may_have_tls = self.tls || state.by_rows.is_some() || state.is_paused;
-        match address.port() == self.port && here {
-            false => RemoteRelation::Other,
-            true if tls && !may_have_tls => RemoteRelation::NeedsTls,
-            true => RemoteRelation::Same,
-        }
+        address.port() == self.port && (ip.is_unspecified() || self.state.lock().has_address(ip))
     }
 
     pub fn port(&self) -> u16 {
@@ -256,7 +272,6 @@ impl ServedPort {
 
     /// Turns TLS on, and from now on admits the clients that the remotes describe. Other clients are disconnected.
     pub fn follow_rows(&self, rules: RowAdmission, service: &Service) {
-        debug_assert!(!self.tls, "the settings take precedence over rows");
         let mut state = self.state.lock();
         // Allow plaintext here. `admits` rejects it where necessary, because that depends on the address.
         let admission = Admission::new(rules.keys.clone(), Plaintext::Allow);
@@ -315,7 +330,7 @@ impl ServedPort {
                     tls: target.is_tls,
                     options: options.clone(),
                 };
-                if self.relation_to(&resolved) == RemoteRelation::Same {
+                if self.serves(&resolved) {
                     remotes.push(remote.clone());
                 }
                 tls_remotes.extend(target.is_tls.then_some(remote));
@@ -324,7 +339,25 @@ impl ServedPort {
         }
         let mut state = self.state.lock();
         (state.remotes, state.tls_remotes, state.targets) = (remotes, tls_remotes, targets);
+        self.update_row_hosts(&mut state);
         self.update_sessions(&state, service);
+    }
+
+    fn update_row_hosts(&self, state: &mut State) {
+        let targets = state.targets.iter().map(|(it, _)| it.clone());
+        let hosts = RowHosts::of(targets, self.port).filter(|_| state.addressing.is_left_to_rows);
+        let port = self.port;
+        match &hosts {
+            _ if hosts == state.row_hosts => {}
+            Some(hosts) => tracing::info!(
+                "the rows of Connection limit port {port} to {hosts}, apart from loopback and a member's own address; \
+                 OVN_IC_DB_LISTEN overrides them"
+            ),
+            None => tracing::info!(
+                "the rows of Connection no longer limit the addresses of port {port}"
+            ),
+        }
+        state.row_hosts = hosts;
     }
 
     /// Applies the state to the open sessions.
@@ -371,7 +404,10 @@ impl ServedPort {
     /// Returns the status of a remote, or `None` if it does not match this port.
     pub(crate) fn status(&self, name: &str, service: &Service) -> Option<RemoteStatus> {
         let state = self.state.lock();
-        state.remotes.iter().find(|remote| remote.name == name)?;
+        let remote = state.remotes.iter().find(|remote| remote.name == name)?;
+        if remote.tls && !self.tls && state.by_rows.is_none() {
+            return Some(RemoteStatus::without_session());
+        }
         let its = |endpoint: &ClientEndpoint| {
             best_match(&state.remotes, *endpoint).is_some_and(|remote| remote.name == name)
         };
@@ -407,6 +443,18 @@ impl RemoteLookup for ServedPort {
     fn admission(&self) -> Option<Arc<Admission>> {
         let state = self.state.lock();
         Some(Arc::clone(&state.by_rows.as_ref()?.1))
+    }
+
+    fn admits_address(&self, connection: &Connection) -> bool {
+        let address = ClientEndpoint::of(connection.stream.tcp(), false).address;
+        let (is_admitted, peer) = (self.state.lock().admits_address(address), &connection.peer);
+        if !is_admitted && self.rejected.allow(peer).is_some() {
+            tracing::warn!(
+                "{peer}: connection rejected: no row of Connection names {address}, to which it has connected; \
+                 OVN_IC_DB_LISTEN overrides the rows"
+            );
+        }
+        is_admitted
     }
 
     fn admits(&self, socket: &TcpStream, uses_tls: bool) -> bool {

@@ -2,11 +2,12 @@ use std::time::Duration;
 
 use super::*;
 
-fn port(addresses: &[&str], tls: bool) -> ServedPort {
+fn port(addresses: &[&str]) -> ServedPort {
     ServedPort {
         port: 6645,
-        tls,
+        tls: false,
         defaults: SessionOptions::default(),
+        rejected: PerHostLogLimit::default(),
         state: Mutex::new(State {
             addresses: addresses.iter().map(|a| a.parse().expect("IP")).collect(),
             ..State::default()
@@ -16,7 +17,7 @@ fn port(addresses: &[&str], tls: bool) -> ServedPort {
 
 #[test]
 fn every_form_of_the_served_port_is_the_same_remote() {
-    let everywhere = port(&["::"], false);
+    let everywhere = port(&["::"]);
     for name in [
         "ptcp:6645",
         "ptcp:6645:0.0.0.0",
@@ -24,8 +25,9 @@ fn every_form_of_the_served_port_is_the_same_remote() {
         "ptcp:6645:::",
         "ptcp:6645:192.168.65.3",
         "ptcp:6645:[fd00::3]",
+        "pssl:6645",
     ] {
-        assert_eq!(everywhere.relation_to(name), RemoteRelation::Same, "{name}");
+        assert!(everywhere.serves(name), "{name}");
     }
     for name in [
         "ptcp:6646",
@@ -34,32 +36,16 @@ fn every_form_of_the_served_port_is_the_same_remote() {
         "ptcp:x",
         "pssl:",
     ] {
-        assert_eq!(
-            everywhere.relation_to(name),
-            RemoteRelation::Other,
-            "{name}"
-        );
+        assert!(!everywhere.serves(name), "{name}");
     }
-    assert_eq!(
-        everywhere.relation_to("pssl:6645"),
-        RemoteRelation::NeedsTls
-    );
-    assert_eq!(
-        port(&["::"], true).relation_to("pssl:6645:[::]"),
-        RemoteRelation::Same
-    );
 }
 
 #[test]
 fn other_addresses_of_the_port_are_other_remotes() {
-    let one = port(&["10.0.0.1"], false);
-    assert_eq!(one.relation_to("ptcp:6645:[::]"), RemoteRelation::Same);
-    assert_eq!(one.relation_to("ptcp:6645:10.0.0.1"), RemoteRelation::Same);
-    assert_eq!(one.relation_to("ptcp:6645:10.0.0.2"), RemoteRelation::Other);
-    assert_eq!(
-        port(&["0.0.0.0"], false).relation_to("ptcp:6645:[::1]"),
-        RemoteRelation::Other
-    );
+    let one = port(&["10.0.0.1"]);
+    assert!(one.serves("ptcp:6645:[::]") && one.serves("ptcp:6645:10.0.0.1"));
+    assert!(!one.serves("ptcp:6645:10.0.0.2"));
+    assert!(!port(&["0.0.0.0"]).serves("ptcp:6645:[::1]"));
 }
 
 #[test]
@@ -115,15 +101,17 @@ fn clients_have_the_options_of_the_closest_remote() {
     );
 }
 
-/// Returns a port that follows these rows, in a member at 10.0.0.9. A row with the suffix ` ro` is read-only.
-fn following(rows: &[&str], plaintext: Plaintext) -> ServedPort {
-    let (port, service) = (port(&["::"], false), Service::new().expect("a service"));
-    let rules = RowAdmission {
-        keys: SharedTls::none(),
-        plaintext,
+/// Returns a port with these rows, in a member at 10.0.0.9. A row with the suffix ` ro` is read-only.
+fn following(rows: &[&str], plaintext: Option<Plaintext>, is_left_to_rows: bool) -> ServedPort {
+    let (port, service) = (port(&["::"]), Service::new().expect("a service"));
+    port.set_addressing(Addressing {
+        is_left_to_rows,
         member_address: Host::parse("10.0.0.9"),
-    };
-    port.follow_rows(rules, &service);
+    });
+    if let Some(plaintext) = plaintext {
+        let keys = SharedTls::none();
+        port.follow_rows(RowAdmission { keys, plaintext }, &service);
+    }
     let rows = rows.iter().map(|row| {
         let options = SessionOptions {
             read_only: row.ends_with(" ro"),
@@ -163,7 +151,7 @@ async fn port_that_follows_the_rows_admits_what_they_name() {
         (&[], refuse, "10.0.0.1", plain, "rejected"),
         (&[], refuse, "10.0.0.1", tls, "writes"),
     ] {
-        let port = following(rows, plaintext);
+        let port = following(rows, Some(plaintext), false);
         let endpoint = ClientEndpoint {
             address: address.parse().expect("IP"),
             tls,
@@ -175,5 +163,38 @@ async fn port_that_follows_the_rows_admits_what_they_name() {
             (true, _) => "writes",
         };
         assert_eq!(found, expected, "{rows:?} {endpoint:?}");
+    }
+}
+
+#[tokio::test]
+async fn rows_with_addresses_leave_only_those_and_loopback_and_the_member_address() {
+    let all = ["10.0.0.1", "10.0.0.2", "10.0.0.9", "127.0.0.1", "::1"];
+    let (limited, unnamed) = ("10.0.0.1 10.0.0.9 127.0.0.1 ::1", "10.0.0.9 127.0.0.1 ::1");
+    let (allow, refuse) = (Some(Plaintext::Allow), Some(Plaintext::Refuse));
+    let everywhere = all.join(" ");
+    for (rows, plaintext, is_left_to_rows, tls, expected) in [
+        ("ptcp:6645:10.0.0.1", None, true, false, limited),
+        ("ptcp:6645:10.0.0.1 pssl:7645", None, true, true, limited),
+        ("pssl:6645:10.0.0.1", allow, true, false, limited),
+        ("pssl:6645:10.0.0.1", refuse, true, true, limited),
+        ("pssl:6645:10.0.0.1", refuse, true, false, ""),
+        ("ptcp:6645:a", None, true, false, unnamed),
+        ("ptcp:6645:?", None, true, false, unnamed),
+        ("ptcp:6645:10.0.0.1", None, false, false, &everywhere),
+        (
+            "ptcp:6645:10.0.0.1 ptcp:6645",
+            None,
+            true,
+            false,
+            &everywhere,
+        ),
+        ("ptcp:7645:10.0.0.1", None, true, false, &everywhere),
+    ] {
+        let port = following(&Vec::from_iter(rows.split(' ')), plaintext, is_left_to_rows);
+        let admitted = all.into_iter().filter(|address| {
+            let address = address.parse().expect("IP");
+            port.state.lock().admits(ClientEndpoint { address, tls })
+        });
+        assert_eq!(Vec::from_iter(admitted).join(" "), expected, "{rows}");
     }
 }

@@ -9,9 +9,11 @@ use ic_schemas::IcDatabase;
 use ic_settings::config::with_values;
 use ic_settings::file::Values;
 use ic_settings::tls_rows::demand::{self, PlainClients};
-use ic_settings::{KeyFlags, key_files, list_items, tls_enabled};
+use ic_settings::{KeyFlags, RowAuthority, key_files, list_items, tls_enabled};
 use ovsdb_net::address::{Address, Host};
 use ovsdb_server::admission::Plaintext;
+use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::RowHosts;
 use ovsdb_util::text;
 
 use super::access::{
@@ -82,7 +84,7 @@ impl<'a> Migration<'a> {
         migration.add_keys();
         migration.add_addresses();
         if migration.is_refused() {
-            // Repeating the command must not count as a decision, and `ENABLE_SSL` alone would admit plaintext.
+            // Repeating the command must not count as a decision, and `ENABLE_SSL` alone could admit plaintext.
             migration.values.clear();
         } else {
             migration.warn_of_changed_listeners();
@@ -273,9 +275,13 @@ impl<'a> Migration<'a> {
         for old in self.old.iter().filter(|it| it.uses_tls) {
             let name = old.name();
             match (&old.keys, self.values.get(CERTIFICATE)) {
-                _ if self.present.contains_key(ENABLE_SSL) && !has_own_keys => self
-                    .causes
-                    .push(format!("{name} used TLS, but {ENABLE_SSL} turns it off")),
+                _ if old.has_key_options
+                    && self.present.contains_key(ENABLE_SSL)
+                    && !has_own_keys =>
+                {
+                    self.causes
+                        .push(format!("{name} used TLS, but {ENABLE_SSL} turns it off"))
+                }
                 (None, _) if !self.is_tls_enabled() => self
                     .causes
                     .push(format!("{name} used TLS, but its keys are unknown")),
@@ -316,17 +322,15 @@ impl<'a> Migration<'a> {
         {
             return;
         }
-        let other_policy = if self.has_own_keys() {
-            Plaintext::Refuse
-        } else {
-            Plaintext::Allow
-        };
+        // Keys in the settings do not depend on the rows, so their policy should not either where it can be stated.
+        let refuse = self.has_own_keys().then_some(Some(Plaintext::Refuse));
+        let policies = refuse.into_iter().chain([None, Some(Plaintext::Allow)]);
         let script = self.options.script.as_ref();
         let by_variables = script
             .filter(|it| it.is_default_chosen)
             .map(|it| vec![it.default.clone()]);
         let chosen = self.chosen_addresses().or(by_variables);
-        for policy in [None, Some(other_policy)] {
+        for policy in policies {
             let addresses = match &chosen {
                 Some(chosen) => self.keeps_protocols(chosen, policy).then(|| chosen.clone()),
                 None => self.reproducing_addresses(policy),
@@ -337,7 +341,8 @@ impl<'a> Migration<'a> {
                 Some(script) => addresses.iter().all(|it| it.is_same(&script.default)),
                 None => value == "::",
             };
-            if !is_default {
+            // Without the setting, the rows would shut out clients that an option or the script has admitted.
+            if !is_default || value == "::" && self.do_rows_limit_addresses() {
                 if chosen.is_none() && addresses.iter().any(|it| may_move(it, &self.old)) {
                     self.unconfirmed = addresses;
                     return;
@@ -360,6 +365,20 @@ impl<'a> Migration<'a> {
             .push(format!("{both}, but the settings would differ from that"));
     }
 
+    fn new_port(&self, old: &Access) -> u16 {
+        let port = self.get(&variable(old.server.database, "PORT"));
+        port.and_then(|it| it.parse().ok()).unwrap_or(old.port)
+    }
+
+    /// Returns whether the rows would limit the addresses of either new port, unless a setting selects them.
+    fn do_rows_limit_addresses(&self) -> bool {
+        self.old.iter().any(|old| {
+            let targets = old.server.targets.iter();
+            let targets = targets.filter_map(|it| NetworkTarget::parse(it));
+            RowHosts::of(targets, self.new_port(old)).is_some()
+        })
+    }
+
     /// Returns whether the new port of a database accepts plaintext at an address, if `policy` is `OVN_IC_DB_PLAINTEXT`.
     fn accepts_plaintext(
         &self,
@@ -367,15 +386,16 @@ impl<'a> Migration<'a> {
         address: &ListenAddress,
         policy: Option<Plaintext>,
     ) -> bool {
-        if policy.is_some() || self.get(ENABLE_SSL).is_some() || old.server.ssl_row.is_none() {
-            return policy != Some(Plaintext::Refuse);
-        }
-        let port = self.get(&variable(old.server.database, "PORT"));
-        let port = port.and_then(|it| it.parse().ok()).unwrap_or(old.port);
-        match demand::of(old.server.targets.iter().map(String::as_str), port) {
-            None | Some(PlainClients::Everywhere) => true,
-            Some(PlainClients::Nowhere) => false,
-            Some(PlainClients::AtSomeAddresses) => old
+        let authority = RowAuthority {
+            plaintext: policy,
+            has_own_keys: self.has_own_keys(),
+        };
+        let targets = old.server.targets.iter().map(String::as_str);
+        let has_ssl_row = old.server.ssl_row.is_some();
+        match demand::plain_clients(authority, has_ssl_row, targets, self.new_port(old)) {
+            PlainClients::Everywhere => true,
+            PlainClients::Nowhere => false,
+            PlainClients::AtSomeAddresses => old
                 .at_port()
                 .any(|it| it.is_row() && !it.is_tls && it.address.covers(address)),
         }

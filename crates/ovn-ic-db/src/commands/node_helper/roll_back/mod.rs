@@ -14,10 +14,10 @@ use anyhow::Result;
 use ic_guard::judge::RulesCache;
 use ic_guard::rules::Mode;
 use ic_schemas::IcDatabase;
+use ic_settings::Settings;
 use ic_settings::file::Values;
 use ic_settings::tls_rows::TlsConfig;
-use ic_settings::tls_rows::demand::{self, PlainClients};
-use ic_settings::{RowAuthority, Settings};
+use ic_settings::tls_rows::demand::PlainClients;
 use ovsdb_engine::Version;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
@@ -137,8 +137,5 @@ fn may_open_port<'a>(
 
 fn rows_refuse_plaintext(database: IcDatabase, settings: &Settings, version: &Version) -> bool {
     let rows = TlsConfig::read(database, version.clone());
-    let demand = demand::of(rows.targets(), settings.port(database));
-    rows.has_ssl_row
-        && settings.row_authority == RowAuthority::Full
-        && demand.is_some_and(|it| it != PlainClients::Everywhere)
+    rows.plain_clients(settings.row_authority, settings.port(database)) != PlainClients::Everywhere
 }
