@@ -1,6 +1,7 @@
 //! `ovn-ic-db config check`: says whether the next start would succeed, and what it would change.
 
 pub mod changes;
+pub mod narrowing;
 pub mod running;
 
 use std::ffi::OsString;
@@ -16,9 +17,11 @@ use ic_settings::{Environment, RunFlags, SettingError, Settings, misspelled};
 use ovsdb_daemon::program;
 use ovsdb_util::text;
 
+use self::narrowing::{Narrowing, PortRows, has_earlier_defaults};
 use super::run::PROGRAM;
 use crate::command_line::ConfigCommand;
 use crate::lock_file;
+use crate::preflight::files::ExistingFile;
 use crate::preflight::{self, Predecessor};
 
 /// What would happen at the next start.
@@ -29,6 +32,8 @@ pub struct Forecast {
     pub errors: Vec<String>,
     /// A certificate that has expired or is not valid yet. The server would start, but only plaintext would work.
     pub expiry: Option<String>,
+    /// What the new defaults would take from the clients of the running server, if that is of an earlier version.
+    pub narrowing: Option<Narrowing>,
     /// Whether a server runs that the next one would replace.
     pub has_predecessor: bool,
     /// Whether the settings themselves are valid.
@@ -66,6 +71,8 @@ pub fn main(ConfigCommand::Check(flags): &ConfigCommand) -> ExitCode {
     forecast
         .warnings
         .extend(misspelled::warnings(std::env::vars_os()));
+    let choices = forecast.narrowing.as_ref().map(Narrowing::choices);
+    forecast.warnings.extend(choices);
     forecast.print();
     match forecast.changes.as_deref() {
         None if forecast.is_valid => program::print("No running server has told its settings.\n"),
@@ -142,12 +149,18 @@ impl NextStart<'_> {
             settings.directories.run.clone(),
             &environment,
         ));
+        let directory =
+            Directories::look_for_databases(settings.directories.databases.clone(), &environment);
         let mut running_settings = None;
         if let Some(running) = running {
             let mut before = given(&running.settings, &running.file_values);
             let mut after = given(&Setting::all(self.flags, &environment), &applied);
             running_settings =
                 with_values(&before, |it| Settings::resolve(&RunFlags::default(), it)).ok();
+            if has_earlier_defaults(&running.program) {
+                let rows = PortRows::of(&ExistingFile::all(&directory));
+                forecast.narrowing = Narrowing::of(&before, &after, &rows);
+            }
             // A shell on the host lacks the variable that the image or the service will set again.
             if lookup(PRESET.0).is_none() && before.get(PRESET.0).is_some_and(|it| it == PRESET.1) {
                 before.remove(PRESET.0);
@@ -156,8 +169,6 @@ impl NextStart<'_> {
             after.insert("program".to_owned(), PROGRAM.to_owned());
             forecast.changes = Some(changes::between(&before, &after));
         }
-        let directory =
-            Directories::look_for_databases(settings.directories.databases.clone(), &environment);
         let file = directory.join(Directories::database_name(IcDatabase::Southbound));
         let predecessor = match &running_settings {
             Some(settings) => Predecessor::Known(settings),

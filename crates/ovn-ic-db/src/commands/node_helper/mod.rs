@@ -9,6 +9,7 @@ mod container;
 mod databases;
 mod edit;
 mod host_data;
+mod keep_clients;
 mod keys;
 mod localize;
 mod migration;
@@ -81,6 +82,9 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
                 .context("there is no container")?
                 .restart_policy();
             store::write(Path::new(record), policy.as_bytes(), None)
+        }
+        ["keep-clients", replaced, variables @ ..] => {
+            keep_clients::add_settings(path, replaced, variables)
         }
         // Only the helper of version 0.7.0 needs to know how the program is installed.
         ["old-units", "block", _, variables @ ..] => reply(&[old_units::block(path, variables)?]),

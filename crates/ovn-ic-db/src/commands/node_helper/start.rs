@@ -78,6 +78,8 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
         None => {}
     }
     super::unmounted_keys::explain(path, &mut forecast);
+    let choices = forecast.narrowing.as_ref().map(|it| it.choices());
+    forecast.errors.extend(choices);
     forecast.print();
     Ok(match forecast.changes.as_deref() {
         _ if !forecast.errors.is_empty() => ExitCode::FAILURE,
