@@ -12,6 +12,7 @@ metadata:
   annotations:
     # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
     ovn-ic-db/variables: '[{"name":"TS_NUM","value":"3"},{"name":"ENABLE_SSL","value":"false"}]'
+    ovn-ic-db/keeps-plaintext: "false"
 ---
 # The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
 # and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
@@ -57,6 +58,9 @@ kind: Deployment
 metadata:
   name: ovn-ic-server
   namespace: "kube-system"
+  annotations:
+    # Whether the chart has set OVN_IC_DB_PLAINTEXT for the zones of earlier servers. Upgrades inherit that.
+    ovn-ic-db/keeps-plaintext: "false"
 spec:
   replicas: 3
   # One pod at a time, so that the cluster keeps its quorum.

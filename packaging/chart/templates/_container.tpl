@@ -28,7 +28,8 @@ lookup is empty; with one, a list is returned even if it has no items. That is t
 
 {{/*
 TS_NUM and ENABLE_SSL, as a JSON list of a container's variables. Where the value is unset, the variable stays as it is in
-the running Deployment, even if it is absent there: a default would delete transit switches, or turn TLS off.
+the running Deployment, even if it is absent there: a default would delete transit switches, or turn TLS off. The list also has
+the chart's own OVN_IC_DB_PLAINTEXT.
 */}}
 {{- define "ovn-ic-db.inheritedVariables" -}}
 {{- include "ovn-ic-db.requireValuesWithoutCluster" . -}}
@@ -44,7 +45,8 @@ the running Deployment, even if it is absent there: a default would delete trans
 {{- range $name, $value := dict "TS_NUM" .Values.transitSwitches "ENABLE_SSL" .Values.tls -}}
   {{- if not (kindIs "invalid" $value) }}{{ $_ := set $byName $name (dict "name" $name "value" (toString $value)) }}{{ end -}}
 {{- end -}}
-{{- list (get $byName "TS_NUM") (get $byName "ENABLE_SSL") | compact | toJson -}}
+{{- $plaintext := and (include "ovn-ic-db.keepsPlaintext" .) (dict "name" "OVN_IC_DB_PLAINTEXT" "value" "allow") -}}
+{{- list (get $byName "TS_NUM") (get $byName "ENABLE_SSL") $plaintext | compact | toJson -}}
 {{- end -}}
 
 {{/* A value as the user has written it. Unlike toString, toJson prints a large number without an exponent. */}}

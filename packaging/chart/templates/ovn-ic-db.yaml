@@ -3,6 +3,7 @@
 {{- $single := eq (len $addresses) 1 }}
 {{- $further := .Values.env | default dict }}
 {{- $inherited := include "ovn-ic-db.inheritedVariables" . }}
+{{- $keepsPlaintext := include "ovn-ic-db.keepsPlaintext" . | default "false" | quote }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -12,6 +13,7 @@ metadata:
   annotations:
     # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
     ovn-ic-db/variables: {{ toYaml $inherited | nindent 6 | trim }}
+    ovn-ic-db/keeps-plaintext: {{ $keepsPlaintext }}
 ---
 # The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
 # and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
@@ -57,8 +59,10 @@ kind: Deployment
 metadata:
   name: ovn-ic-server
   namespace: {{ .Release.Namespace | quote }}
-  {{- if $single }}
   annotations:
+    # Whether the chart has set OVN_IC_DB_PLAINTEXT for the zones of earlier servers. Upgrades inherit that.
+    ovn-ic-db/keeps-plaintext: {{ $keepsPlaintext }}
+  {{- if $single }}
     # An upgrade to a cluster checks that this node creates it.
     ovn-ic-db/address: {{ first $addresses | quote }}
   {{- end }}

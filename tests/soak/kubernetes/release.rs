@@ -134,6 +134,17 @@ impl Release {
         Ok(self.plane.get(DEPLOYMENT)?["spec"]["template"].take())
     }
 
+    /// Returns the value of one of the servers' variables, or null if they lack it.
+    pub fn variable(&self, name: &str) -> Result<Value> {
+        let template = self.pod_template()?;
+        let all = template["spec"]["containers"][0]["env"].as_array();
+        let found = all.into_iter().flatten().find(|it| it["name"] == name);
+        // Kubernetes omits an empty value.
+        Ok(found.map_or(Value::Null, |it| {
+            json!(it["value"].as_str().unwrap_or_default())
+        }))
+    }
+
     /// Returns the pods that are not being deleted.
     pub fn pods(&self) -> Result<Vec<Value>> {
         let mut pods = self.plane.pods()?;

@@ -12,6 +12,8 @@ use super::kubelet::{EARLIER_IMAGE, MISSING_IMAGE, Pod};
 use super::release::{Release, nodes, with_masters};
 
 const THREE: [usize; 3] = [0, 1, 2];
+const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
+const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/kube-system/deployments";
 
 fn image(name: &str) -> String {
     format!("--set=image={name}")
@@ -157,8 +159,48 @@ fn earlier_release_is_upgraded_with_quorum_and_data() -> Result<()> {
             release.check_replaced_with_quorum(if is_same { 0 } else { 3 })?;
             release.wait_for_leader_labels()?;
             release.check_row(&THREE)?;
+            ensure!(release.variable(PLAINTEXT)? == "allow");
         }
         Ok(())
+    })
+}
+
+#[test]
+#[ignore = "needs a control plane: make kubernetes-test"]
+fn plaintext_is_kept_only_for_the_zones_of_earlier_servers() -> Result<()> {
+    with_masters(1, |release| {
+        let (plane, one, missing) = (&release.plane, nodes(&[0]), image(MISSING_IMAGE));
+        // Each step has the flags of an upgrade, and the variable's value after it.
+        let check = |steps: &[(&[&str], Value)]| {
+            steps.iter().try_for_each(|(flags, expected)| {
+                let fixed = [
+                    one.as_str(),
+                    &missing,
+                    "--take-ownership",
+                    "--force-conflicts",
+                ];
+                release.upgrade(&[&fixed, *flags].concat())?;
+                let found = release.variable(PLAINTEXT)?;
+                ensure!(found == *expected, "{flags:?}: {found}");
+                Ok(())
+            })
+        };
+        let set = |value: &str| format!("--set=env.{PLAINTEXT}={value}");
+        let (unset, allowed) = ((&[][..], Value::Null), (&[][..], json!("allow")));
+        check(&[unset.clone(), unset.clone()])?;
+        check(&[(&[&set("allow")], json!("allow")), unset.clone()])?;
+
+        plane.run(&["helm", "uninstall", "ovn-ic-db"])?;
+        let labels = json!({"app": "ovn-ic-server"});
+        let container = json!({"name": "ovn-ic-server", "image": MISSING_IMAGE, "command": ["/kube-ovn/start-ic-db.sh"]});
+        let of_kube_ovn = json!({"metadata": {"name": "ovn-ic-server"}, "spec": {
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": {"containers": [container]}},
+        }});
+        plane.request("POST", DEPLOYMENTS, &of_kube_ovn)?;
+        check(&[allowed.clone(), allowed.clone()])?;
+        plane.run(&["kubectl", "delete", "deployment", "ovn-ic-server"])?;
+        check(&[allowed, (&[&set("")], json!("")), unset])
     })
 }
 
