@@ -16,6 +16,7 @@ mod environment;
 mod expiry;
 mod guard;
 mod guard_changes;
+mod guard_default_route;
 mod guesses;
 mod health;
 mod help;
