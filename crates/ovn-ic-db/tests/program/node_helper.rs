@@ -3,6 +3,11 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use test_harness::node::Node;
+use test_harness::wait::eventually;
+
+use crate::cluster_commands::{LONG_TIMER, start_three};
+
+const ROLL_BACK: &str = "node-helper file roll-back installed=package '' </dev/null";
 
 fn helper(node: &Node, words: &str) -> Result<String> {
     std::fs::write(node.path("file"), "OVN_DBDIR=db\nOVN_RUNDIR=run\n")?;
@@ -34,8 +39,7 @@ fn output_of_formats_never_changes() -> Result<()> {
 /// Asks for the steps back to a service, and checks the exit status and a part of the output.
 fn roll_back(node: &Node, status: i32, part: &str) -> Result<()> {
     std::fs::write(node.path("file"), "OVN_DBDIR=db\nOVN_RUNDIR=run\n")?;
-    let line = "node-helper file roll-back installed=package '' </dev/null";
-    node.cli().expect(line, status, part).map(drop)
+    node.cli().expect(ROLL_BACK, status, part).map(drop)
 }
 
 /// Adds a zone's port on a switch that the northbound database lacks.
@@ -69,6 +73,7 @@ fn rollback_is_refused_while_a_loss_is_known() -> Result<()> {
 
     node.start()?;
     add_port(&node, "blue", 2, true)?;
+    eventually(|| roll_back(&node, 1, "ts-add blue"))?;
     node.stop()?;
     roll_back(&node, 1, "lacks the transit switch blue,")?;
     roll_back(&node, 1, "If no server can run")?;
@@ -84,6 +89,21 @@ fn rollback_is_refused_while_a_loss_is_known() -> Result<()> {
     roll_back(&node, 1, "ts-add blue")?;
     std::fs::remove_file(node.file("nb"))?;
     roll_back(&node, 1, "ts-add blue")
+}
+
+#[test]
+fn stopped_member_asks_the_others_before_a_rollback() -> Result<()> {
+    let mut cluster = start_three(LONG_TIMER)?;
+    let port = cluster.node(2).port("sb")?;
+    cluster.node_mut(2).stop()?;
+    let stopped = cluster.node(2);
+    let settings = format!("OVN_DBDIR=db\nOVN_RUNDIR=run\nOVN_IC_DB_SB_PORT={port}\n");
+    std::fs::write(stopped.path("file"), settings)?;
+    add_port(cluster.node(0), "blue", 1, true)?;
+    let refusal = "lacks the transit switch blue,";
+    eventually(|| stopped.cli().expect(ROLL_BACK, 1, refusal))?;
+    cluster.node(0).add_switch("blue")?;
+    eventually(|| stopped.cli().expect(ROLL_BACK, 0, "confirm")).map(drop)
 }
 
 #[test]

@@ -11,6 +11,7 @@ use ic_client::flags::ServerFlags;
 use ic_files::hold_mark;
 use ic_node::zones_file::ZonesFile;
 use ic_observer::hold::issue::HELD_KEY;
+use ic_observer::remembered::SavedState;
 use ic_schemas::IcDatabase;
 use ic_settings::config::with_values;
 use ic_settings::file::Values;
@@ -41,12 +42,13 @@ pub fn has_started_empty(files: &[ExistingFile]) -> bool {
 /// Returns the loss that the zones would suffer under `ovsdb-server`, or `None` if none is known. Blocks.
 pub fn find_loss(files: &[ExistingFile], directory: &Path, settings: &Values) -> Option<Loss> {
     let (servers, start) = (servers(files, settings), Instant::now());
-    let in_use = used_but_absent(files);
+    let saved = ZonesFile::new(directory).read().unwrap_or_default();
+    let in_use = used_but_absent(files, &saved);
     loop {
         let mut views = running::views(&servers);
         views.retain(|it| it.databases.first().is_some_and(|it| it.served));
         if views.is_empty() {
-            return loss_in_files(files, directory, in_use);
+            return loss_in_files(files, &saved, in_use);
         }
         let lost = views.iter().flat_map(|it| lost_switches(it, &in_use));
         let switches = BTreeSet::from_iter(lost.cloned());
@@ -101,24 +103,35 @@ fn has_held_zones(view: &View) -> bool {
     findings.any(|it| it.key == HELD_KEY)
 }
 
-/// Returns the switches and routers with a port and a datapath that the northbound file lacks. The port that a departed
-/// zone has left on a deleted switch has no datapath.
-fn used_but_absent(files: &[ExistingFile]) -> BTreeSet<String> {
+/// Returns the switches and routers with a port that the northbound file lacks, unless a client has deleted them. The port
+/// that a departed zone has left under an earlier release has no datapath.
+fn used_but_absent(files: &[ExistingFile], saved: &SavedState) -> BTreeSet<String> {
     let names = |database, table: &str, column: &str| {
         let all = version(files, database).into_iter();
         let all = all.flat_map(|it| rows(it, table));
         BTreeSet::from_iter(all.map(|it| it.text(column)))
     };
-    let [with_ports, with_datapath] = ["Port_Binding", "Datapath_Binding"]
+    let [mut used, mut had] = ["Port_Binding", "Datapath_Binding"]
         .map(|table| names(IcDatabase::Southbound, table, "transit_switch"));
     let [switches, routers] = ["Transit_Switch", "Transit_Router"]
         .map(|table| names(IcDatabase::Northbound, table, "name"));
-    &(&(&with_ports & &with_datapath) - &switches) - &routers
+    let known = saved.transactions.clone().unwrap_or_default();
+    // A zone that is served deletes the datapath, and that of a router has no name.
+    had.extend(
+        saved
+            .missing_datapaths
+            .iter()
+            .cloned()
+            .chain(known.switches),
+    );
+    let not_lost = [switches, routers, known.deleted_switches];
+    used.retain(|name| had.contains(name) && not_lost.iter().all(|it| !it.contains(name)));
+    used
 }
 
 fn loss_in_files(
     files: &[ExistingFile],
-    directory: &Path,
+    saved: &SavedState,
     switches: BTreeSet<String>,
 ) -> Option<Loss> {
     let northbound = files
@@ -132,11 +145,8 @@ fn loss_in_files(
         file.contents.as_ref().is_ok_and(|it| it.torn.is_some())
     });
     // A stopped server has saved its last findings.
-    let was_holding = || {
-        let saved = ZonesFile::new(directory).read().unwrap_or_default();
-        saved.findings.iter().any(|it| it.key == HELD_KEY)
-    };
-    let is_known = (has_mark || gets_mark) && !switches.is_empty() || has_mark && was_holding();
+    let was_holding = saved.findings.iter().any(|it| it.key == HELD_KEY);
+    let is_known = (has_mark || gets_mark) && !switches.is_empty() || has_mark && was_holding;
     is_known.then_some(Loss {
         switches,
         is_served: false,
