@@ -202,11 +202,14 @@ tests:
         exp_samples:
           - { labels: '{alertname="OvnIcDbDecisionNeeded", database="N"}', value: 1 }
 
-  - name: leaders come and go
+  - name: leaders change in planned restarts, and are then lost
     interval: 15s
     input_series:
-      - { series: 'ovn_ic_db_raft_leader_changes_total{instance="a", database="N"}', values: "1x8 2x8 3x8 4x8 5x8 6x8" }
+      - { series: 'ovn_ic_db_raft_leader_changes_total{instance="a", database="N"}', values: "1x4 2x4 3x4 4x4 5x4 6x4 10x20" }
+      - { series: 'ovn_ic_db_findings{instance="a", kind="frequent_elections", severity="warning"}', values: "0x36 1x14" }
+      - { series: 'ovn_ic_db_findings{instance="b", kind="frequent_elections", severity="warning"}', values: "0x36 1x14" }
     promql_expr_test:
+      - { expr: 'ALERTS', eval_time: 8m, exp_samples: [] }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 11m
         exp_samples:
@@ -286,6 +289,7 @@ tests:
       - { series: 'ovn_ic_db_authority_expiry_timestamp_seconds{instance="b"}', values: "864000x20" }
       - { series: 'ovn_ic_db_findings{instance="a", kind="zone_certificate_ends", severity="warning"}', values: "1x20" }
       - { series: 'ovn_ic_db_findings{instance="b", kind="zone_certificate_ends", severity="warning"}', values: "1x20" }
+      - { series: 'ovn_ic_db_findings{instance="a", kind="host_failing", severity="warning"}', values: "1x20" }
       - { series: 'ovn_ic_db_refused_connections_total{instance="a", database="N", reason="certificate"}', values: "0+1x20" }
       - { series: 'ovn_ic_db_raft_failed_handshakes_total{instance="b", database="N"}', values: "0+1x20" }
     promql_expr_test:
@@ -295,3 +299,19 @@ tests:
           - { labels: '{alertname="OvnIcDbCertificateEnds"}', value: 2 }
           - { labels: '{alertname="OvnIcDbZoneCertificateEnds"}', value: 1 }
           - { labels: '{alertname="OvnIcDbCertificateRefused"}', value: 2 }
+
+  - name: a refused certificate fires until it is repaired, and not afterward
+    interval: 15s
+    input_series:
+      # A zone is refused for ten minutes, and a member for two. The third job has other failures than those of TLS.
+      - { series: 'ovn_ic_db_refused_connections_total{job="zone", database="N", reason="certificate"}', values: "0+2x40 80x40" }
+      - { series: 'ovn_ic_db_findings{job="zone", kind="zone_gone", severity="critical"}', values: "0x2 1x38 0x40" }
+      - { series: 'ovn_ic_db_raft_failed_handshakes_total{job="member", database="N"}', values: "0+9x8 72x72" }
+      - { series: 'ovn_ic_db_findings{job="member", kind="member_gone", severity="warning"}', values: "0x2 1x6 0x72" }
+      - { series: 'ovn_ic_db_refused_connections_total{job="other", database="N", reason="certificate"}', values: "0 1x80" }
+      - { series: 'ovn_ic_db_findings{job="other", kind="host_failing", severity="warning"}', values: "1x80" }
+    promql_expr_test:
+      - expr: 'count by (job) (max_over_time(ALERTS{alertname="OvnIcDbCertificateRefused", alertstate="firing"}[20m]))'
+        eval_time: 20m
+        exp_samples: [{ labels: '{job="zone"}', value: 1 }]
+      - { expr: 'ALERTS{alertname="OvnIcDbCertificateRefused"}', eval_time: 10m45s, exp_samples: [] }

@@ -240,12 +240,13 @@ groups:
           summary: "{{ $labels.address }} is {{ $value }} Raft log entries behind in {{ $labels.database }}"
           description: "The leader on {{ $labels.instance }} reports this lag. Run `ovn-ic-db doctor` to check that the member is running and that its disk is writable."
 
+      # The finding leaves out the leadership transfers of planned restarts, which the counter of leader changes has.
       - alert: OvnIcDbFrequentElections
-        expr: increase(ovn_ic_db_raft_leader_changes_total[15m]) > 3
+        expr: max by (job, kind) (ovn_ic_db_findings{kind="frequent_elections", severity="warning"}) > 0
         labels:
           severity: warning
         annotations:
-          summary: "The leader of {{ $labels.database }} keeps changing"
+          summary: "The cluster keeps losing its leader"
           description: "Members keep losing contact with each other, or a slow disk stalls the leader. Run `ovn-ic-db doctor`, and check the round-trip times, the fsync latency and the election timer."
 
       - alert: OvnIcDbDiskFailure
@@ -315,11 +316,15 @@ groups:
           summary: "The certificate of a connected zone is about to expire, or has expired"
           description: "The zone cannot reconnect with an expired certificate. `ovn-ic-db doctor` names the certificate and its host."
 
+      # The findings say that a client or a member is still locked out, and the counters that TLS is the reason.
       - alert: OvnIcDbCertificateRefused
         expr: >-
-          increase(ovn_ic_db_refused_connections_total{reason=~"certificate|alert"}[10m]) > 0
-          or increase(ovn_ic_db_raft_failed_handshakes_total[10m]) > 0
-        for: 5m
+          (increase(ovn_ic_db_refused_connections_total{reason=~"certificate|alert"}[2m]) > 0
+            or increase(ovn_ic_db_raft_failed_handshakes_total[2m]) > 0)
+          and on (job) (ovn_ic_db_findings{kind=~"host_failing|zone_gone|northbound_unreached|sessions_missing"} > 0
+            or ovn_ic_db_findings{kind=~"member_gone|member_missing|member_joining|no_quorum|hand_over_fails"} > 0
+            or ovn_ic_db_findings{kind=~"tls_mismatch|port_closed|certificate_ends"} > 0)
+        for: 3m
         labels:
           severity: warning
         annotations:
