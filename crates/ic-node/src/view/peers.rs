@@ -195,6 +195,8 @@ struct PeerPort {
     other_program: Option<String>,
     /// Whether that program serves a standalone database.
     is_standalone: bool,
+    /// The ID of that program's southbound cluster, if it has one.
+    cluster_id: Option<String>,
 }
 
 impl PeerPort {
@@ -207,6 +209,7 @@ impl PeerPort {
             client: None,
             other_program: None,
             is_standalone: false,
+            cluster_id: None,
         }
     }
 
@@ -227,7 +230,9 @@ impl PeerPort {
             },
             Err(CallError::UnknownMethod) => {
                 self.other_program = Some(self.program().await);
-                self.is_standalone = self.model().await.is_some_and(|it| it == "standalone");
+                let row = self.southbound_row().await.unwrap_or_default();
+                self.is_standalone = row["model"] == "standalone";
+                self.cluster_id = row["cid"][1].as_str().map(str::to_owned);
                 self.report_of_other_program(host)
             }
             Err(error) => PeerAnswer::Lost(reason(&error)),
@@ -240,20 +245,16 @@ impl PeerPort {
             program: self.other_program.clone().unwrap_or_default(),
             time: time_of_day(),
             is_standalone_ovsdb: self.is_standalone,
+            ovsdb_cluster_id: self.cluster_id.clone(),
             ..MemberReport::default()
         }))
     }
 
-    /// Returns the service model of the southbound database, or `None` if the server does not answer.
-    async fn model(&mut self) -> Option<serde_json::Value> {
+    /// Returns the service model and the cluster of the southbound database, or `None` if the server does not answer.
+    async fn southbound_row(&mut self) -> Option<serde_json::Value> {
         let database = IcDatabase::Southbound.database();
-        let row = server_row(self.client.as_mut()?, database, &["model"]);
-        timeout(REPLY_TIMEOUT, row)
-            .await
-            .ok()?
-            .ok()?
-            .get("model")
-            .cloned()
+        let row = server_row(self.client.as_mut()?, database, &["model", "cid"]);
+        timeout(REPLY_TIMEOUT, row).await.ok()?.ok()
     }
 
     /// Returns the program of a member that has no reports: a build of this one before 0.1.0, or `ovsdb-server`.

@@ -66,6 +66,7 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>, node_of: NodeOf<'
     members.sort_by(|a, b| a.host.cmp(&b.host));
     RaftReport {
         role,
+        cluster_id: member.cluster_id.map(|id| id.to_string()),
         has_left: member.state == MemberState::Left,
         uses_tls: Some(member.address.starts_with("ssl:")),
         term: member.term,

@@ -62,6 +62,15 @@ impl Adviser<'_> {
         }
     }
 
+    /// Returns whether a refused connection is that of a node whose Raft connections are among `all` refusals. A node
+    /// also queries the client ports, and needs no zone's rule for that.
+    pub fn is_query_of_node(&self, refusal: &Refusal, all: &[Refusal]) -> bool {
+        let is_of_node = |it: &Refusal| it.kind == RefusalKind::Raft && it.host == refusal.host;
+        refusal.kind == RefusalKind::Connection
+            && all.iter().any(is_of_node)
+            && self.likely_owners(refusal).is_empty()
+    }
+
     /// Detects a renamed zone: returns the old and new names if its own host writes under a name that no zone or rule has.
     pub fn renaming<'r>(&self, refusal: &'r Refusal) -> Option<(&'r str, &'r str)> {
         let ([old], Some(new)) = (&refusal.zones[..], &refusal.owner) else {
@@ -150,7 +159,7 @@ impl Adviser<'_> {
         let line = format!("cluster add {}", shell_word(&refusal.host));
         let remedy = text!(
             "First verify that this node should join the cluster, and only then run {:code} on a \
-             member. If it is a zone or a tool, point it at the client ports (by default 6645 and 6646).",
+             member. If it was removed from the cluster, stop it. If it is a zone or a tool, point it at the client ports (by default 6645 and 6646).",
             format!("ovn-ic-db {line}")
         );
         // A client that dials the wrong ports must not get the rights of a member.

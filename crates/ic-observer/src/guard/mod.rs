@@ -160,7 +160,9 @@ impl GuardObserver {
                 clients: &self.reports.clients(now, ""),
                 sightings,
             };
-            all.extend(view.refusals.iter().map(|it| issues::refused(it, &adviser)));
+            let refusals = view.refusals.iter();
+            let refusals = refusals.filter(|it| !adviser.is_query_of_node(it, &view.refusals));
+            all.extend(refusals.map(|it| issues::refused(it, &adviser)));
         }
         all.extend(self.rule_issues.iter().cloned());
         if rules.mode() == Mode::Enforce {

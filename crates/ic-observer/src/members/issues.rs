@@ -55,7 +55,9 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     }
     for member in &list {
         let is_gone = members.is_gone(now, member);
-        if is_gone && unserved.is_none() && !members.cannot_ask(&member.host) {
+        let is_explained =
+            members.cannot_ask(&member.host) || members.other_cluster.contains_key(&member.host);
+        if is_gone && unserved.is_none() && !is_explained {
             issues.push(gone(members, member, &databases));
         }
         issues.extend(super::damage::issues(
@@ -81,6 +83,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     issues.extend(super::schemas::issues(members, now));
     issues.extend(super::settings::issue(members, now));
     issues.extend(super::standalone::issues(members, &databases));
+    issues.extend(super::other_cluster::issues(members, &databases));
     issues.extend(clocks(members, now));
     issues
 }
@@ -104,6 +107,12 @@ impl Members {
         let failure = self.servers.get(host).and_then(|it| it.failure.as_deref());
         failure.is_some_and(|failure| SYMPTOMS.iter().any(|it| failure.contains(it)))
     }
+
+    /// Returns whether the last connection to a host has failed before TLS was set up.
+    fn fails_in_tls(&self, host: &str) -> bool {
+        let failure = self.servers.get(host).and_then(|it| it.failure.as_deref());
+        failure.is_some_and(|it| it.contains("certificate") || messages::is_closed_handshake(it))
+    }
 }
 
 fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Member]) -> Issue {
@@ -119,6 +128,9 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let (refusing, silent): (Vec<&str>, Vec<&str>) = gone
         .iter()
         .partition(|host| members.refuses_this_node(host));
+    let (reused, silent): (Vec<&str>, Vec<&str>) = silent
+        .iter()
+        .partition(|host| members.other_cluster.contains_key(**host));
     let is_refused = !refusing.is_empty() && lacking > 0;
     let (what, remedy) = if is_refused {
         let what = addresses(
@@ -126,10 +138,25 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
             &refusing,
             "and",
         );
-        let remedy = text!(
+        let advice = text!(
             "Run `ovn-ic-db status` there, as the cluster may be healthy without this node. If this node was removed, \
-             stop it, or let it join again with `ovn-ic-db cluster add` on a member. Otherwise compare the nodes' TLS \
-             settings."
+             stop it, or let it join again with `ovn-ic-db cluster add` on a member."
+        );
+        let remedy = if refusing.iter().any(|host| members.fails_in_tls(host)) {
+            text!("{} Otherwise compare the nodes' TLS settings.", advice)
+        } else {
+            text!(
+                "A server answers there, but closes each connection, as an enforcing guard does to a node that is \
+                 not a member. {}",
+                advice
+            )
+        };
+        (what, remedy)
+    } else if !reused.is_empty() && lacking > silent.len() {
+        let what = addresses(Text::from("Another cluster answers at "), &reused, "and");
+        let remedy = text!(
+            "Run `ovn-ic-db status` there. If that cluster has these zones, it has replaced this one, and otherwise \
+             those members are lost."
         );
         (what, remedy)
     } else if gone.is_empty() && !stalled.is_empty() && lacking > 0 {
@@ -161,17 +188,17 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     } else {
         let verb = if gone.len() == 1 { "does" } else { "do" };
         let what = format!("{} of {} members {verb} not answer", gone.len(), list.len());
-        let remedy = if gone.len() <= lacking {
+        let remedy = if silent.len() <= lacking {
             text!(
                 "{}.",
-                addresses(Text::from("Start ovn-ic-db on "), &gone, "and")
+                addresses(Text::from("Start ovn-ic-db on "), &silent, "and")
             )
         } else {
             let count = match lacking {
                 1 => "one of them is enough for a quorum".to_owned(),
                 _ => format!("{lacking} of them are enough for a quorum"),
             };
-            let hosts = addresses(Text::from("Start ovn-ic-db on "), &gone, "or");
+            let hosts = addresses(Text::from("Start ovn-ic-db on "), &silent, "or");
             text!("{}; {}.", hosts, count)
         };
         (
@@ -228,6 +255,12 @@ fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     if failure.is_some_and(messages::is_unresolved_name) {
         issue.remedy =
             Text::from("Fix name resolution for the member, or remove it from the cluster.");
+        issue.commands.retain(|command| command.at.is_empty());
+    } else if members.refuses_this_node(host) {
+        issue.remedy = text!(
+            "A server answers there, but the connection is rejected, so run `ovn-ic-db doctor` on that host. If it \
+             serves another cluster, remove it from this one."
+        );
         issue.commands.retain(|command| command.at.is_empty());
     }
     issue.grace = RESTART_TIME;

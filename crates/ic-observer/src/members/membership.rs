@@ -171,7 +171,10 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
     let small: Vec<_> = clusters
         .filter(|(_, raft)| (1..nodes.len()).contains(&voters(raft)))
         .collect();
-    let missing = nodes.iter().filter_map(|host| {
+    let nodes_to_start = nodes
+        .iter()
+        .filter(|it| !members.other_cluster.contains_key(*it));
+    let missing = nodes_to_start.filter_map(|host| {
         // The leader also lists the nodes that it is adding, however long that takes.
         let (_, raft) = small.iter().find(|(name, raft)| {
             let seen = members.seen_by_leader(now, name, host);

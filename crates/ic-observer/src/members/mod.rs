@@ -17,6 +17,7 @@ mod leader_contact;
 mod links;
 mod membership;
 mod open_files;
+mod other_cluster;
 mod phrases;
 mod quorum;
 mod schemas;
@@ -69,6 +70,8 @@ pub struct Members {
     joining: BTreeMap<String, (Timestamp, JoinWait)>,
     /// The nodes at which a standalone server answers, and when it last did.
     standalone: BTreeMap<String, Timestamp>,
+    /// The nodes at which a member of an unrelated cluster answers, and when it last did.
+    other_cluster: BTreeMap<String, Timestamp>,
     /// The nodes that have a member's files but are not members, by host.
     outside: BTreeMap<String, Outsider>,
 }
@@ -113,6 +116,7 @@ impl Members {
             return;
         }
         self.standalone.remove(&report.host);
+        self.other_cluster.remove(&report.host);
         if self.is_outside(&report) {
             let outsider = Outsider {
                 reported: now,
@@ -146,6 +150,7 @@ impl Members {
         }
         self.joining.remove(host);
         self.standalone.remove(host);
+        self.other_cluster.remove(host);
         self.outside.remove(host);
         let server = self.servers.entry(host.to_owned()).or_default();
         let mut why = why.to_owned();
@@ -161,6 +166,8 @@ impl Members {
         self.joining
             .retain(|_, (reported, _)| now.since(*reported) <= MAX_REPORT_AGE);
         self.standalone
+            .retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
+        self.other_cluster
             .retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
         self.outside
             .retain(|_, it| now.since(it.reported) <= MAX_REPORT_AGE);

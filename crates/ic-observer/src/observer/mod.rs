@@ -202,6 +202,10 @@ impl Observer {
             self.peers.set_lost(now, &report.host);
             return self.members.set_standalone(now, &report.host);
         }
+        if self.members.is_of_other_cluster(&report) {
+            self.peers.set_lost(now, &report.host);
+            return self.members.set_other_cluster(now, &report.host);
+        }
         if report.host != self.host {
             report = self.step.reversed().applied(report);
         }

@@ -87,6 +87,9 @@ pub struct MemberReport {
     /// Whether it makes no reports of its own, and its `_Server` shows a standalone database.
     #[serde(skip)]
     pub is_standalone_ovsdb: bool,
+    /// The ID of the southbound cluster in its `_Server`, if it makes no reports of its own.
+    #[serde(skip)]
+    pub ovsdb_cluster_id: Option<String>,
     /// The directory of its databases. Empty if it is unknown.
     pub directory: String,
     /// The file of its certificate. Empty if it has none, or if that is unknown.
@@ -264,6 +267,9 @@ pub struct ConversionFailure {
 #[serde(default)]
 pub struct RaftReport {
     pub role: Role,
+    /// The ID of its cluster. `None` if it has none yet, or does not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
     /// Whether it has left the cluster, or was removed from it.
     pub has_left: bool,
     /// Whether its Raft address uses TLS. `None` from versions before 0.3.0.

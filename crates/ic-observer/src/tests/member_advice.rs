@@ -1,6 +1,6 @@
 //! What is said about members whose two databases differ, or that disagree about their cluster.
 
-use ic_view::finding::MAX_SENTENCES;
+use ic_view::finding::{Issue, MAX_SENTENCES};
 use ic_view::view::{FindingKind, Role};
 
 use crate::members::{Members, issues::issues};
@@ -213,5 +213,69 @@ fn firewall_is_not_blamed_for_a_rebuilt_node_that_no_quorum_can_add() {
         let issues = issues(&members_at_a(reports.into()), 1);
         let has_blame = issues.iter().any(|it| it.key == "unreachable-a");
         assert_eq!(has_blame, is_blamed);
+    }
+}
+
+/// Returns the issues at `a` if the host of `c` reports a cluster of its own. `voters` are the members at `a`.
+fn issues_with_reused_host(voters: &[&str], has_id: bool, has_quorum: bool) -> Vec<Issue> {
+    let (mut own, mut reused) = (report("a", voters), report("c", &["c"]));
+    reused.nodes = vec!["c".to_owned()];
+    own.unreachable = vec!["c:6647 (not connected)".to_owned()];
+    for raft in own.databases.iter_mut().flat_map(|it| &mut it.raft) {
+        raft.cluster_id = Some("ours".to_owned());
+        let is_lost = |host: &str| host == "c" || (host == "b" && !has_quorum);
+        for lost in raft.members.iter_mut().filter(|it| is_lost(&it.host)) {
+            (lost.disconnected, lost.last_message) = (true, None);
+        }
+    }
+    for raft in reused.databases.iter_mut().flat_map(|it| &mut it.raft) {
+        (raft.role, raft.leader) = (Role::Leader, Some("c".to_owned()));
+        raft.cluster_id = has_id.then(|| "theirs".to_owned());
+    }
+    let mut members = members_at_a(vec![own]);
+    assert!(members.is_of_other_cluster(&reused));
+    members.set_other_cluster(1, "c");
+    issues(&members, 1)
+}
+
+#[test]
+fn reused_host_is_named_instead_of_the_firewall() {
+    for (voters, has_id, kind) in [
+        (&["a", "b", "c"][..], true, FindingKind::MemberGone),
+        (&["a", "b", "c"], false, FindingKind::MemberGone),
+        (&["a", "b"], true, FindingKind::MemberMissing),
+    ] {
+        let issues = issues_with_reused_host(voters, has_id, true);
+        let about_c = issues
+            .iter()
+            .filter(|it| it.kind != FindingKind::NodeListOutdated);
+        let about_c = Vec::from_iter(about_c.map(|it| (it.kind, &*it.key)));
+        assert_eq!(about_c, [(kind, "other-cluster-c")]);
+    }
+    let without_quorum = &issues_with_reused_host(&["a", "b", "c"], true, false)[0];
+    let remedy = without_quorum.remedy.to_string();
+    assert!(remedy.contains("Start ovn-ic-db on b."), "{remedy}");
+}
+
+#[test]
+fn cluster_that_has_removed_this_node_or_competes_with_it_is_not_unrelated() {
+    let with_id = |mut report: MemberReport, id: &str| {
+        for raft in report.databases.iter_mut().flat_map(|it| &mut it.raft) {
+            raft.cluster_id = Some(id.to_owned());
+        }
+        report
+    };
+    let members = members_at_a(vec![with_id(report("a", &["a", "b", "c"]), "ours")]);
+    assert!(!members.is_of_other_cluster(&with_id(report("b", &["b", "c"]), "ours")));
+    let mut competing = with_id(report("c", &["c"]), "theirs");
+    competing.databases[0].decision = Some("DECISION NEEDED".to_owned());
+    assert!(!members.is_of_other_cluster(&competing));
+    for (id, is_other) in [("ours", false), ("theirs", true)] {
+        let ovsdb_server = MemberReport {
+            host: "c".to_owned(),
+            ovsdb_cluster_id: Some(id.to_owned()),
+            ..MemberReport::default()
+        };
+        assert_eq!(members.is_of_other_cluster(&ovsdb_server), is_other);
     }
 }

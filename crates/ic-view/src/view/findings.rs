@@ -326,8 +326,8 @@ finding_kinds! {
     ///
     /// Fix: Check on another node, and start the missing members. If a majority is lost, [recover](../lost-majority.md).
     NoQuorum,
-    /// Nodes: A member is unreachable or [not replicating](cluster.md#which-members-count-toward-the-quorum), or its
-    /// former server IDs still have votes.
+    /// Nodes: A member is unreachable or [not replicating](cluster.md#which-members-count-toward-the-quorum), its host
+    /// serves another cluster, or its former server IDs still have votes.
     ///
     /// Fix: Start it, or run `cluster remove`. Open ports 6645 to 6648 between the nodes.
     MemberGone,
