@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::target::name_other_node;
 use crate::transaction_outcome::{TransactionOutcome, read_results};
 use crate::waiting::announced;
 
@@ -128,10 +129,10 @@ impl ServerConnection {
         let silent = remotes.iter().map(|it| format!("\n  {it}: no answer yet"));
         let replies = watch::Sender::new(silent.collect::<String>());
         let search = Self::search(remotes, database, requirement, limit, &replies);
-        announced(search, || {
-            format!("a leader of {database}{}", *replies.borrow())
-        })
-        .await
+        let what = || format!("a leader of {database}{}", *replies.borrow());
+        let found = announced(search, what).await?;
+        name_other_node(remotes, &found.remote);
+        Ok(found)
     }
 
     /// Does the work of [`ServerConnection::find`], and keeps the outcome of the last round in `replies`.

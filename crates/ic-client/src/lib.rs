@@ -10,6 +10,7 @@ mod leader;
 mod nodes;
 mod remotes;
 pub mod server_status;
+mod target;
 mod tls_first;
 mod transact;
 mod transaction_outcome;

@@ -24,6 +24,8 @@ pub struct ServerAddresses {
     pub(super) southbound: Vec<Address>,
     /// Whether the other nodes are left out, because the certificate for them has expired or is not valid yet.
     pub has_invalid_certificate: bool,
+    /// Whether this node's server takes no writes, so that the view of a server that does is preferred to its own.
+    pub(super) prefers_other_nodes: bool,
 }
 
 /// Why the flags do not select servers.
@@ -125,6 +127,7 @@ impl ServerAddresses {
             northbound,
             southbound,
             has_invalid_certificate: false,
+            prefers_other_nodes: false,
         }
     }
 

@@ -19,6 +19,11 @@ pub fn print_screen(text: &str) -> ExitCode {
     program::printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))
 }
 
+/// Prints why a repeated command had nothing to do. Scripts look for the first word.
+pub fn print_unchanged(why: &str) -> ExitCode {
+    program::print(&format!("unchanged: {}\n", ovsdb_util::text::line(why)))
+}
+
 /// Prints a value as JSON.
 pub fn print_json(value: &impl Serialize) -> ExitCode {
     match serde_json::to_string_pretty(value) {

@@ -23,6 +23,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::flags::{OutputFormat, QueryFlags};
+use crate::target::name_other_node;
 use crate::{LeaderRequirement, ServerAddresses, ServerConnection, exit};
 use failure::ServerFailure;
 
@@ -96,10 +97,25 @@ impl ViewQuery {
     /// Returns the query of a command that changes something: the output's format does not select where it writes.
     /// Errors are handled as in `from_flags`.
     pub fn for_change(flags: &QueryFlags) -> Result<ViewQuery, ExitCode> {
-        Ok(ViewQuery {
-            servers: ServerAddresses::of_cluster(&flags.servers)?,
-            limit: flags.change_limit(),
-        })
+        let mut servers = ServerAddresses::of_cluster(&flags.servers)?;
+        let limit = flags.change_limit();
+        exit::block_on(servers.keep_target(limit))?;
+        Ok(ViewQuery { servers, limit })
+    }
+
+    /// Returns a query that shows the data which a change would go to, and not what else the node's settings name.
+    #[must_use]
+    pub fn at_target(mut self) -> ViewQuery {
+        // Where a change would be refused, any view is better than none, as its server is named.
+        let _ = program::block_on(self.servers.keep_target(self.limit));
+        self
+    }
+
+    /// Says on the standard error whose view this is, if this node cannot give it. For commands without a preface.
+    pub fn name_server(&self, reply: &ViewReply) {
+        if let (Some(server), Some(_)) = (&reply.server, &reply.local_state) {
+            name_other_node(self.servers.of(IcDatabase::Southbound), server);
+        }
     }
 
     /// Queries all servers, and returns the best view. It contains all subnets of `zone`, and the first ones of other
@@ -228,7 +244,9 @@ impl ViewQuery {
                 .map(|it| failures[it].as_local_state()),
         };
         let is_eligible = |(position, _, view): &(usize, Address, View)| {
-            local == Some(*position) || own.is_none_or(|(_, _, own)| choice::can_replace(view, own))
+            local == Some(*position)
+                || (self.servers.prefers_other_nodes && view.is_served())
+                || own.is_none_or(|(_, _, own)| choice::can_replace(view, own))
         };
         let eligible: Vec<bool> = views.iter().map(is_eligible).collect();
         let views = views

@@ -18,6 +18,7 @@ impl ViewQuery {
     pub async fn trace(&self, from: &str, to: &str) -> Result<TraceReply, NoReply> {
         let servers = self.servers.of(IcDatabase::Southbound);
         let best = self.server_view(servers, None).await?;
+        best.iter().for_each(|reply| self.name_server(reply));
         let (server, findings) = best.map(|it| (it.server, it.view.findings)).unzip();
         let params = json!([{"from": from, "to": to}]);
         let mut earlier = None;

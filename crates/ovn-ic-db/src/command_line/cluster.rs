@@ -100,6 +100,9 @@ pub struct RemoveMemberFlags {
     /// Remove the member even if the cluster would lose quorum
     #[arg(long)]
     pub force: bool,
+    /// Succeed, and print "unchanged: ...", if HOST is neither a member nor allowed to join
+    #[arg(long)]
+    pub if_exists: bool,
     /// The member that is asked.
     #[command(flatten)]
     pub local: LocalMemberFlags,

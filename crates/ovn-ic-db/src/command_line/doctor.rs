@@ -57,6 +57,9 @@ pub struct RevokeFlags {
     /// Key of the accepted finding
     #[arg(value_name = "KEY")]
     pub key: String,
+    /// Succeed, and print "unchanged: ...", if the finding is not accepted
+    #[arg(long)]
+    pub if_exists: bool,
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,

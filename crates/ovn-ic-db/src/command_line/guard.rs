@@ -70,6 +70,9 @@ pub struct GuardRenameFlags {
     /// New name of the zone
     #[arg(value_name = "NEW")]
     pub new: String,
+    /// Succeed, and print "unchanged: ...", if only NEW has a rule
+    #[arg(long)]
+    pub if_exists: bool,
     /// If a rule named NEW already exists, replace it
     #[arg(long)]
     pub force: bool,
@@ -182,6 +185,10 @@ pub struct GuardZoneFlags {
     /// Remove transit switch patterns from the zone's existing rule
     #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = typed::name)]
     pub remove_switches: Vec<String>,
+    /// Skip what a --remove-... flag names if the rule lacks it, unless a wider entry covers it; print "unchanged: ..."
+    /// if nothing is left to do
+    #[arg(long, requires = "edit")]
+    pub if_exists: bool,
     /// Allow prefixes that overlap another zone's, and a NAME that looks like a capitalization mistake (AZ1 for az1)
     #[arg(long)]
     pub force: bool,
@@ -209,6 +216,9 @@ pub struct GuardRemoveFlags {
     /// that you select with --from or --certificate
     #[arg(value_name = "NAME", required_unless_present_any = ["from", "common_name"])]
     pub name: Option<String>,
+    /// Skip what has no rule, unless a wider entry covers it; print "unchanged: ..." if nothing is left to do
+    #[arg(long)]
+    pub if_exists: bool,
     /// The operators or readers to remove.
     #[command(flatten)]
     pub hosts: HostFlags,

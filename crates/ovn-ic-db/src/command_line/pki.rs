@@ -27,6 +27,9 @@ pub struct PkiFlags {
     /// Like --client, but the certificate is also valid for a server
     #[arg(long, value_name = "NAME")]
     pub name: Vec<String>,
+    /// Create only the keys that DIR lacks; print "unchanged: ..." if it has them all
+    #[arg(long, conflicts_with_all = ["renew", "renew_ca"])]
+    pub may_exist: bool,
     /// Renew all certificates in DIR, keeping their keys, names and usages. Use --client or --name to select
     /// certificates; the server certificate is named ovn-ic-db
     #[arg(long)]

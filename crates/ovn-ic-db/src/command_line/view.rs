@@ -78,6 +78,9 @@ pub struct RemoveZoneFlags {
     /// Skip the confirmation prompt for disruptive changes; implied by --force
     #[arg(long, short = 'y')]
     pub yes: bool,
+    /// Succeed, and print "unchanged: ...", if there is no such zone
+    #[arg(long)]
+    pub if_exists: bool,
     /// Remove the zone even if it is connected or its connection state is unknown
     #[arg(long)]
     pub force: bool,

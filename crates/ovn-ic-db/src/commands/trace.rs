@@ -22,7 +22,7 @@ const UNKNOWN: u8 = 3;
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &TraceFlags) -> Result<ExitCode, ExitCode> {
-    let query = ViewQuery::from_flags(&flags.query)?;
+    let query = ViewQuery::from_flags(&flags.query)?.at_target();
     let zones = ZoneQuery::from_flags(&flags.zones)?;
     let reply = program::block_on(query.trace(&flags.from, &flags.to)).map_err(exit::failure)?;
     let mut trace = match reply.map_err(|failure| failure.print())? {

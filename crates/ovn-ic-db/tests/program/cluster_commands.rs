@@ -136,7 +136,7 @@ fn standalone_server_has_no_members_to_change() -> Result<()> {
     }
     program
         .cli()
-        .expect("cluster ok-to-stop", 3, "standalone")?;
+        .expect("cluster ok-to-stop --json", 3, r#""server": "standalone""#)?;
     let shown = program.cli().expect("cluster members", 0, "")?;
     ensure!(shown.starts_with("Standalone"), "{shown}");
     Ok(())
@@ -196,6 +196,14 @@ fn member_that_has_just_failed_forbids_the_next_stop() -> Result<()> {
         in_plain_shell(&cluster, node, CHECK, 1, "@2: not connected")?;
     }
     cluster.expect(2, CHECK, 2, "no server here")?;
+    let as_json = "cluster ok-to-stop --json --timeout=1";
+    cluster.wait(2, as_json, 2, r#""server": "stopped""#)?;
+    // A server whose sockets are elsewhere is not stopped, as the other member shows.
+    let elsewhere = cluster
+        .node(1)
+        .container_cli()
+        .set("OVN_RUNDIR", "/nowhere");
+    elsewhere.wait(as_json, 2, r#""server": null"#)?;
     cluster.node_mut(1).kill9();
     cluster
         .wait(0, "cluster ok-to-stop --json", 3, "no_quorum")

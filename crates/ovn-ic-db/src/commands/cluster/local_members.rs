@@ -1,5 +1,6 @@
 //! The members of both databases in this machine's server: their status, and commands on their control sockets.
 
+use std::io::ErrorKind::{ConnectionRefused, NotFound};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -34,6 +35,15 @@ const OTHERS_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug, thiserror::Error)]
 #[error("standalone, not in a cluster")]
 pub struct Standalone;
+
+/// The error for a socket without a working server behind it.
+#[derive(Debug, thiserror::Error)]
+#[error("no server here: no answer in {}; run this on a node of the cluster", .directory.display())]
+pub struct NoServer {
+    directory: PathBuf,
+    /// Whether nothing listens there. Otherwise a server may run, but cannot be asked.
+    pub is_certain: bool,
+}
 
 /// The members of this machine's server.
 #[derive(Debug)]
@@ -119,10 +129,10 @@ impl LocalMembers {
             Err(CallError::UnknownMethod) => bail!(
                 "the server is not ovn-ic-db; use cluster/... on its control socket with ovn-appctl"
             ),
-            Err(CallError::Io(_)) => bail!(
-                "no server here: no answer in {}; run this on a node of the cluster",
-                self.directory.display()
-            ),
+            Err(CallError::Io(error)) => bail!(NoServer {
+                directory: self.directory.clone(),
+                is_certain: matches!(error.kind(), NotFound | ConnectionRefused),
+            }),
             reply => reply?,
         };
         let report: DatabaseStatus = serde_json::from_slice(&reply)?;

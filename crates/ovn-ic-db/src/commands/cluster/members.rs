@@ -10,9 +10,10 @@ use crate::screen_output::{print_json, print_screen};
 
 /// Shows the members. Returns exit status 0 if both databases are served with a known leader, and 1 if not.
 pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
-    let view = ViewQuery::from_flags(flags)?.run(None)?.view;
+    let reply = ViewQuery::from_flags(flags)?.run(None)?;
+    let (preface, view) = (reply.preface(), reply.view);
     match flags.format {
-        OutputFormat::Text => print_screen(&ic_terminal::members(&view)),
+        OutputFormat::Text => print_screen(&(preface + &ic_terminal::members(&view))),
         OutputFormat::Json => print_json(
             &json!({"databases": view.databases, "members": view.members, "not_joined": view.not_joined}),
         ),

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
+use ic_client::flags::OutputFormat;
+use ic_client::waiting;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Writer, Zone};
 use ovsdb_daemon::program;
@@ -11,7 +13,7 @@ use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::entry::ServerId;
-use ovsdb_raft::status::{MemberState, MemberStatus};
+use ovsdb_raft::status::{MemberState, MemberStatus, Role};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
@@ -19,6 +21,7 @@ use super::local_members::{LocalMembers, canonical, check_has_leader, find_membe
 use super::permissions;
 use super::{print_step, quorum};
 use crate::command_line::RemoveMemberFlags;
+use crate::screen_output::print_unchanged;
 
 /// The control command that removes a member.
 const KICK: &str = "cluster/kick";
@@ -51,6 +54,7 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
     // Another member may have failed a moment ago. That only matters if the one to remove is part of the quorum.
     let doubts = found.iter().filter_map(|removal| removal.detection_time);
     if let Some(time) = doubts.max() {
+        announce_watch(flags, time);
         sleep(time).await;
         found = plan(local, flags).await?;
     }
@@ -94,6 +98,16 @@ pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::
     });
     tokio::join!(announce, wait_until_left(local, flags, &found));
     Ok(json!({"removed": host, "databases": names}))
+}
+
+/// Says why the command waits before it removes a running member.
+fn announce_watch(flags: &RemoveMemberFlags, time: Duration) {
+    let (seconds, host) = (time.as_millis().div_ceil(1000), &flags.host);
+    let what = format!("{seconds} s to see that the other members keep the quorum without {host}");
+    match flags.local.format {
+        OutputFormat::Text => print_step(&flags.local, &format!("Waiting {what}.\n")),
+        OutputFormat::Json => waiting::announce(&what),
+    }
 }
 
 /// Waits until a running member has left. It trusts the notice of its removal only when the heartbeats have stopped for
@@ -179,7 +193,7 @@ async fn remove_and_revoke(
 /// Takes back `cluster add` for a node that is not a member.
 ///
 /// # Errors
-/// If the node was not added either.
+/// If the node was not added either, except with `--if-exists`.
 async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Value> {
     let (host, mut revoked) = (canonical(&flags.host), Vec::new());
     let all = local.all(flags.local.only).await?;
@@ -191,6 +205,13 @@ async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> any
         if may_be_added && permissions::revoke(local, *database, &host).await? {
             revoked.push(database.database());
         }
+    }
+    if revoked.is_empty() && flags.if_exists {
+        let why = confirm_absence(local, flags, &all).await?;
+        if flags.local.format == OutputFormat::Text {
+            print_unchanged(&why);
+        }
+        return Ok(json!({"removed": null, "databases": []}));
     }
     if revoked.is_empty() {
         for (database, status) in &all {
@@ -209,6 +230,42 @@ async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> any
     let event = format!("took back the permission of node {host} to join");
     local.announce(&event, |_| true).await;
     Ok(json!({"removed": host, "databases": []}))
+}
+
+/// Checks that a leader confirms that the host is not a member, and returns that as a sentence. `before` has the status
+/// of this machine's members from before the permissions were read, which has brought those with a leader up to date.
+async fn confirm_absence(
+    local: &LocalMembers,
+    flags: &RemoveMemberFlags,
+    before: &[(IcDatabase, MemberStatus)],
+) -> anyhow::Result<String> {
+    let host = canonical(&flags.host);
+    ensure!(
+        Host::parse(&host).is_some(),
+        "{host}: must be one IP address or host name, without a port or a prefix length"
+    );
+    let mut why = String::new();
+    for (database, own) in before {
+        let has_removed_itself =
+            own.state == MemberState::Left && canonical(&client_host(&own.address)) == host;
+        let mut leader = None;
+        if has_removed_itself {
+            let mut others = local.others(*database).await.into_iter();
+            leader = others.find(|it| it.role == Role::Leader && it.cluster_id == own.cluster_id);
+        }
+        let status = match leader {
+            Some(leader) => leader,
+            None => {
+                check_has_leader(own).context(database.database())?;
+                local.status(*database).await?
+            }
+        };
+        match find_member_to_remove(&status, &host) {
+            Ok(_) => bail!("{host} has joined just now; repeat the command"),
+            Err(absence) => why = absence.to_string(),
+        }
+    }
+    Ok(why)
 }
 
 /// Returns the removal from each cluster that has the member: it may have been removed from one of them before.

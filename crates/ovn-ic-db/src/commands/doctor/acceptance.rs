@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, ensure};
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, user_name};
 use ic_client::{GlobalExternalIds, exit};
@@ -17,7 +17,15 @@ use serde_json::json;
 
 use super::{keys, zones};
 use crate::command_line::{AcceptFlags, RevokeFlags};
-use crate::screen_output::{print_json, print_screen};
+use crate::screen_output::{print_json, print_screen, print_unchanged};
+
+/// The error for a key without an acceptance.
+#[derive(Debug, thiserror::Error)]
+#[error("{key}: is not accepted; {hint}")]
+struct NotAccepted {
+    key: String,
+    hint: String,
+}
 
 /// Accepts a finding. Returns the exit status.
 pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
@@ -69,24 +77,28 @@ pub fn revoke(flags: &RevokeFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
     let typed = &flags.key;
     let decide = |keys: &[&str]| {
-        let key = keys::find(keys, typed).ok_or_else(|| {
-            let hint = keys::hint(keys, typed, "acceptance");
-            anyhow!("{}: is not accepted; {hint}", line(keys::clean(typed)))
+        let key = keys::find(keys, typed).ok_or_else(|| NotAccepted {
+            key: line(keys::clean(typed)).into_owned(),
+            hint: keys::hint(keys, typed, "acceptance"),
         })?;
         Ok((key.to_owned(), None))
     };
-    let key = exit::block_on(async {
-        let key = store(&query, decide).await?;
+    let revoked = exit::block_on(async {
+        let key = match store(&query, decide).await {
+            Err(error) if flags.if_exists && error.is::<NotAccepted>() => return Ok(Err(error)),
+            result => result?,
+        };
         let is_shown = |view: &View| view.accepted.iter().all(|it| it.key != key);
         query.wait(is_shown).await;
-        Ok(key)
+        Ok(Ok(key))
     })?;
-    Ok(match flags.query.format {
-        OutputFormat::Text => print_screen(&paragraph(&format!(
+    Ok(match (flags.query.format, revoked) {
+        (OutputFormat::Text, Ok(key)) => print_screen(&paragraph(&format!(
             "{} is no longer accepted.",
             line(&key)
         ))),
-        OutputFormat::Json => print_json(&json!({"revoked": key})),
+        (OutputFormat::Text, Err(absence)) => print_unchanged(&absence.to_string()),
+        (OutputFormat::Json, key) => print_json(&json!({"revoked": key.ok()})),
     })
 }
 

@@ -48,6 +48,7 @@ impl EventFeed {
             return Ok(events);
         }
         let reply = self.query.view(None).await?;
+        self.query.name_server(&reply);
         let no_events = |why: String| NoReply::Rows(format!("events: {why}"));
         let Some(server) = reply.server else {
             let why = "only ovn-ic-db servers have them, from this version on";

@@ -25,7 +25,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the command. Returns exit status 0 if the events were shown.
 pub fn main(flags: &EventsFlags) -> Result<ExitCode, ExitCode> {
-    let query = ViewQuery::from_flags(&flags.query)?;
+    let query = ViewQuery::from_flags(&flags.query)?.at_target();
     program::block_on(show(query, flags)).map_err(exit::failure)??;
     Ok(ExitCode::SUCCESS)
 }

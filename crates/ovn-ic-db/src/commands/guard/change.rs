@@ -19,7 +19,7 @@ use super::store::{self, RulesCopy, StoredChange, StoredRules};
 use super::{edit, view_with};
 use crate::command_line::{ChangeFlags, GuardZoneFlags};
 use crate::commands::preview::{Preview, check_known, listed, present_rows};
-use crate::screen_output::{print_json, print_screen};
+use crate::screen_output::{print_json, print_screen, print_unchanged};
 
 /// Members that have just started may need this long to connect to each other and announce the guard.
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,6 +31,8 @@ pub struct Change<'a> {
     query: &'a ViewQuery,
     flags: &'a ChangeFlags,
     force: bool,
+    /// Whether what is to be removed or renamed may be gone already.
+    if_exists: bool,
     /// Whether the output is the sentence about the guard, instead of the changed keys.
     is_of_mode: bool,
     /// Warnings that only the subcommand knows.
@@ -45,10 +47,15 @@ impl<'a> Change<'a> {
             query,
             flags,
             force,
+            if_exists: false,
             is_of_mode: false,
             notes: Vec::new(),
             renamed_row: None,
         }
+    }
+
+    pub fn if_exists(self, if_exists: bool) -> Change<'a> {
+        Change { if_exists, ..self }
     }
 
     /// Sets or edits the rule of a zone.
@@ -94,8 +101,11 @@ impl<'a> Change<'a> {
             let old = short_name(&old);
             self.notes.push(format!("both names are registered; if {old} is left over, remove it with \"ovn-ic-db zone remove\""));
         }
-        let force = self.force;
+        let (force, if_exists) = (self.force, self.if_exists);
         self.apply_to_copies(copies, |copy| {
+            if if_exists && edit::is_renamed(&copy.rules, &old, &new)? {
+                return Ok(copy.rules.stored().clone());
+            }
             edit::rename(&copy.rules, (&old, &new), &copy.zones, force)
         })
         .await
@@ -230,6 +240,9 @@ impl<'a> Change<'a> {
                 "warnings": preview.warnings(),
                 "dry_run": dry_run,
             }));
+        }
+        if self.if_exists && changes.is_empty() && !is_repaired && self.renamed_row.is_none() {
+            return print_unchanged("the rules are like that already");
         }
         let lines = |changes: &[RuleChange]| {
             changes

@@ -11,6 +11,7 @@ use ic_guard::rules::{
 use ic_view::format::short_name;
 use ipnet::IpNet;
 
+use super::absent::{self, Covers, check_uncovered};
 use super::store::StoredRules;
 use crate::command_line::{GuardZoneFlags, Networks};
 
@@ -71,6 +72,12 @@ fn check_overlaps(
 
 /// Returns the rules with a zone's rule as the flags set or edit it. What the flags omit keeps its value.
 pub fn set_zone(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> anyhow::Result<StoredRules> {
+    if flags.if_exists {
+        absent::check_prefixes(rules, zone, flags)?;
+        if only_removes(flags) && !rules.stored().contains_key(&zone_key(zone)) {
+            return Ok(rules.stored().clone());
+        }
+    }
     let given = ZoneRule {
         hosts: flags.hosts.hosts(),
         prefixes: Networks::all(&flags.prefixes),
@@ -131,18 +138,34 @@ pub fn kept_addresses(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> Opti
     })
 }
 
+fn only_removes(flags: &GuardZoneFlags) -> bool {
+    flags.hosts.hosts().is_empty()
+        && flags.prefixes.is_empty()
+        && flags.switches.is_empty()
+        && flags.add_from.is_empty()
+        && flags.add_certificate.is_empty()
+        && flags.add_prefixes.is_empty()
+        && flags.add_switches.is_empty()
+        && flags.max_prefixes.is_none()
+}
+
+/// Adds and removes entries. With `if_exists`, skips those that the list neither has nor covers.
 fn edit_list<T: Ord + Clone + ToString>(
     list: &mut Vec<T>,
     added: &[T],
     removed: &[T],
+    if_exists: Option<Covers<T>>,
 ) -> anyhow::Result<()> {
-    if let Some(missing) = removed.iter().find(|it| !list.contains(it)) {
-        bail!(
-            "the rule does not have {}",
-            short_name(&missing.to_string())
-        );
-    }
     let kept = list.iter().filter(|it| !removed.contains(it));
+    for missing in removed.iter().filter(|it| !list.contains(it)) {
+        let covers = if_exists.with_context(|| {
+            let missing = short_name(&missing.to_string());
+            format!("the rule does not have {missing}")
+        })?;
+        // A command that widens an entry finds the wider one at its second run.
+        let unmentioned = kept.clone().filter(|it| !added.contains(it));
+        check_uncovered(missing, unmentioned, covers)?;
+    }
     *list = Vec::from_iter(BTreeSet::from_iter(kept.chain(added).cloned()));
     Ok(())
 }
@@ -153,21 +176,25 @@ fn edited(present: &ZoneRule, flags: &GuardZoneFlags) -> anyhow::Result<ZoneRule
         &mut rule.hosts.from,
         &all(&flags.add_from),
         &all(&flags.remove_from),
+        flags.if_exists.then_some(absent::NETWORK),
     )?;
     edit_list(
         &mut rule.hosts.certificates,
         &flags.add_certificate,
         &flags.remove_certificate,
+        flags.if_exists.then_some(absent::CERTIFICATE),
     )?;
     edit_list(
         &mut rule.prefixes,
         &all(&flags.add_prefixes),
         &all(&flags.remove_prefixes),
+        flags.if_exists.then_some(absent::PREFIX),
     )?;
     edit_list(
         &mut rule.switches,
         &flags.add_switches,
         &flags.remove_switches,
+        flags.if_exists.then_some(absent::SWITCH),
     )?;
     ensure!(
         !rule.hosts.is_empty(),
@@ -191,6 +218,21 @@ fn edited(present: &ZoneRule, flags: &GuardZoneFlags) -> anyhow::Result<ZoneRule
         );
     }
     Ok(rule)
+}
+
+/// Returns whether only the new name has a rule, as after a rename.
+///
+/// # Errors
+/// If neither has one.
+pub fn is_renamed(rules: &Rules, old: &str, new: &str) -> anyhow::Result<bool> {
+    let has_rule = |zone| rules.stored().contains_key(&zone_key(zone));
+    ensure!(
+        has_rule(old) || has_rule(new),
+        "neither {} nor {} has a rule; ovn-ic-db guard shows the rules",
+        short_name(old),
+        short_name(new)
+    );
+    Ok(!has_rule(old))
 }
 
 /// Returns the rules with a zone's rule under a new name. It also covers the former names that `registered` has.
@@ -250,7 +292,12 @@ pub fn add_hosts(rules: &Rules, role: Role, hosts: &Hosts) -> StoredRules {
 }
 
 /// Returns the rules without a zone's rule, without operators or readers, or without a key that does not parse.
-pub fn remove(rules: &Rules, name: Option<&str>, hosts: &Hosts) -> anyhow::Result<StoredRules> {
+pub fn remove(
+    rules: &Rules,
+    name: Option<&str>,
+    hosts: &Hosts,
+    if_exists: bool,
+) -> anyhow::Result<StoredRules> {
     let typed = name.unwrap_or(Role::Operator.as_str());
     let name = unquoted(typed);
     let role = Role::ALL.into_iter().find(|role| role.as_str() == name);
@@ -260,7 +307,7 @@ pub fn remove(rules: &Rules, name: Option<&str>, hosts: &Hosts) -> anyhow::Resul
                 "--from and --certificate remove operators and readers; \"guard zone NAME --remove-from\" removes a zone's hosts"
             );
         };
-        return remove_hosts(rules, role, hosts);
+        return remove_hosts(rules, role, hosts, if_exists);
     }
     let mut stored = rules.stored().clone();
     let broken = rules.broken().iter().map(|rule| &rule.key);
@@ -278,23 +325,37 @@ pub fn remove(rules: &Rules, name: Option<&str>, hosts: &Hosts) -> anyhow::Resul
         return Ok(stored);
     }
     let Ok(network) = parse_network(name) else {
-        bail!(
+        ensure!(
+            if_exists,
             "{} has no rule; ovn-ic-db guard shows the rules",
             short_name(name)
         );
+        return absent::check_not_renamed(rules, name).map(|()| stored);
     };
     let hosts = Hosts {
         from: vec![network],
         ..Hosts::default()
     };
-    remove_hosts(rules, Role::Operator, &hosts)
+    remove_hosts(rules, Role::Operator, &hosts, if_exists)
 }
 
-fn remove_hosts(rules: &Rules, role: Role, removed: &Hosts) -> anyhow::Result<StoredRules> {
+fn remove_hosts(
+    rules: &Rules,
+    role: Role,
+    removed: &Hosts,
+    if_exists: bool,
+) -> anyhow::Result<StoredRules> {
     let (holders, word) = (rules.holders(role), role.as_str());
     for network in &removed.from {
         if !holders.values().any(|hosts| hosts.from.contains(network)) {
-            bail!("no {word} has the network {}", network_text(network));
+            ensure!(
+                if_exists,
+                "no {word} has the network {}",
+                network_text(network)
+            );
+            let kept = holders.values().flat_map(|hosts| &hosts.from);
+            let kept = kept.filter(|it| !removed.from.contains(it));
+            check_uncovered(network, kept, absent::NETWORK)?;
         }
     }
     for name in &removed.certificates {
@@ -302,7 +363,14 @@ fn remove_hosts(rules: &Rules, role: Role, removed: &Hosts) -> anyhow::Result<St
             .values()
             .any(|hosts| hosts.certificates.contains(name))
         {
-            bail!("no {word} has the certificate {}", short_name(name));
+            ensure!(
+                if_exists,
+                "no {word} has the certificate {}",
+                short_name(name)
+            );
+            let kept = holders.values().flat_map(|hosts| &hosts.certificates);
+            let kept = kept.filter(|it| !removed.certificates.contains(it));
+            check_uncovered(name, kept, absent::CERTIFICATE)?;
         }
     }
     let mut stored = rules.stored().clone();

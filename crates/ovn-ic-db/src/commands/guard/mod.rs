@@ -1,5 +1,6 @@
 //! `ovn-ic-db guard`: shows and changes the rules that protect zones from each other.
 
+mod absent;
 mod change;
 mod edit;
 mod file;
@@ -10,9 +11,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
+use ic_client::{ServerAddresses, exit};
 use ic_guard::rules::{Mode, Role};
 use ic_observer::reports::guard::GuardClients;
 use ic_protocol::methods::GUARD;
@@ -39,10 +40,14 @@ pub fn main(flags: &GuardFlags) -> Result<ExitCode, ExitCode> {
         Some(GuardCommand::Remove(flags)) => &flags.change.query,
         Some(GuardCommand::Enforce(flags)) => &flags.change.query,
     };
-    let mut query = ViewQuery::for_change(query_flags)?;
-    if let None | Some(GuardCommand::Suggest(_) | GuardCommand::Export(_)) = flags.command {
-        query.limit = query_flags.read_limit();
-    }
+    let query = match flags.command {
+        None | Some(GuardCommand::Suggest(_) | GuardCommand::Export(_)) => {
+            let servers = ServerAddresses::of_cluster(&query_flags.servers)?;
+            let limit = query_flags.read_limit();
+            ViewQuery { servers, limit }.at_target()
+        }
+        Some(_) => ViewQuery::for_change(query_flags)?,
+    };
     exit::block_on(run(&query, flags.command.as_ref(), query_flags))
 }
 
@@ -63,9 +68,13 @@ async fn run(
                 .apply(|copy| edit::replace_all(&copy.rules, &wanted, flags.force))
                 .await
         }
-        Some(GuardCommand::Zone(flags)) => change(&flags.change, flags.force).zone(flags).await,
+        Some(GuardCommand::Zone(flags)) => {
+            let change = change(&flags.change, flags.force);
+            change.if_exists(flags.if_exists).zone(flags).await
+        }
         Some(GuardCommand::Rename(flags)) => {
             change(&flags.change, flags.force)
+                .if_exists(flags.if_exists)
                 .rename(&flags.old, &flags.new)
                 .await
         }
@@ -82,7 +91,8 @@ async fn run(
         Some(GuardCommand::Remove(flags)) => {
             let (name, hosts) = (flags.name.as_deref(), flags.hosts.hosts());
             change(&flags.change, false)
-                .apply(|copy| edit::remove(&copy.rules, name, &hosts))
+                .if_exists(flags.if_exists)
+                .apply(|copy| edit::remove(&copy.rules, name, &hosts, flags.if_exists))
                 .await
         }
         Some(GuardCommand::Report(flags)) => change(flags, false).mode(Mode::Report).await,
@@ -96,6 +106,7 @@ async fn run(
 /// Prints the rules and what they hold back. Needs no leader.
 async fn show(query: &ViewQuery, format: OutputFormat) -> anyhow::Result<ExitCode> {
     let reply = query.view(None).await?;
+    query.name_server(&reply);
     let mut view = reply.view;
     let server = reply.server.context(NO_GUARD)?;
     // The view follows a change of the rules a moment later.

@@ -14,6 +14,7 @@ use super::container::Container;
 use super::migration::derived;
 use super::start::IMAGE;
 use super::{read, warn};
+use crate::screen_output::print_unchanged;
 
 /// Prints the settings, with those that the container will add. Writes nothing.
 pub fn show(mut config: Config, container: Option<&Container>) -> Result<()> {
@@ -75,19 +76,33 @@ pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> 
     Ok(())
 }
 
-pub fn unset(path: &Path, container: Option<&Container>, names: &[&str]) -> Result<()> {
-    store::edit(path, |file| {
-        container.map_or(Ok(()), |it| it.add_settings(path, file, names))?;
-        for name in names {
-            ensure!(
-                file.line_of(name).is_some(),
-                "{} is not set",
-                text::value(name)
-            );
+/// The error that ends an edit which has nothing to remove, so that the file is neither written nor created.
+#[derive(Debug, thiserror::Error)]
+#[error("nothing to remove")]
+struct NothingToRemove;
+
+pub fn unset(path: &Path, container: Option<&Container>, arguments: &[&str]) -> Result<()> {
+    let names = Vec::from_iter(arguments.iter().copied().filter(|it| *it != "--if-exists"));
+    let if_exists = names.len() < arguments.len();
+    let edited = store::edit(path, |file| {
+        container.map_or(Ok(()), |it| it.add_settings(path, file, &names))?;
+        for name in &names {
+            // `ts_num` or `TS_NUM=3` is a mistake, and not a setting that is gone.
+            let is_known = file.line_of(name).is_some() || (if_exists && is_name(name));
+            ensure!(is_known, "{} is not set", text::value(name));
         }
+        let is_any_set = names.iter().any(|name| file.line_of(name).is_some());
+        ensure!(is_any_set, NothingToRemove);
         names.iter().for_each(|name| file.unset(name));
         Ok(())
-    })?;
+    });
+    match edited {
+        Err(error) if error.is::<NothingToRemove>() => {
+            let verb = if names.len() == 1 { "is" } else { "are" };
+            print_unchanged(&format!("{} {verb} not set", names.join(", ")));
+        }
+        result => result?,
+    }
     warn_of_mistakes(&read(path)?);
     Ok(())
 }

@@ -176,6 +176,31 @@ impl Ca {
     }
 }
 
+/// Checks that one of the CAs in `authorities` has issued a certificate that serves for `usage`. Both are in PEM format.
+/// Returns the end of its validity.
+pub fn check_issued(
+    certificate: &[u8],
+    authorities: &[u8],
+    usage: Usage,
+) -> anyhow::Result<OffsetDateTime> {
+    let certificate = pem::parse(certificate).map_err(|_| anyhow!("it is not in PEM form"))?;
+    let certificate = parse(certificate.contents())?;
+    let all = pem::parse_many(authorities).map_err(|_| anyhow!("cacert is not in PEM form"))?;
+    let mut all = all.iter().filter_map(|it| parse(it.contents()).ok());
+    ensure!(
+        all.any(|ca| certificate.verify_signature(Some(ca.public_key())).is_ok()),
+        "it is from another CA than those in cacert"
+    );
+    let is_for_servers = certificate
+        .extended_key_usage()?
+        .is_none_or(|it| it.value.server_auth);
+    ensure!(
+        is_for_servers || usage == Usage::Client,
+        "it is not valid for a server"
+    );
+    Ok(certificate.validity.not_after.to_datetime())
+}
+
 fn parse(der: &[u8]) -> anyhow::Result<X509Certificate<'_>> {
     let parsed = X509Certificate::from_der(der).map(|(_, certificate)| certificate);
     parsed.map_err(|_| anyhow!("it is not a valid X.509 certificate"))

@@ -1,6 +1,7 @@
 //! `ovn-ic-db pki`: creates a CA with keys and certificates, issues additional ones, and renews them.
 
 mod ca;
+mod existing;
 mod files;
 mod renewal;
 
@@ -15,6 +16,7 @@ use ovsdb_util::text::shell_word;
 use time::{Duration, OffsetDateTime};
 
 use crate::command_line::PkiFlags;
+use crate::screen_output::print_unchanged;
 use ca::{Ca, Usage};
 use files::{Content, NewFiles};
 
@@ -33,6 +35,14 @@ fn run(flags: &PkiFlags) -> anyhow::Result<()> {
     let directory = &flags.directory;
     for (name, usage) in named(flags) {
         check_name(name, usage)?;
+    }
+    if flags.may_exist && directory.join("cacert").exists() {
+        let missing = existing::without_existing(flags)?;
+        if !named(&missing).is_empty() {
+            return run(&missing);
+        }
+        print_unchanged(&format!("{} has these certificates", directory.display()));
+        return Ok(());
     }
     let now = OffsetDateTime::now_utc();
     let expiry = now + Duration::days(flags.days.into());

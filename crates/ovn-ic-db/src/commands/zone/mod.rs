@@ -11,7 +11,8 @@ use std::process::ExitCode;
 
 use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
-use ic_client::view_query::{ViewQuery, ViewReply};
+use ic_client::view_query::ViewQuery;
+use ic_view::view::View;
 use serde_json::json;
 
 use crate::command_line::{ShowZoneFlags, ZoneCommand};
@@ -28,8 +29,16 @@ pub fn main(command: &ZoneCommand) -> Result<ExitCode, ExitCode> {
     }
 }
 
+/// Returns the view of the servers that `zone remove` would change.
+fn view_of_target(flags: &QueryFlags, zone: Option<&str>) -> Result<View, ExitCode> {
+    let query = ViewQuery::from_flags(flags)?.at_target();
+    let reply = query.run(zone)?;
+    query.name_server(&reply);
+    Ok(reply.view)
+}
+
 fn list(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
-    let ViewReply { view, .. } = ViewQuery::from_flags(flags)?.run(None)?;
+    let view = view_of_target(flags, None)?;
     Ok(match flags.format {
         OutputFormat::Text => print_screen(&ic_terminal::zone_list(&view)),
         OutputFormat::Json => print_json(&view.zones),
@@ -38,7 +47,7 @@ fn list(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
 
 fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
     let name = &flags.name;
-    let ViewReply { view, .. } = ViewQuery::from_flags(&flags.query)?.run(Some(name))?;
+    let view = view_of_target(&flags.query, Some(name))?;
     let zone = find_zone(&view, name).map_err(exit::failure)?;
     Ok(match flags.query.format {
         OutputFormat::Text => print_screen(&ic_terminal::zone_show(&view, name)),

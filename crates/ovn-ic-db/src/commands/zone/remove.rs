@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use ic_addresses::unquoted;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{
@@ -28,7 +29,7 @@ use super::shared_ports::SharedPorts;
 use super::transaction::{self, RowSelection};
 use crate::command_line::RemoveZoneFlags;
 use crate::commands::preview::{Preview, present_rows};
-use crate::screen_output::{print_json, print_screen};
+use crate::screen_output::{print_json, print_screen, print_unchanged};
 
 /// Maximum number of attempts. An attempt fails if other clients write rows of the zone at the same time.
 const MAX_ATTEMPTS: usize = 20;
@@ -43,10 +44,21 @@ enum Removal {
     Refused,
 }
 
+/// The error for a zone that has disappeared while the command ran.
+#[derive(Debug, thiserror::Error)]
+#[error("another client has removed it")]
+struct Gone;
+
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
     let mut view = query.run(Some(&flags.name))?.view;
+    if flags.if_exists && find_zone(&view, &flags.name).is_err() {
+        if !exit::block_on(is_registered(&query, &flags.name))? {
+            return report_absence(flags, &view);
+        }
+        view = query.run(Some(&flags.name))?.view;
+    }
     let zone = find_zone(&view, &flags.name).map_err(exit::failure)?;
     let (id, is_refused) = (zone.id.clone(), !flags.force && zone.may_be_running());
     let mut preview = Preview::default();
@@ -68,6 +80,10 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
         }
     });
     let removal = removal.map_err(anyhow::Error::from).flatten();
+    if flags.if_exists && removal.as_ref().is_err_and(anyhow::Error::is::<Gone>) {
+        view.zones.retain(|zone| zone.name != flags.name);
+        return report_absence(flags, &view);
+    }
     let inventory = match removal.context(flags.name.clone()).map_err(exit::failure)? {
         Removal::Removed(inventory) => inventory,
         Removal::Refused => return Ok(refuse(flags, &view)),
@@ -89,6 +105,31 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
                 "offline_health_checks": inventory.others.offline_checks, "warnings": preview.warnings()
             }))
         }
+    })
+}
+
+/// Asks a leader whether a zone exists, as a view can be outdated. If so, waits until the view has it.
+async fn is_registered(query: &ViewQuery, name: &str) -> anyhow::Result<bool> {
+    match find_rows(query, name, LeaderRequirement::Leader).await {
+        Ok(_) => query.wait(|view| find_zone(view, name).is_ok()).await,
+        Err(error) if error.is::<Gone>() => return Ok(false),
+        Err(error) => return Err(error.context("not removed")),
+    }
+    Ok(true)
+}
+
+/// Prints that there is no zone to remove. Returns the exit status.
+fn report_absence(flags: &RemoveZoneFlags, view: &View) -> Result<ExitCode, ExitCode> {
+    let why = find_zone(view, &flags.name).err().unwrap_or_default();
+    // A script that leaves quotes or a line end around the name must not believe that the zone is gone.
+    if find_zone(view, unquoted(&flags.name)).is_ok() {
+        return Err(exit::failure(why));
+    }
+    Ok(match flags.query.format {
+        OutputFormat::Text => print_unchanged(&why),
+        OutputFormat::Json => print_json(&json!({
+            "removed": false, "zone": null, "rows": {}, "offline_health_checks": 0, "warnings": []
+        })),
     })
 }
 
@@ -168,7 +209,7 @@ async fn remove(
             // The other writer may be the zone's ovn-ic, which is connected again.
             *view = query.view(Some(name)).await?.view;
         }
-        let zone = find_zone(view, name).map_err(anyhow::Error::msg)?;
+        let zone = find_zone(view, name).map_err(|_| Gone)?;
         if !flags.force && zone.may_be_running() {
             return Ok(Removal::Refused);
         }
@@ -200,7 +241,7 @@ async fn find_rows(
     let found = server.transact(find, query.limit).await?;
     let zone = found.first().map(|result| &result["rows"][0]["_uuid"]);
     let zone = zone.filter(|zone| !zone.is_null());
-    let zone = zone.context("another client has removed it")?;
+    let zone = zone.ok_or(Gone)?;
     let rows = transaction::rows_of_zone(&server.schema, name, zone);
     Ok((server, rows))
 }

@@ -1,5 +1,6 @@
 //! `ovn-ic-db cluster ok-to-stop`: checks whether the other members would keep both quorums without this node.
 
+mod local_server;
 mod verdict;
 
 use std::process::ExitCode;
@@ -40,7 +41,10 @@ pub fn main(flags: &LocalMemberFlags) -> Result<ExitCode, ExitCode> {
     if flags.format == OutputFormat::Json {
         let each =
             named.map(|(name, it)| json!({"name": name, "answer": it.answer, "reason": it.reason}));
-        print_json(&json!({"answer": worst, "databases": Vec::from_iter(each)}));
+        let server = program::block_on(local_server::state(&local))
+            .ok()
+            .flatten();
+        print_json(&json!({"answer": worst, "server": server, "databases": Vec::from_iter(each)}));
     } else if let [first, second] = verdicts.as_slice()
         && first.reason == second.reason
     {
