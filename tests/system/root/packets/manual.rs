@@ -131,3 +131,43 @@ fn plain_zones_are_connected_guarded_renamed_and_removed() -> Result<()> {
         shut_out::remove_running_zone(world)
     })
 }
+
+#[test]
+fn guarded_zone_gets_another_gateway_ipv6_and_another_subnet() -> Result<()> {
+    const NAME_PORT: &str = r#"ovn-nbctl set Logical_Router_Port "to-pod$NUMBER" name="$HOST-web" \
+        -- lsp-set-options "from-pod$NUMBER" router-port="$HOST-web""#;
+    // The pod keeps its other addresses, and sends from the new one.
+    let add_address = |world: &World, number: u8, address: &str, length: u8| {
+        let router = format!("{}1", address.trim_end_matches('2'));
+        let line = format!(
+            r#"ovn-nbctl lsp-set-addresses pod{number} "$(ovn-nbctl lsp-get-addresses pod{number}) {address}"
+            on pod{number} ip address add {address}/{length} dev eth0
+            on pod{number} ip route replace default via {router}"#
+        );
+        world.run(&format!("az{number}"), &line)
+    };
+    World::start(&Options::default())?.with_logs(|world| {
+        for zone in ["az1", "az2"] {
+            world.run(zone, NAME_PORT)?;
+        }
+        world.wait_all_reach()?;
+        world.follow("guard.md#write-the-rules")?;
+        world.follow("guard.md#enforce-the-rules")?;
+
+        world.add_host("az1b", 11)?;
+        world.run("az1b", "start_chassis az1 false")?;
+        world.follow("zones.md#replace-a-gateway")?;
+        world.run_until_ok("db1", "not eval 'icsb list Gateway | grep -w gw-az1'")?;
+        world.wait_all_reach()?;
+
+        world.follow("zones.md#add-ipv6")?;
+        add_address(world, 1, "fd00:16::2", 64)?;
+        add_address(world, 2, "fd00:17::2", 64)?;
+        world.wait_reaches("pod1", "fd00:17::2")?;
+
+        world.follow("zones.md#renumber-a-subnet")?;
+        add_address(world, 1, "10.26.0.2", 16)?;
+        world.wait_reaches("pod2", "10.26.0.2")?;
+        world.wait_cut_off("pod2", "10.16.0.2")
+    })
+}

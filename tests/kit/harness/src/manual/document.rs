@@ -153,7 +153,10 @@ fn parse(page: &str, text: &str) -> Result<Vec<Section>> {
 /// Returns the hosts of a prompt, and the command behind it.
 fn prompt(line: &str) -> Option<(Vec<String>, &str)> {
     let (hosts, command) = line.split_once("# ")?;
-    if matches!(hosts.as_bytes(), [b'a', b'z', b'1'..=b'9']) {
+    if matches!(
+        hosts.as_bytes(),
+        [b'a', b'z', b'1'..=b'9'] | [b'a', b'z', b'1'..=b'9', b'b']
+    ) {
         return Some((vec![hosts.to_owned()], command));
     }
     let are_nodes = !hosts.is_empty() && hosts.chars().all(|name| ('A'..='F').contains(&name));
