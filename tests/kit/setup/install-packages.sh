@@ -2,7 +2,7 @@
 # Installs the Debian packages that the tests need, and those in the arguments. None of their services is started, or
 # enabled for the next boot. With --missing, only prints the packages that are not installed.
 set -eu
-packages="binutils chromium chromium-driver debian-archive-keyring docker-compose ethtool faketime fish gpg
+packages="ansible-core binutils chromium chromium-driver debian-archive-keyring docker-compose ethtool faketime fish gpg
     groff-base iproute2 iputils-arping iputils-ping jq mmdebstrap nftables openssl openvswitch-common openvswitch-switch
     ovn-central ovn-common ovn-host ovn-ic ovn-ic-db procps prometheus python3-openvswitch python3-venv shellcheck zsh"
 

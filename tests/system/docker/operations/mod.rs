@@ -4,6 +4,7 @@
 mod disasters;
 mod everyday;
 mod moves;
+mod playbook;
 pub mod services;
 mod single_node;
 mod tls;

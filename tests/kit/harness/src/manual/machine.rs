@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
@@ -125,6 +126,20 @@ impl Machine {
         let mut command = process::command(&[], "timeout");
         command.args(["--kill-after=5", &DEADLINE.as_secs().to_string(), "sh"]);
         Ok(command.arg(&self.login).arg(line).output()?)
+    }
+
+    /// Returns the line of an Ansible inventory for this machine. Its modules run through a script that enters it.
+    pub(super) fn inventory_line(&self) -> Result<String> {
+        let python = self.place.path().join("python");
+        let login = self.login.display();
+        let script = format!("#!/bin/sh\nexec sh '{login}' \"/usr/bin/python3 $*\"\n");
+        fs::write(&python, script)?;
+        fs::set_permissions(&python, fs::Permissions::from_mode(0o755))?;
+        Ok(format!(
+            "{} ansible_connection=local ansible_become=false ansible_python_interpreter={}\n",
+            self.name,
+            python.display()
+        ))
     }
 
     /// The container that the document calls `ovn-ic-db`.

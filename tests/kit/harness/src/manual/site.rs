@@ -12,6 +12,8 @@ use super::output::missing;
 use crate::container::artifacts::base_image;
 use crate::container::{Container, Place, Sandbox, old};
 use crate::keys::Authority;
+use crate::process;
+use crate::programs::require;
 use crate::wait::eventually;
 use crate::world::interconnect::Side;
 
@@ -115,6 +117,29 @@ impl Site {
         let (variables, command) = (variables.replace('\n', " "), command.replace("\\%", "%"));
         let line = format!("env -i {variables} /bin/sh -c '{command}'");
         Ok(self.run(machine, &line)?.1)
+    }
+
+    /// Runs a page's playbook for these machines. Returns whether it has succeeded, and its output.
+    ///
+    /// # Errors
+    /// If the page has no playbook, or Ansible is missing.
+    pub fn run_playbook(&self, machines: &str, page: &str) -> Result<(bool, String)> {
+        let mut inventory = "[ovn_ic_db]\n".to_owned();
+        for machine in machines.chars().map(|name| self.machine(name)) {
+            machine.connect(&self.sandbox)?;
+            inventory += &machine.inventory_line()?;
+        }
+        let directory = self.sandbox.folder();
+        fs::write(directory.join("inventory"), inventory)?;
+        fs::write(directory.join("playbook.yaml"), example(page, "yaml")?)?;
+        let output = process::command(&[], require("ansible-playbook", "ansible-core")?)
+            .args(["--inventory=inventory", "playbook.yaml"])
+            .current_dir(directory)
+            .env("LC_ALL", "C.UTF-8")
+            .env("ANSIBLE_HOME", directory.join("ansible"))
+            .env("ANSIBLE_REMOTE_TMP", directory.join("ansible"))
+            .output()?;
+        Ok((output.status.success(), said(&output)))
     }
 
     fn type_in(&self, machine: &Machine, step: &Step) -> Result<()> {
