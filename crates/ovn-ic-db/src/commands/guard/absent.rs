@@ -43,8 +43,8 @@ pub fn check_prefixes(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> anyh
             flags.force || !rule.prefixes.is_empty() || !rules.may_advertise(zone, *absent),
             "{absent} is not listed, but a rule without prefixes still covers it"
         );
-        let own = rules.prefix_owners(*absent).filter(|it| it.0 == zone);
-        let kept = Vec::from_iter(own.map(|it| it.1));
+        let owners = rules.prefix_owners().containing(*absent);
+        let kept = Vec::from_iter(owners.filter(|it| it.0 == zone).map(|it| it.1));
         let kept = kept
             .iter()
             .filter(|it| !added.contains(it) && !removed.contains(it));

@@ -139,10 +139,7 @@ pub fn kept_addresses(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> Opti
 }
 
 fn only_removes(flags: &GuardZoneFlags) -> bool {
-    flags.hosts.hosts().is_empty()
-        && flags.prefixes.is_empty()
-        && flags.switches.is_empty()
-        && flags.add_from.is_empty()
+    flags.add_from.is_empty()
         && flags.add_certificate.is_empty()
         && flags.add_prefixes.is_empty()
         && flags.add_switches.is_empty()
