@@ -254,6 +254,15 @@ impl ServerAddresses {
         ))
     }
 
+    /// Replaces the addresses of one database's servers by those that `other` has for it.
+    pub fn replace(&mut self, database: IcDatabase, other: &ServerAddresses) {
+        let own = match database {
+            IcDatabase::Northbound => &mut self.northbound,
+            IcDatabase::Southbound => &mut self.southbound,
+        };
+        other.of(database).clone_into(own);
+    }
+
     /// Returns the addresses of a database's servers.
     pub fn of(&self, database: IcDatabase) -> &[Address] {
         match database {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
-use ic_files::backup::{before_conversion, copied};
+use ic_files::backup::{before_conversion, copied, restored};
 use ic_files::conversion::{Conversion, selected_schema};
 use ic_files::hold_mark;
 use ic_files::local_file::check_name;
@@ -104,15 +104,18 @@ pub(crate) fn marked_if_backup(
     fs: &dyn FileSystem,
     file: &DatabaseFile,
 ) -> anyhow::Result<Option<Version>> {
-    if database != IcDatabase::Northbound || !copied::is_unserved(fs, file.path())? {
+    if database != IcDatabase::Northbound {
         return Ok(None);
     }
+    let Some(backup) = copied::read(fs, file.path())? else {
+        return Ok(None);
+    };
     tracing::info!(
         db = database.short(),
         "{}: is a backup; zones are held back until it has their transit switches",
         file.path().display()
     );
-    hold_mark::renewed(file.version()).map(Some)
+    restored::with_transaction(hold_mark::renewed(file.version())?, backup.transaction).map(Some)
 }
 
 /// Replaces the data of a file, and returns the path of its backup.

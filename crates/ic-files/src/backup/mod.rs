@@ -2,4 +2,5 @@
 
 pub mod before_conversion;
 pub mod copied;
+pub mod restored;
 pub mod write;

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use ovsdb::datum_print::RealFormat;
 use ovsdb::{Atom, Uuid};
 use ovsdb_engine::{Row, Version};
+use serde_json::Value;
 
 /// A row whose columns are read by name.
 #[derive(Clone, Copy)]
@@ -45,6 +47,20 @@ impl NamedRow<'_> {
 
     pub fn table_name(&self) -> &str {
         &self.table.name
+    }
+
+    /// Returns an object with the values of all columns, in the notation of RFC 7047.
+    pub fn to_json(self) -> serde_json::Result<Value> {
+        let columns = self.table.own_columns().map(|(id, column)| {
+            let mut text = Vec::new();
+            let value = self.row.get(id);
+            value.write_json(&mut text, &column.column_type, RealFormat::Exact);
+            Ok((
+                column.name.to_string(),
+                serde_json::from_slice::<Value>(&text)?,
+            ))
+        });
+        columns.collect()
     }
 
     /// Returns a map of strings, which is empty if the column is missing.

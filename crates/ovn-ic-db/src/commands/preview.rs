@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use ic_client::view_query::ViewQuery;
 use ic_client::{ServerConnection, fetch};
-use ic_guard::judge::{RulesCache, all_marks, has_never_had_rules, registered_zones};
+use ic_guard::judge::{RulesCache, all_marks, registered_zones};
 use ic_guard::rules::{Mode, Rules};
 use ic_observer::guard::{
     Cutoff, Effects, FallThrough, Rows, bypassed_certificate, cutoff, effects,
@@ -86,6 +86,15 @@ fn effects_of(before: &Version, after: &Version, marks: &Amendments) -> Effects 
     effects(&old, &new)
 }
 
+/// Returns this command as the guard sees it.
+pub fn caller_of(access: AccessReport) -> GuardClient {
+    let address = access.caller.address;
+    GuardClient {
+        host: address.map(|it| it.to_string()).unwrap_or_default(),
+        certificate: access.caller.certificate,
+    }
+}
+
 /// Checks that all members will understand the rules that a change stores.
 pub fn check_known(access: &AccessReport, old: &Rules, new: &Rules) -> anyhow::Result<()> {
     let is_new = |key: &String| old.stored().get(key) != new.stored().get(key);
@@ -161,14 +170,7 @@ impl Preview {
                 .await?
                 .clients;
             let view = view_with(query, &revision(&old)).await?;
-            let caller = GuardClient {
-                host: access
-                    .caller
-                    .address
-                    .map(|it| it.to_string())
-                    .unwrap_or_default(),
-                certificate: access.caller.certificate,
-            };
+            let caller = caller_of(access);
             let zones: Vec<_> = registered_zones(before)
                 .into_iter()
                 .map(str::to_owned)
@@ -199,25 +201,11 @@ impl Preview {
         if saved.mode() != Mode::Enforce || saved == new {
             return;
         }
-        // Running zones may have written the routes into a lost database already, but no operator has decided that.
-        let is_lost = has_never_had_rules(before);
-        let known = if is_lost {
-            Rows::new()
-        } else {
-            rows(before, &Amendments::new())
-        };
-        let restored = rows(after, &all_marks(before, after, &new));
-        let harms = &mut self.effects.harms;
-        harms.extend(published_from_backup(
+        self.effects.harms.extend(published_from_backup(
             &rows(backup, &Amendments::new()),
-            &known,
-            &restored,
+            &rows(before, &Amendments::new()),
+            &rows(after, &all_marks(before, after, &new)),
         ));
-        if is_lost {
-            let text = "the backup's guard was enforcing, but this database has never had rules: it publishes all \
-                        routes and is open to all hosts, unless you restore with --with-rules";
-            harms.insert(0, text.to_owned());
-        }
     }
 
     /// Adds the clients that newly lose their rights. The zones in `admitted` keep their connections nevertheless.

@@ -48,7 +48,7 @@ fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
         let said = begun.and_then(|()| {
             program
                 .cli()
-                .expect("restore --only=nb copies", 0, "lose their ports")
+                .expect("restore --only=nb copies", 0, "name=w0")
         });
         over.store(true, Ordering::Relaxed);
         let added = writing.join().expect("no panic")?;
@@ -73,10 +73,11 @@ fn repeatedly_lost_connection_is_reported() -> Result<()> {
     says(&["backup", "--run-dir", run, directory])?;
     program.add_switch("wrong")?;
     let server = ([127, 0, 0, 1], program.port("nb")?).into();
+    let sb = format!("unix:{}", program.socket("sb").display());
     let (moment, again) = (Moment::InRequest, Afterwards::CutAgain);
     let relay = Relay::start(server, "ovn-ic-db restore", moment, again)?;
     let remote = relay.remote();
-    let line = ["restore", "--only=nb", "--nb", &remote, "--sb", &remote];
+    let line = ["restore", "--only=nb", "--nb", &remote, "--sb", &sb];
     let said = fails(&[&line[..], &[directory]].concat())?;
     let words = "connection lost before the reply in 20 of 20 attempts: outcome unknown";
     ensure!(said.contains(words), "{said}");
@@ -84,7 +85,7 @@ fn repeatedly_lost_connection_is_reported() -> Result<()> {
     // The transaction was applied, which the next attempt finds out.
     let relay = Relay::start(server, "ovn-ic-db restore", Moment::BeforeAnswer, again)?;
     let remote = relay.remote();
-    let line = ["restore", "--only=nb", "--nb", &remote, "--sb", &remote];
+    let line = ["restore", "--only=nb", "--nb", &remote, "--sb", &sb];
     let said = program
         .cli()
         .expect(&format!("{} copies", line.join(" ")), 0, "")?;
@@ -184,7 +185,8 @@ fn empty_database_does_not_destroy_a_backup() -> Result<()> {
             cli.expect(&format!("restore saved/{name}"), 0, "")?;
         }
         ensure!(node.switches()?.contains("blue"));
-        assert_eq!(node.zones()?, "az1");
+        // The second zone stays with its port.
+        assert_eq!(node.zones()?, "az1 az2");
     }
     Ok(())
 }

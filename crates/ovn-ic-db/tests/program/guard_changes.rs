@@ -76,33 +76,6 @@ fn restore_is_previewed() -> Result<()> {
 }
 
 #[test]
-fn restore_into_a_server_without_rules_names_what_it_publishes() -> Result<()> {
-    test_harness::programs::require("script", "bsdutils")?;
-    let (lost, empty) = (with_withheld_route()?, Node::started()?);
-    lost.cli().expect("backup saved", 0, "")?;
-    let restore = format!("restore {} --timeout=120", lost.path("saved").display());
-    let (status, said) = empty.cli().shell(&format!(
-        "echo n | script -qec 'ovn-ic-db {restore}' /dev/null"
-    ))?;
-    for words in [
-        "publishes 1 route of az2 that the backup withheld: 10.1.0.0/24",
-        "--with-rules",
-        "[y/N]",
-    ] {
-        ensure!(status == 1 && said.contains(words), "{said}");
-    }
-    ensure!(visible_routes(&empty)? == 0);
-    let said = empty
-        .cli()
-        .expect(&format!("{restore} --with-rules"), 0, "")?;
-    ensure!(
-        !said.contains("publishes") && visible_routes(&empty)? == 2,
-        "{said}"
-    );
-    Ok(())
-}
-
-#[test]
 fn harm_is_confirmed_in_a_terminal() -> Result<()> {
     test_harness::programs::require("script", "bsdutils")?;
     let program = with_withheld_route()?;

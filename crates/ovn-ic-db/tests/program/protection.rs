@@ -152,8 +152,7 @@ fn restore_keeps_the_servers_value_and_deletes_no_protected_switch() -> Result<(
         assert_eq!(value_of(&node, "removed")?, Value::Null);
     }
     node.transact("nb", &[set(SWITCH, "newer", None)])?;
-    node.cli()
-        .expect("restore copy", 0, "deletes transit switch newer")?;
+    node.cli().expect("restore copy", 0, "name=newer")?;
     for (name, .., expected) in cases {
         assert_eq!(value_of(&node, name)?, expected);
     }

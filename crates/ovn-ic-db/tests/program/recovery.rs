@@ -345,6 +345,67 @@ fn keep_this_begins_northbound_while_zones_are_served() -> Result<()> {
 }
 
 #[test]
+fn keep_this_keeps_a_used_switch_and_raises_the_counter() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    force_recovery(&mut cluster)?;
+    let recovered = cluster.node(2);
+    cluster.wait(2, "health", 0, "healthy")?;
+    for name in ["green", "unused"] {
+        recovered.add_switch(name)?;
+    }
+    let port = json!({"logical_port": "green-az1", "transit_switch": "green", "tunnel_key": 5,
+        "availability_zone": ["named-uuid", "z"]});
+    let rows = [
+        json!({"op": "insert", "table": "IC_SB_Global", "row": {"nb_ic_cfg": 3}}),
+        json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "z", "row": {"name": "az1"}}),
+        json!({"op": "insert", "table": "Port_Binding", "row": port}),
+    ];
+    recovered.transact("sb", &rows)?;
+    // The command must wait for both databases by itself.
+    cluster.node_mut(0).kill9();
+    cluster.node_mut(0).launch()?;
+    let said = cluster.expect(0, "cluster keep-this --timeout=120", 0, "ts-del green")?;
+    assert_eq!(order_of_joining(&said).len(), 2, "{said}");
+    let recovered = cluster.node(2);
+    eventually(|| {
+        assert_eq!(recovered.list("sb", "Port_Binding", "tunnel_key")?, "5");
+        ensure!(recovered.switches()? == "blue green ts");
+        ensure!(recovered.list("nb", "IC_NB_Global", "nb_ic_cfg")? == "3");
+        Ok(())
+    })
+}
+
+#[test]
+fn decision_for_both_databases_waits_until_each_is_known() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    force_recovery(&mut cluster)?;
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    // In this directory, only the northbound database answers.
+    let node = cluster.node(0);
+    fs::create_dir(node.path("half"))?;
+    std::os::unix::fs::symlink(
+        node.control_socket("nb"),
+        node.path("half/ovn_ic_nb_db.ctl"),
+    )?;
+    for command in ["keep-this", "join-other"] {
+        let line = format!("cluster {command} --timeout=2 --run-dir half");
+        let said = node
+            .cli()
+            .wait(&line, 1, "nothing was changed, as OVN_IC_Southbound")?;
+        ensure!(said.contains("--only=nb"), "{said}");
+    }
+    cluster.expect(
+        0,
+        "cluster join-other --only=nb",
+        0,
+        "OVN_IC_Northbound: joining",
+    )?;
+    let said = cluster.expect(0, "cluster keep-this --timeout=120", 0, "")?;
+    assert_eq!(order_of_joining(&said), ["OVN_IC_Southbound"]);
+    Ok(())
+}
+
+#[test]
 fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
     let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
     force_recovery(&mut cluster)?;

@@ -150,7 +150,7 @@ fn wrong_byte_in_a_compacted_file_needs_a_repair() -> Result<()> {
     ensure!(resume(&node, FOREIGN)?.is_none());
     cli.wait("restore saved", 0, "")?;
     assert_eq!(node.switches()?, "blue");
-    ensure!(resume(&node, FOREIGN)?.is_some());
+    ensure!(mark(&node)?.is_some(), "a zone with newer data may come");
 
     // A backup that has lost all rows does not become usable by a repair.
     change_a_byte(&node.path("saved/ovn_ic_nb_db.db"))?;

@@ -76,97 +76,12 @@ fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn loss_of_a_newer_switch_is_announced() -> Result<()> {
-    let mut program = Node::new()?.set("TS_NAME", "");
-    program.start()?;
-    program.insert("nb", "Transit_Switch", &json!({"name": "older"}))?;
-    program.insert("sb", "IC_SB_Global", &json!({}))?;
-    program.cli().expect("backup copy", 0, "")?;
-    program.insert("nb", "Transit_Switch", &json!({"name": "ts"}))?;
-    register(&program, 16_711_681, &[("a", 1)])?;
-    for (flags, is_lost) in [
-        ("--dry-run --only sb", false),
-        ("--dry-run --only nb", true),
-        ("--dry-run", true),
-        ("--yes", true),
-    ] {
-        let said = program
-            .cli()
-            .expect(&format!("restore {flags} copy"), 0, "")?;
-        assert_eq!(
-            said.matches("lose their ports").count(),
-            usize::from(is_lost),
-            "{said}"
-        );
-        assert_eq!(
-            said.contains("deletes transit switch ts,"),
-            is_lost,
-            "{said}"
-        );
-        assert_eq!(said.contains("creates it again"), !is_lost, "{said}");
-    }
-    Ok(())
-}
-
 /// Adds a port to a switch or router, as `tsp-add` and `trp-add` do.
 pub fn add_port(program: &Node, table: &str, parent: &str, name: &str) -> Result<()> {
     let port = json!({"op": "insert", "table": format!("{table}_Port"), "uuid-name": "p", "row": {"name": name}});
     let link = json!({"op": "mutate", "table": table, "where": [["name", "==", parent]],
         "mutations": [["ports", "insert", ["named-uuid", "p"]]]});
     program.transact("nb", &[port, link]).map(drop)
-}
-
-#[test]
-fn loss_of_newer_ports_is_announced() -> Result<()> {
-    let (switch, router) = ("Transit_Switch", "Transit_Router");
-    let mut program = Node::new()?.set("TS_NAME", "");
-    program.start()?;
-    program.insert("sb", "IC_SB_Global", &json!({}))?;
-    let create = |ports: &[(&str, &str, &str)]| {
-        let mut operations = vec![clear(switch), clear(router)];
-        for (table, name) in [(switch, "ts"), (switch, "blue"), (router, "hub")] {
-            operations.push(insert(table, json!({"name": name})));
-        }
-        program.transact("nb", &operations)?;
-        let mut ports = ports.iter();
-        ports.try_for_each(|(table, parent, name)| add_port(&program, table, parent, name))
-    };
-    create(&[(switch, "ts", "kept"), (switch, "blue", "moved")])?;
-    program.cli().expect("backup copy", 0, "")?;
-    // All rows get other UUIDs, so that only their names match.
-    create(&[
-        (switch, "ts", "kept"),
-        (switch, "ts", "moved"),
-        (switch, "ts", "p1"),
-        (router, "hub", "h1"),
-    ])?;
-    program.insert("nb", switch, &json!({"name": "newer"}))?;
-    add_port(&program, switch, "newer", "goes-with-its-switch")?;
-    register(&program, 16_711_681, &[("p1", 1), ("own", 2)])?;
-    let all = [
-        "transit switch newer",
-        "port h1 of transit router hub",
-        "ports moved, p1 of transit switch ts",
-    ];
-    for (flags, expected) in [
-        ("--dry-run --only sb", &[][..]),
-        ("--dry-run --only nb", &all),
-        ("--yes", &all),
-        ("--dry-run", &[]),
-    ] {
-        let line = format!("restore {flags} copy");
-        let said = program.cli().expect(&line, 0, "")?;
-        let warnings = said.split("the restore deletes ").skip(1);
-        let lost = Vec::from_iter(warnings.filter_map(|it| it.split(", which").next()));
-        assert_eq!(lost, expected, "{said}");
-        if flags == "--yes" {
-            // Only a port of the zone itself comes back, possibly with another key.
-            let is_announced = |port| said.contains(&format!("port {port}: not in the backup"));
-            ensure!(is_announced("own") && !is_announced("p1"), "{said}");
-        }
-    }
-    Ok(())
 }
 
 #[test]

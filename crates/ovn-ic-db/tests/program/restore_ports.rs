@@ -50,6 +50,7 @@ fn ports_without_a_binding_are_announced() -> Result<()> {
         "--only sb new",
         "old",
         "--only nb old",
+        "--only sb old",
         "--to files new",
     ] {
         assert_eq!(
@@ -58,7 +59,6 @@ fn ports_without_a_binding_are_announced() -> Result<()> {
             "{sound}"
         );
     }
-    assert_eq!(unbound(&node, "--dry-run --only sb old")?, both);
     assert_eq!(unbound(&node, "--only sb --to files old")?, [""; 0]);
     assert_eq!(unbound(&node, "--only nb --to files new")?, both);
 
@@ -103,7 +103,7 @@ fn other_database_that_does_not_answer_is_announced_if_it_matters() -> Result<()
     for (only, backup, matters) in [
         ("nb", "new", true),
         ("nb", "old", false),
-        ("sb", "old", true),
+        ("sb", "old", false),
     ] {
         let [nb, sb] = ["nb", "sb"].map(|db| {
             if db == only {

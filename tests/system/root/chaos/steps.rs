@@ -251,7 +251,7 @@ impl ChaosRun {
     }
 
     pub fn fill_empty_files(&mut self) -> Result<()> {
-        self.nodes.run(0, &format!("{RESTORE} --with-rules"))?;
+        self.nodes.run(0, RESTORE)?;
         if self.nodes.setup.tls == Tls::Rows {
             self.restart(0)?;
         }

@@ -1,5 +1,6 @@
 //! `ovn-ic-db backup`: saves the databases of running servers to standalone files.
 
+mod last_transaction;
 mod old_backup;
 mod write;
 
@@ -13,6 +14,7 @@ use ic_files::backup::write::OverwritePolicy;
 use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
+use ovsdb::Uuid;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
@@ -28,6 +30,8 @@ struct DatabaseExport {
     /// Whether the server is standalone or has a leader.
     is_current: bool,
     version: Version,
+    /// See [`last_transaction::query`].
+    transaction: Option<Uuid>,
 }
 
 /// Runs the command. Returns exit status 0 if all backups are on disk.
@@ -77,7 +81,7 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
     for export in exports {
         let path = backup_path(&flags.directory, export.database);
         let source = format!("backup of {}", export.remote);
-        let size = write_for_user(&path, &export.version, &source, policy);
+        let size = write_for_user(&path, &export.version, &source, export.transaction, policy);
         let size = size.with_context(|| written.describe())?;
         written.add(&path);
         let stale = if export.is_current {
@@ -161,10 +165,18 @@ async fn export(
     let mut leader = ServerConnection::find(remotes.of(database), name, requirement, limit).await?;
     let progress = Progress::stream(name);
     let shown = progress.clone();
-    let fetched = fetch(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
+    let fetched = async {
+        // An ID from after the rows could stand for a switch that they lack.
+        let transaction = match database {
+            IcDatabase::Northbound => last_transaction::query(&mut leader).await?,
+            IcDatabase::Southbound => None,
+        };
+        let fetched = fetch(&mut leader, move |bytes| shown.set_bytes(bytes as u64)).await?;
+        anyhow::Ok((fetched, transaction))
+    };
     let fetched = tokio::time::timeout(limit, fetched).await;
     progress.clear();
-    let fetched = fetched
+    let (fetched, transaction) = fetched
         .with_context(|| format!("{}: no answer within {} s", leader.remote, limit.as_secs()))??;
     // Asked after the fetch, as the guard may have begun to enforce during it.
     leader
@@ -176,6 +188,7 @@ async fn export(
         remote: leader.remote,
         is_current: leader.access != LeaderAccess::None,
         version: fetched.version,
+        transaction,
     })
 }
 

@@ -56,7 +56,8 @@ fn has_data(version: &Version) -> bool {
     let is_data = |row: NamedRow<'_>| match row.table_name() {
         "Transit_Switch" => row.uuid() != generated_uuid(&row.text("name")),
         NB_GLOBAL | SB_GLOBAL => {
-            let is_setting = |key: &String| key != hold_mark::KEY && key != ROLL_CALL_KEY;
+            let is_setting =
+                |key: &String| !hold_mark::KEYS.contains(&&**key) && key != ROLL_CALL_KEY;
             row.pairs("external_ids").keys().any(is_setting) || !row.pairs("options").is_empty()
         }
         _ => true,

@@ -5,6 +5,7 @@ use std::path::Path;
 use ic_files::backup::copied;
 use ic_files::backup::write::{OverwritePolicy, write};
 use ic_files::hold_mark;
+use ovsdb::Uuid;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_file::owner::{chown_if_empty, chown_to_directory_owner};
@@ -21,13 +22,14 @@ pub fn write_for_user(
     path: &Path,
     version: &Version,
     source: &str,
+    transaction: Option<Uuid>,
     policy: OverwritePolicy,
 ) -> anyhow::Result<u64> {
     // A server that starts from this file adds a mark of its own.
     let version = &hold_mark::removed_from(version)?;
     let progress = Progress::wait(format!("writing {}", path.display()));
     let is_new = !path.try_exists().unwrap_or(true);
-    let written = write(path, version, &copied::comment(source), policy);
+    let written = write(path, version, &copied::comment(source, transaction), policy);
     progress.clear();
     let size = written?;
     let lock = lock_file::lock_path(path);

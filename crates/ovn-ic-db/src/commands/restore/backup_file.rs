@@ -2,11 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::bail;
+use anyhow::{Context, bail};
+use ic_files::backup::copied;
 use ic_files::hold_mark;
 use ic_files::inspection::inspect;
 use ic_schemas::IcDatabase;
+use ovsdb::Uuid;
 use ovsdb_engine::Version;
+use ovsdb_file::Disk;
 
 use crate::commands::backup::backup_path;
 use crate::progress::Progress;
@@ -20,6 +23,8 @@ pub struct BackupFile {
     pub path: PathBuf,
     /// The backup's schema and rows.
     pub version: Version,
+    /// The ID from which a zone with these northbound rows resumes, or `None` if it is unknown.
+    pub transaction: Option<Uuid>,
 }
 
 /// Reads the backups of some databases in a directory, or a file with the backup of one of them. Blocks.
@@ -87,9 +92,16 @@ fn read_one(path: PathBuf, databases: &[IcDatabase], hint: &str) -> anyhow::Resu
             .join(" or ");
         bail!("{name}: contains the database {found}, not {expected}; nothing was changed");
     };
+    let transaction = match database {
+        IcDatabase::Northbound => copied::read(&Disk, &path)
+            .context("nothing was changed")?
+            .and_then(|it| it.transaction),
+        IcDatabase::Southbound => None,
+    };
     Ok(BackupFile {
         database,
         path,
         version,
+        transaction,
     })
 }

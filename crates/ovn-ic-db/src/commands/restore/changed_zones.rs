@@ -11,15 +11,16 @@ use ovsdb_engine::Version;
 use super::live_values::{DATAPATHS, SB_GLOBAL, ZONES};
 use crate::commands::named_rows::rows;
 
-/// Compares two southbound databases by the names of their zones, and returns a warning for each difference.
-pub fn warnings(present: &Version, backup: &Version, are_zones_held: bool) -> Vec<String> {
+/// Compares two southbound databases by the names of their zones, and returns a warning for each difference. See
+/// [`is_lost`] for the flag.
+pub fn warnings(present: &Version, wanted: &Version, is_lost: bool) -> Vec<String> {
     // Without the bindings of a lost database, `--only nb` would cost the zones the settings of their ports.
-    let advice = if is_lost(present, backup, are_zones_held) {
+    let advice = if is_lost {
         ""
     } else {
         "; --only nb avoids that"
     };
-    let [present, wanted] = [present, backup].map(|it| BTreeSet::from_iter(registered_zones(it)));
+    let [present, wanted] = [present, wanted].map(|it| BTreeSet::from_iter(registered_zones(it)));
     let added = wanted.difference(&present).map(|zone| {
         format!(
             "the restore adds zone {zone}, which the server lacks: the other zones accept its packets, even if it was \
@@ -40,7 +41,7 @@ pub fn warnings(present: &Version, backup: &Version, are_zones_held: bool) -> Ve
 /// The global row keeps its UUID for as long as a database exists. If the backup has none, any of its zones or
 /// datapaths shows that the database is the old one. Other zones prove nothing while they are held, as those before
 /// OVN 26.03 register nevertheless.
-fn is_lost(present: &Version, backup: &Version, are_zones_held: bool) -> bool {
+pub fn is_lost(present: &Version, backup: &Version, are_zones_held: bool) -> bool {
     let uuids =
         |version, table| -> HashSet<_> { rows(version, table).map(|it| it.uuid()).collect() };
     let is_replaced = |table| uuids(backup, table).is_disjoint(&uuids(present, table));

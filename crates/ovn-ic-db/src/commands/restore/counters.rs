@@ -56,17 +56,20 @@ impl Counters {
     }
 
     /// Returns the value that the restore gives to the global counters, or `None` if it keeps the live ones. `saved` is
-    /// the counter of the northbound backup, or `None` if that database is not restored.
-    pub fn correction(self, saved: Option<i64>) -> Option<i64> {
+    /// the counter of the northbound backup, or `None` if that database is not restored. `awaits_zones` tells whether
+    /// zones may return that have used the backup's data, and not these databases.
+    pub fn correction(self, saved: Option<i64>, awaits_zones: bool) -> Option<i64> {
         let highest = self.reached.max(self.highest_zone);
         let value = match saved {
             // The zones may be counting without end. They stop when the global counters are equal.
             Some(_) if self.requested < self.reached => self.reached,
-            // Both databases are new. Each `ovn-ic` remembers its last value, and writes it back when it is served.
-            Some(saved) if self.requested == 0 => highest.max(saved),
             Some(_) if self.requested == self.reached => highest,
             _ => self.requested,
         };
+        // Each `ovn-ic` remembers its last value, and writes it back when it is served.
+        let are_new = self.requested == 0 && self.reached == 0;
+        let remembered = saved.filter(|_| awaits_zones || are_new);
+        let value = value.max(remembered.unwrap_or(0));
         (value != self.requested || highest > value).then_some(value)
     }
 }
@@ -95,7 +98,18 @@ mod tests {
                 reached,
                 highest_zone,
             };
-            assert_eq!(counters.correction(saved), expected, "{case}");
+            assert_eq!(counters.correction(saved, false), expected, "{case}");
         }
+    }
+
+    #[test]
+    fn counters_reach_the_value_that_awaited_zones_remember() {
+        let counters = Counters {
+            requested: 7,
+            reached: 7,
+            highest_zone: 7,
+        };
+        assert_eq!(counters.correction(Some(20), true), Some(20));
+        assert_eq!(counters.correction(Some(3), true), None);
     }
 }

@@ -1,91 +1,242 @@
-//! What a restore to running servers decides from both databases, even if it changes only one.
+//! Restores one or both databases to running servers, in the order that the zones need.
 
-use std::time::Duration;
-
-use ic_client::LeaderRequirement;
+use anyhow::Context;
 use ic_client::view_query::ViewQuery;
 use ic_files::hold_mark;
-use ic_schemas::IcDatabase;
+use ic_guard::rules::Mode;
+use ic_schemas::IcDatabase::{self, Northbound, Southbound};
+use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 
-use super::counters::{self, Counters};
-use super::into_server::RestoreTarget;
+use super::backup_file::BackupFile;
+use super::held_zones::{self, HeldZones};
+use super::into_server::{LiveDatabase, RestoreTarget, other_rows, restore_one};
+use super::live_rules::{RulesSource, rules_of};
+use super::plan::Policy;
+use super::situation::{Rows, Situation};
 use super::unbound_ports;
-use crate::commands::preview::present_rows;
+use crate::commands::preview::{Preview, caller_of};
 
-/// Maximum time to find the server of a database that is not restored. A restore must also work while that one is down.
-const OTHER_DATABASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Where the restored rows are from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// Backups, with the rules that the operator has asked for.
+    Backups(RulesSource),
+    /// The files of a member of another cluster, which the zones may have used until now.
+    OtherCluster,
+}
 
 /// The databases that are restored, and the rows of the one that is not.
 pub struct Databases {
+    /// In the order in which they are written.
     pub targets: Vec<RestoreTarget>,
     /// `None` if both databases are restored, or if the other one does not answer.
     other: Option<Version>,
+    /// `None` if the northbound database has no mark.
+    held: Option<HeldZones>,
+    /// The databases that have been written.
+    pub restored: Vec<IcDatabase>,
 }
 
 impl Databases {
-    /// Fetches the rows of the database that has no target, if there is one.
-    pub async fn around(targets: Vec<RestoreTarget>, query: &ViewQuery) -> Databases {
-        let mut databases = Databases {
-            targets,
-            other: None,
+    /// Fetches both databases, and prepares the transactions. Changes nothing. The northbound backup must be the first.
+    ///
+    /// # Errors
+    /// If a database that is restored has no leader, and as [`RestoreTarget::prepare`].
+    pub async fn prepare(
+        backups: Vec<BackupFile>,
+        source: Source,
+        query: &ViewQuery,
+    ) -> anyhow::Result<Databases> {
+        let (mut fetched, mut versions) = (Vec::new(), Vec::new());
+        for backup in backups {
+            let mut live = LiveDatabase::fetch(query, backup.database).await?;
+            if source != Source::OtherCluster {
+                let checked = live.leader.check_unfiltered(query.limit).await;
+                checked.context("nothing was changed")?;
+            }
+            versions.push((
+                backup.database,
+                live.present.version.clone(),
+                backup.version.clone(),
+            ));
+            fetched.push((backup, live));
+        }
+        let other = match &versions[..] {
+            [(only, ..)] => other_rows(query, *only).await,
+            _ => None,
         };
-        let mut both = IcDatabase::BOTH.into_iter();
-        if let Some(other) = both.find(|it| databases.target(*it).is_none()) {
-            databases.other = live_rows(query, other).await;
+        let [northbound, southbound] = IcDatabase::BOTH.map(|database| {
+            let own = versions.iter().find(|it| it.0 == database);
+            Rows {
+                live: own.map(|it| &it.1).or(other.as_ref()),
+                saved: own.map(|it| &it.2),
+            }
+        });
+        let situation = Situation {
+            northbound,
+            southbound,
+        };
+        let are_zones_held = situation.are_zones_held();
+        let held = if are_zones_held {
+            Some(HeldZones::query(query).await.unwrap_or_default())
+        } else {
+            None
+        };
+        let rules = match source {
+            Source::Backups(requested) => situation.rules(requested),
+            Source::OtherCluster => RulesSource::Stricter,
+        };
+        // Rules in one database also guard the other, so they must come last if they shut this command out.
+        let are_rules_last =
+            situation.has_never_had_rules() && shut_out_caller(&mut fetched, query).await?;
+        let counter = situation.counter(are_zones_held || source == Source::OtherCluster);
+        let has_silent_hosts = held.as_ref().is_some_and(HeldZones::has_silent_hosts);
+        let mut targets: Vec<RestoreTarget> = Vec::new();
+        for (backup, live) in fetched {
+            let is_northbound = backup.database == Northbound;
+            let policy = Policy {
+                rules: if are_rules_last && is_northbound {
+                    RulesSource::OtherDatabase
+                } else {
+                    rules
+                },
+                counter,
+                has_started_empty: situation.has_started_empty(backup.database),
+                missing_evidence: situation.missing_evidence(has_silent_hosts),
+            };
+            let other = if is_northbound {
+                southbound
+            } else {
+                northbound
+            }
+            .live;
+            let mut target =
+                RestoreTarget::prepare(backup, live, other, policy, query.limit).await?;
+            if let Some(first) = targets.first() {
+                target.northbound.clone_from(&first.plan().newer_switches);
+            }
+            targets.push(target);
         }
-        databases
-    }
-
-    pub fn target(&self, database: IcDatabase) -> Option<&RestoreTarget> {
-        self.targets
-            .iter()
-            .find(|it| it.backup().database == database)
-    }
-
-    /// Returns the rows before the restore, or `None` if they are unknown.
-    fn present(&self, database: IcDatabase) -> Option<&Version> {
-        let of_target = self.target(database).map(RestoreTarget::present);
-        of_target.or(self.other.as_ref())
-    }
-
-    /// Returns the rows that the restore leaves, apart from the live values, or `None` if they are unknown.
-    fn restored(&self, database: IcDatabase) -> Option<&Version> {
-        let of_target = self.target(database).map(|it| &it.backup().version);
-        of_target.or(self.other.as_ref())
-    }
-
-    pub fn are_zones_held(&self) -> bool {
-        let northbound = self.present(IcDatabase::Northbound);
-        northbound.and_then(hold_mark::value).is_some()
-    }
-
-    /// Returns the value that replaces the live counters, or `None` if they are valid or cannot be compared.
-    pub fn corrected_counter(&self) -> Option<i64> {
-        if !self.targets.iter().all(|it| counters::are_in(it.present())) {
-            return None;
+        // The northbound write lets held zones in, and they must then find the bindings of their ports. Zones that are
+        // served would instead delete the southbound rows of each switch that the northbound database lacks yet.
+        if are_zones_held && !are_rules_last {
+            targets.reverse();
         }
-        let [northbound, southbound] = IcDatabase::BOTH.map(|it| self.present(it));
-        let saved = self.target(IcDatabase::Northbound);
-        let saved = saved.map(|it| counters::requested(&it.backup().version));
-        Counters::read(northbound?, southbound?)?.correction(saved)
+        Ok(Databases {
+            targets,
+            other,
+            held,
+            restored: Vec::new(),
+        })
     }
 
-    pub fn port_warning(&self) -> Option<String> {
-        let southbound = self.restored(IcDatabase::Southbound);
-        match self.restored(IcDatabase::Northbound) {
-            Some(northbound) => unbound_ports::warning(northbound, southbound),
-            None => unbound_ports::without_northbound(
-                self.present(IcDatabase::Southbound)?,
-                southbound?,
-            ),
+    fn target(&self, database: IcDatabase) -> Option<&RestoreTarget> {
+        let mut targets = self.targets.iter();
+        targets.find(|it| it.backup().database == database)
+    }
+
+    /// Returns what the restore does to the zones.
+    ///
+    /// # Errors
+    /// If not all members can read the rules that it would store.
+    pub async fn preview(&mut self, query: &ViewQuery) -> anyhow::Result<Preview> {
+        let mut preview = None;
+        for target in &mut self.targets {
+            preview = target
+                .preview(query, self.held.is_some())
+                .await?
+                .or(preview);
+        }
+        let mut preview = preview.unwrap_or_default();
+        let losses = self
+            .missing_warnings()
+            .into_iter()
+            .chain(self.port_warning());
+        preview.effects.harms.splice(..0, losses);
+        Ok(preview)
+    }
+
+    fn missing_warnings(&self) -> Vec<String> {
+        let both = self.held.as_ref().zip(self.target(Northbound));
+        both.map(|(held, target)| held.missing_warnings(&target.plan().wanted))
+            .unwrap_or_default()
+    }
+
+    /// Returns the warning about the zones that the restore may leave held back, and that do not show their switches.
+    pub fn silent_warning(&self) -> Option<String> {
+        self.held
+            .as_ref()?
+            .silent_warning(self.target(Northbound)?.backup(), false)
+    }
+
+    fn port_warning(&self) -> Option<String> {
+        // The ports that are kept also keep their bindings.
+        let northbound = self.target(Northbound).map(|it| &it.backup().version);
+        let southbound = self.target(Southbound).map(|it| &it.plan().wanted);
+        let other = self.other.as_ref();
+        unbound_ports::warning(northbound.or(other)?, southbound.or(other))
+    }
+
+    /// Restores one database after the other, and prints the changes. Calls `before` before each attempt, with the data
+    /// that the attempt replaces.
+    pub async fn restore(
+        &mut self,
+        query: &ViewQuery,
+        mut before: impl FnMut(IcDatabase, &Version) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut others = "no other database was changed".to_owned();
+        // A zone that is not held counts without end while the northbound counter is too low, and its writes would make
+        // every attempt at the southbound database fail.
+        if let [_, last] = &mut self.targets[..]
+            && last.backup().database == Northbound
+            && last
+                .raise_counter(query)
+                .await
+                .context("nothing was restored")?
+        {
+            others = format!("only the counter of {} was corrected", last.database_name());
+        }
+        for target in &mut self.targets {
+            let (database, name) = (target.backup().database, target.database_name());
+            let changes = restore_one(target, query, |present| before(database, present)).await;
+            program::print(&changes.with_context(|| format!("{name} ({others})"))?);
+            others = format!("{name} was restored");
+            self.restored.push(database);
+        }
+        Ok(())
+    }
+
+    /// Warns of the zones that are still held back after the restore, unless `announced` has said so.
+    pub async fn warn_of_held_zones(&self, query: &ViewQuery, announced: &[String]) {
+        let target = self.target(Northbound);
+        let Some(target) = target.filter(|it| hold_mark::value(it.present()).is_some()) else {
+            return;
+        };
+        let warnings =
+            held_zones::warnings_after(query, target.backup(), &target.plan().wanted).await;
+        for warning in warnings.iter().filter(|it| !announced.contains(it)) {
+            program::notice(&format!("warning: {warning}"));
         }
     }
 }
 
-/// Returns the rows of a database that is not restored, or `None` if it does not answer.
-pub async fn live_rows(query: &ViewQuery, database: IcDatabase) -> Option<Version> {
-    let server = query.connect(database, LeaderRequirement::Leader);
-    let server = tokio::time::timeout(OTHER_DATABASE_TIMEOUT, server).await;
-    present_rows(query, &mut server.ok()?.ok()?).await.ok()
+/// Returns whether both databases are restored, and the rules of the backup would keep this command from writing.
+async fn shut_out_caller(
+    fetched: &mut [(BackupFile, LiveDatabase)],
+    query: &ViewQuery,
+) -> anyhow::Result<bool> {
+    let [_, (southbound, _)] = fetched else {
+        return Ok(false);
+    };
+    let rules = rules_of(&southbound.version);
+    if rules.mode() == Mode::Enforce {
+        for (_, live) in fetched {
+            let access = live.leader.guard_access(query.limit).await?;
+            if access.is_some_and(|it| !caller_of(it).is_operator(&rules)) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }

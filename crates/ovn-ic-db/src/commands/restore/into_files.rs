@@ -11,7 +11,7 @@ use ovsdb_engine::Version;
 
 use super::backup_file::BackupFile;
 use super::live_rules::rules_of;
-use super::{live_values, tunnel_keys, unbound_ports};
+use super::{held_zones, live_remotes, live_values, tunnel_keys, unbound_ports};
 use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
 use crate::commands::preview::Preview;
 
@@ -35,7 +35,13 @@ pub fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> any
         let path = backup_path(to, backup.database);
         if !dry_run {
             let source = format!("restore of {}", backup.path.display());
-            let size = write_for_user(&path, &backup.version, &source, OverwritePolicy::Keep);
+            let size = write_for_user(
+                &path,
+                &backup.version,
+                &source,
+                backup.transaction,
+                OverwritePolicy::Keep,
+            );
             size.with_context(|| written.describe())?;
             written.add(&path);
         }
@@ -54,6 +60,8 @@ pub fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> any
                 rules.mode()
             ));
         }
+        program::print(&live_remotes::describe_taken(backup, !dry_run));
+        program::print(&held_zones::note_for_file(backup));
         if live_values::has_tunnel_keys(&backup.version) {
             program::print(&format!(
                 "  The tunnel keys are those of the backup. If zones use others by now, start the server, and {}.\n",

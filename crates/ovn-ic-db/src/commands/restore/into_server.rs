@@ -1,13 +1,12 @@
 //! Restores a backup to a running server, in one transaction.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ic_client::view_query::ViewQuery;
 use ic_client::{
-    Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
-    fetch_for_update, read_results,
+    Fetched, LeaderRequirement, ServerConnection, TransactionOutcome, fetch_for_update,
+    read_results,
 };
 use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
@@ -18,13 +17,12 @@ use serde_json::{Value, json};
 use super::backup_file::BackupFile;
 use super::counters::{self, COUNTER};
 use super::difference::Difference;
-use super::live_rules::{self, RulesSource};
+use super::kept_switches::NewerSwitches;
 use super::live_values::NB_GLOBAL;
-use super::lost_switches::LostSwitches;
+use super::plan::{Plan, Policy};
 use super::transaction::params;
-use super::tunnel_keys::{self, KeyChange};
-use super::{changed_zones, live_protection, live_values, size};
-use crate::commands::preview::{Preview, awaited_switches, check_known};
+use super::{changed_zones, live_remotes, live_rules, size, tunnel_keys};
+use crate::commands::preview::{Preview, check_known, present_rows};
 use crate::progress::Progress;
 
 /// Maximum number of attempts. An attempt fails if other clients write to the database between the fetch and the
@@ -34,101 +32,94 @@ const MAX_ATTEMPTS: usize = 20;
 const OUTCOME_UNKNOWN: &str = "outcome unknown: run --dry-run to see whether it was applied";
 /// Pause between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum time to find the server of a database that is only read. A restore must also work while that one is down.
+const OTHER_DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The rows of a database, and the server that they were fetched from.
+pub struct LiveDatabase {
+    pub leader: ServerConnection,
+    pub present: Fetched,
+}
+
+impl LiveDatabase {
+    /// Finds the leader, and fetches its data.
+    pub async fn fetch(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<LiveDatabase> {
+        let mut leader = find_leader(query, database).await?;
+        let progress = Progress::stream(database.database());
+        let shown = progress.clone();
+        let present = fetch_for_update(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
+        let present = tokio::time::timeout(query.limit, present).await;
+        progress.clear();
+        let present = present.with_context(|| {
+            format!(
+                "{}: no answer within {} s",
+                leader.remote,
+                query.limit.as_secs()
+            )
+        })??;
+        Ok(LiveDatabase { leader, present })
+    }
+}
+
+async fn find_leader(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<ServerConnection> {
+    let (servers, name) = (query.servers.of(database), database.database());
+    ServerConnection::find(servers, name, LeaderRequirement::Leader, query.limit).await
+}
+
+/// Returns the rows of the other database than `restored`, or `None` if it does not answer.
+pub async fn other_rows(query: &ViewQuery, restored: IcDatabase) -> Option<Version> {
+    let other = IcDatabase::BOTH.into_iter().find(|it| *it != restored)?;
+    let server = query.connect(other, LeaderRequirement::Leader);
+    let server = tokio::time::timeout(OTHER_DATABASE_TIMEOUT, server).await;
+    present_rows(query, &mut server.ok()?.ok()?).await.ok()
+}
 
 /// A backup, and the server whose data it replaces.
 pub struct RestoreTarget {
     backup: BackupFile,
-    rules: RulesSource,
-    /// The value that replaces the live counters, or `None` if they are kept.
-    counter: Option<i64>,
+    policy: Policy,
+    /// Whether the other database has answered.
+    knows_other: bool,
     leader: ServerConnection,
     present: Fetched,
-    /// The data after the restore.
-    wanted: Version,
+    plan: Plan,
     difference: Difference,
-    /// The difference without the mark of a database that was created empty, which is not data. `None` if it has none.
+    /// The difference without the keys of the hold, which are not data. `None` if the database has no mark.
     shown: Option<Difference>,
-    key_changes: Vec<KeyChange>,
-    /// The switches and routers that the same command deletes from the northbound database. Their keys do not matter.
-    pub(super) lost: LostSwitches,
-    hold_warnings: Vec<String>,
+    /// What the same command does to the northbound database. The keys of the switches that it deletes do not matter.
+    pub(super) northbound: NewerSwitches,
     /// The parameters of `transact`, and the number of `wait` operations at their beginning.
     transaction: (String, usize),
 }
 
 impl RestoreTarget {
-    /// Finds the leader, fetches its data, and prepares the transaction. Changes nothing.
+    /// Prepares the transaction. Changes nothing. See [`Plan::new`] for `other`.
     ///
     /// # Errors
-    /// If no leader replies, if the backup does not fit the server's schema or lacks a protected switch, or if the
-    /// transaction is too long for the server.
-    pub async fn prepare(
+    /// As [`Plan::new`], and if the transaction is too long for the server.
+    pub(super) async fn prepare(
         backup: BackupFile,
-        rules: RulesSource,
-        remotes: &ServerAddresses,
+        LiveDatabase {
+            mut leader,
+            present,
+        }: LiveDatabase,
+        other: Option<&Version>,
+        policy: Policy,
         limit: Duration,
     ) -> anyhow::Result<RestoreTarget> {
-        RestoreTarget::prepare_with(backup, rules, None, remotes, limit).await
-    }
-
-    /// Fetches the data and prepares the transaction again, with `counter` in place of the live counters.
-    pub async fn refresh(
-        &mut self,
-        counter: Option<i64>,
-        remotes: &ServerAddresses,
-        limit: Duration,
-    ) -> anyhow::Result<()> {
-        let backup = self.backup.clone();
-        let fresh =
-            RestoreTarget::prepare_with(backup, self.rules, counter, remotes, limit).await?;
-        let lost = std::mem::take(&mut self.lost);
-        *self = RestoreTarget { lost, ..fresh };
-        Ok(())
-    }
-
-    async fn prepare_with(
-        backup: BackupFile,
-        rules: RulesSource,
-        counter: Option<i64>,
-        remotes: &ServerAddresses,
-        limit: Duration,
-    ) -> anyhow::Result<RestoreTarget> {
-        let name = backup.database.database();
-        let servers: ServerAddresses = remotes.clone();
-        let remotes = remotes.of(backup.database);
-        let mut leader =
-            ServerConnection::find(remotes, name, LeaderRequirement::Leader, limit).await?;
-        let progress = Progress::stream(name);
-        let shown = progress.clone();
-        let present = fetch_for_update(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
-        let present = tokio::time::timeout(limit, present).await;
-        progress.clear();
-        let present = present.with_context(|| {
-            format!("{}: no answer within {} s", leader.remote, limit.as_secs())
-        })??;
         let unchanged = || format!("{}: nothing was changed", backup.path.display());
         // The transaction fails if a live value changes meanwhile, and all of this is done again.
-        let (wanted, key_changes) = live_values::keep(&present.version, &backup.version, counter)
-            .with_context(unchanged)?;
-        let wanted = live_protection::keep(&present.version, wanted, &leader.remote)
-            .with_context(unchanged)?;
-        let wanted = live_rules::keep(&present.version, wanted, rules)?;
-        let mut wanted = hold_mark::removed_from(&wanted)?;
-        let shown = match hold_mark::value(&present.version) {
+        let live = &present.version;
+        let plan =
+            Plan::new(&backup, (live, &leader.remote), other, policy).with_context(unchanged)?;
+        let shown = match hold_mark::value(live) {
             Some(_) => Some(Difference::between(
-                &hold_mark::removed_from(&present.version)?,
-                &wanted,
+                &hold_mark::removed_from(live)?,
+                &hold_mark::removed_from(&plan.wanted)?,
             )),
             None => None,
         };
-        let mut hold_warnings: Vec<String> = Vec::new();
-        if let Some(mark) = hold_mark::value(&present.version) {
-            hold_warnings = reasons_to_hold(&wanted, &ViewQuery { servers, limit }).await;
-            if !hold_warnings.is_empty() {
-                wanted = hold_mark::added_to(&wanted, mark)?;
-            }
-        }
-        let difference = Difference::between(&present.version, &wanted);
+        let difference = Difference::between(live, &plan.wanted);
         let transaction = params(&present, &difference);
         if !difference.is_empty() {
             let fits = size::check(&mut leader, &transaction.0, limit).await;
@@ -136,18 +127,35 @@ impl RestoreTarget {
         }
         Ok(RestoreTarget {
             backup,
-            rules,
-            counter,
+            policy,
+            knows_other: other.is_some(),
             leader,
             present,
-            wanted,
+            plan,
             difference,
             shown,
-            key_changes,
-            lost: LostSwitches::default(),
-            hold_warnings,
+            northbound: NewerSwitches::default(),
             transaction,
         })
+    }
+
+    /// Fetches the data and prepares the transaction again.
+    async fn refresh(&mut self, query: &ViewQuery) -> anyhow::Result<()> {
+        let backup = self.backup.clone();
+        let other = if self.knows_other {
+            other_rows(query, backup.database).await
+        } else {
+            None
+        };
+        let live = LiveDatabase::fetch(query, backup.database).await?;
+        let fresh =
+            RestoreTarget::prepare(backup, live, other.as_ref(), self.policy, query.limit).await?;
+        let northbound = std::mem::take(&mut self.northbound);
+        *self = RestoreTarget {
+            northbound,
+            ..fresh
+        };
+        Ok(())
     }
 
     /// Returns the database's name.
@@ -164,19 +172,31 @@ impl RestoreTarget {
         &self.present.version
     }
 
+    pub(super) fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
     /// Returns a text with the changes. `done` says whether they have been made.
     pub fn describe(&self, done: bool) -> String {
-        let shown = self.shown.as_ref().unwrap_or(&self.difference);
-        let rows = shown.describe(&self.present.version, done);
-        let rules = live_rules::describe(
-            &self.present.version,
-            &self.backup.version,
-            self.rules,
-            done,
-        );
-        let mut key_changes = self.key_changes.clone();
-        key_changes.retain(|it| !self.lost.explains(it));
-        rows + &tunnel_keys::describe(&key_changes, done) + &rules
+        let (live, saved, plan) = (self.present(), &self.backup.version, &self.plan);
+        let mut key_changes = plan.key_changes.clone();
+        key_changes.retain(|it| !self.northbound.explains(it));
+        [
+            self.shown
+                .as_ref()
+                .unwrap_or(&self.difference)
+                .describe(live, done),
+            plan.newer_switches.describe(),
+            plan.kept_bindings.clone(),
+            tunnel_keys::describe(&key_changes, done),
+            live_rules::describe(live, saved, self.policy.rules, done),
+            if plan.takes_remotes {
+                live_remotes::describe_taken(&self.backup, done)
+            } else {
+                live_remotes::describe_kept(live, saved)
+            },
+        ]
+        .concat()
     }
 
     /// Returns what the restore does to the zones. `None` for the northbound database.
@@ -188,7 +208,7 @@ impl RestoreTarget {
         query: &ViewQuery,
         are_zones_held: bool,
     ) -> anyhow::Result<Option<Preview>> {
-        let versions = (&self.present.version, &self.wanted);
+        let versions = (&self.present.version, &self.plan.wanted);
         let (old, new) = (
             live_rules::rules_of(versions.0),
             live_rules::rules_of(versions.1),
@@ -206,17 +226,13 @@ impl RestoreTarget {
         let position = Preview::of_rules(&old, &new).effects.harms.len();
         let harms = &mut preview.effects.harms;
         let position = position.min(harms.len());
+        let is_lost = changed_zones::is_lost(versions.0, &self.backup.version, are_zones_held);
         harms.splice(
             position..position,
-            changed_zones::warnings(versions.0, &self.backup.version, are_zones_held),
+            changed_zones::warnings(versions.0, versions.1, is_lost),
         );
         preview.add_backup(&self.backup.version, versions);
         Ok(Some(preview))
-    }
-
-    /// Returns why the restore does not end the hold. Empty if it does, or if there is none.
-    pub fn hold_warnings(&self) -> Vec<String> {
-        self.hold_warnings.clone()
     }
 
     /// Returns the connection to the server.
@@ -225,12 +241,9 @@ impl RestoreTarget {
     }
 
     /// Gives the northbound counter its corrected value ahead of the other rows. Returns false if it needs none.
-    pub async fn raise_counter(
-        &mut self,
-        remotes: &ServerAddresses,
-        limit: Duration,
-    ) -> anyhow::Result<bool> {
+    pub(super) async fn raise_counter(&mut self, query: &ViewQuery) -> anyhow::Result<bool> {
         let Some(value) = self
+            .policy
             .counter
             .filter(|it| *it > counters::requested(self.present()))
         else {
@@ -238,13 +251,11 @@ impl RestoreTarget {
         };
         // The server may have closed the connection while a person was reading the warnings.
         let name = self.database_name();
-        let servers = remotes.of(self.backup.database);
-        self.leader =
-            ServerConnection::find(servers, name, LeaderRequirement::Leader, limit).await?;
+        self.leader = find_leader(query, self.backup.database).await?;
         let raise = json!([name, {"op": "update", "table": NB_GLOBAL, "where": [[COUNTER, "<", value]],
             "row": {COUNTER: value}}]);
         if let TransactionOutcome::Rejected(why) =
-            send(&mut self.leader, &raise.to_string(), 0, limit).await?
+            send(&mut self.leader, &raise.to_string(), 0, query.limit).await?
         {
             bail!("{}: {why}", self.leader.remote);
         }
@@ -285,10 +296,13 @@ async fn send(
 /// changed then, unless the error says that the outcome is unknown.
 pub async fn restore_one(
     target: &mut RestoreTarget,
-    remotes: &ServerAddresses,
-    limit: Duration,
+    query: &ViewQuery,
     mut before: impl FnMut(&Version) -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {
+    // A zone may have begun to use a switch while a person was reading the warnings.
+    if target.plan.newer_switches.has_deleted() {
+        target.refresh(query).await.context("not restored")?;
+    }
     // The changes of the last transaction whose connection was lost before the reply.
     let mut unconfirmed: Option<String> = None;
     let mut lost_connections = 0;
@@ -301,7 +315,7 @@ pub async fn restore_one(
         }
         before(&target.present.version)?;
         let changes = target.describe(true);
-        match target.send(limit).await {
+        match target.send(query.limit).await {
             Ok(TransactionOutcome::Done) => return Ok(changes),
             Ok(TransactionOutcome::Changed) => {}
             Ok(TransactionOutcome::Rejected(why)) => {
@@ -314,7 +328,7 @@ pub async fn restore_one(
             Err(error) => bail!("{OUTCOME_UNKNOWN}: {}: {error}", target.leader.remote),
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
-        let refreshed = target.refresh(target.counter, remotes, limit).await;
+        let refreshed = target.refresh(query).await;
         refreshed.context(match unconfirmed {
             Some(_) => format!("connection lost before the reply: {OUTCOME_UNKNOWN}"),
             None => "not restored".to_owned(),
@@ -330,20 +344,4 @@ pub async fn restore_one(
             target.leader.remote
         ),
     }
-}
-
-/// Returns the reasons for which held zones could lose ports with the switches of `wanted`. The newest backup may be
-/// older than a switch, or one of the empty server.
-async fn reasons_to_hold(wanted: &Version, query: &ViewQuery) -> Vec<String> {
-    const RELEASE: &str = "or run `ovn-ic-db zone release`";
-    let Ok(reply) = query.view(None).await else {
-        return vec![format!(
-            "the server does not say which transit switches the zones need: they stay held back until it knows, {RELEASE}"
-        )];
-    };
-    let names: BTreeSet<String> = live_values::switch_names(wanted);
-    let missing = awaited_switches(&reply.view).into_iter();
-    missing.filter(|name| !names.contains(*name))
-        .map(|name| format!("the backup lacks transit switch {name}: the zones stay held back until you add it, {RELEASE}"))
-        .collect()
 }

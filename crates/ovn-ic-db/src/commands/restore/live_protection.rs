@@ -9,7 +9,7 @@ use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
 use serde_json::json;
 
-use super::live_values::Edits;
+use super::edits::Edits;
 use crate::commands::named_rows::rows;
 use crate::commands::preview::listed;
 

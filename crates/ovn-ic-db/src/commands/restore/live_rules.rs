@@ -16,10 +16,9 @@ use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
 use serde_json::json;
 
-use super::live_values::{NB_GLOBAL, SB_GLOBAL};
+use super::live_values::{ROUTES, global_row};
 use crate::commands::named_rows::{NamedRow, rows};
 
-const ROUTES: &str = "Route";
 const EXTERNAL_IDS: &str = "external_ids";
 
 /// Whose rules a database has after a restore.
@@ -29,12 +28,14 @@ pub enum RulesSource {
     Backup,
     /// Those of the backup, unless that would weaken the guard.
     Stricter,
+    /// None yet. The server copies those that the other database gets from its backup.
+    OtherDatabase,
 }
 
 impl RulesSource {
     fn is_backup(self, live: &Rules, backup: &Rules) -> bool {
         match self {
-            RulesSource::Live => false,
+            RulesSource::Live | RulesSource::OtherDatabase => false,
             RulesSource::Backup => true,
             RulesSource::Stricter => !backup.stored().is_empty() && backup.mode() >= live.mode(),
         }
@@ -43,16 +44,10 @@ impl RulesSource {
 
 type Pairs = BTreeMap<String, String>;
 
-fn global(version: &Version) -> Option<NamedRow<'_>> {
-    rows(version, NB_GLOBAL)
-        .chain(rows(version, SB_GLOBAL))
-        .next()
-}
-
 /// Returns the rules in a database.
 pub fn rules_of(version: &Version) -> Rules {
     Rules::parse(
-        global(version)
+        global_row(version)
             .map(|row| row.pairs(EXTERNAL_IDS))
             .unwrap_or_default(),
     )
@@ -70,7 +65,7 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
         of_live
     };
     let is_node = |key: &String| key.starts_with(added_nodes::KEY_PREFIX);
-    let mut kept = global(live)
+    let mut kept = global_row(live)
         .map(|row| row.pairs(EXTERNAL_IDS))
         .unwrap_or_default();
     kept.retain(|key, _| is_node(key) || key == EMPTIED_KEY && rules.stored().is_empty());
@@ -84,7 +79,7 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
         let pairs = json!(["map", Vec::from_iter(pairs)]);
         record[row.table_name()][row.uuid().to_string()] = json!({ EXTERNAL_IDS: pairs });
     };
-    match (global(&backup), global(live)) {
+    match (global_row(&backup), global_row(live)) {
         (Some(row), _) => {
             let mut pairs = row.pairs(EXTERNAL_IDS);
             pairs.retain(|key, _| {
@@ -121,7 +116,7 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
 pub fn describe(live: &Version, backup: &Version, source: RulesSource, done: bool) -> String {
     let (live, backup) = (rules_of(live), rules_of(backup));
     let changes = rule_changes(&live, &backup);
-    if changes.is_empty() {
+    if changes.is_empty() || source == RulesSource::OtherDatabase {
         return String::new();
     }
     let is_backup = source.is_backup(&live, &backup);

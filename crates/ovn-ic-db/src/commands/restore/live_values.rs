@@ -7,13 +7,10 @@
 use std::collections::{BTreeSet, HashMap};
 
 use ovsdb::Uuid;
-use ovsdb::json::Document;
 use ovsdb_engine::Version;
-use ovsdb_engine::record::{self, Strictness};
-use serde_json::{Map, Value, json};
 
-use super::convert::convert_losslessly;
 use super::counters::{self, COUNTER};
+use super::edits::Edits;
 use super::tunnel_keys::{self, Binding, KeyChange, Kind};
 use crate::commands::named_rows::{NamedRow, rows};
 
@@ -22,25 +19,27 @@ pub const SB_GLOBAL: &str = "IC_SB_Global";
 pub const ZONES: &str = "Availability_Zone";
 pub const DATAPATHS: &str = "Datapath_Binding";
 pub const PORTS: &str = "Port_Binding";
+pub const ROUTES: &str = "Route";
 
-/// Returns the data of a backup in the live schema and with the live values, and the keys that change nevertheless.
-/// `counter` replaces the live counters; see [`counters::Counters::correction`].
+/// Returns the data of a backup with the live tunnel keys, and the keys that change nevertheless. `is_kept` selects the
+/// live rows that the restore adds to those of the backup.
 ///
 /// # Errors
-/// If no tunnel key is left for a row, or if the backup does not fit the schema.
-pub fn keep(
+/// If no tunnel key is left for a row.
+pub fn with_keys(
     live: &Version,
-    backup: &Version,
-    counter: Option<i64>,
+    backup: Version,
+    is_kept: impl Fn(Uuid) -> bool,
 ) -> anyhow::Result<(Version, Vec<KeyChange>)> {
     // Running zones write their own tunnels again after the restore, so those count too.
-    let has_vxlan = uses_vxlan(backup) || uses_vxlan(live);
+    let has_vxlan = uses_vxlan(&backup) || uses_vxlan(live);
     let mut edits = Edits::default();
     let mut changes = Vec::new();
     for (kind, table) in [(Kind::Datapath, DATAPATHS), (Kind::Port, PORTS)] {
-        let wanted = bindings(backup, kind, table);
-        let (keys, changed) =
-            tunnel_keys::assign(kind, &bindings(live, kind, table), &wanted, has_vxlan)?;
+        let wanted = bindings(&backup, kind, table);
+        let present = bindings(live, kind, table).into_iter();
+        let (kept, replaced): (Vec<_>, Vec<_>) = present.partition(|it| is_kept(it.uuid));
+        let (keys, changed) = tunnel_keys::assign(kind, &replaced, &kept, &wanted, has_vxlan)?;
         for (binding, key) in wanted
             .iter()
             .zip(keys)
@@ -50,14 +49,29 @@ pub fn keep(
         }
         changes.extend(changed);
     }
-    // The keys come first, because the backup's schema may let datapaths share one, while the live schema does not.
-    let backup = convert_losslessly(&edits.apply(backup.clone())?, live.schema())?;
+    Ok((edits.apply(backup)?, changes))
+}
+
+/// Returns the data of a backup, which must have the live schema, with the live counters. `counter` replaces those; see
+/// [`counters::Counters::correction`].
+pub fn with_counters(
+    live: &Version,
+    backup: Version,
+    counter: Option<i64>,
+) -> anyhow::Result<Version> {
     let mut edits = Edits::default();
     match counter {
         Some(value) => correct_counters(live, &backup, value, &mut edits),
         None => keep_counters(live, &backup, &mut edits),
     }
-    Ok((edits.apply(backup)?, changes))
+    edits.apply(backup)
+}
+
+/// Returns the global row of either database.
+pub fn global_row(version: &Version) -> Option<NamedRow<'_>> {
+    rows(version, NB_GLOBAL)
+        .chain(rows(version, SB_GLOBAL))
+        .next()
 }
 
 fn uses_vxlan(version: &Version) -> bool {
@@ -178,20 +192,4 @@ fn bindings(version: &Version, kind: Kind, table: &str) -> Vec<Binding> {
     // `--dry-run` must choose the same keys as the restore after it.
     bindings.sort_by_key(|binding| (binding.key, binding.uuid));
     bindings
-}
-
-/// A record that sets columns.
-#[derive(Default)]
-pub(super) struct Edits(Map<String, Value>);
-
-impl Edits {
-    pub(super) fn set(&mut self, table: &str, row: Uuid, column: &str, value: impl Into<Value>) {
-        let rows = self.0.entry(table).or_insert_with(|| json!({}));
-        rows[row.to_string()][column] = value.into();
-    }
-
-    pub(super) fn apply(self, version: Version) -> anyhow::Result<Version> {
-        let record = Document::parse(Value::Object(self.0).to_string())?;
-        Ok(record::replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
-    }
 }

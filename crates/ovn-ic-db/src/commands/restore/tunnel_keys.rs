@@ -58,8 +58,6 @@ pub struct KeyChange {
     pub name: String,
     /// See [`Binding::alias`].
     pub alias: Option<String>,
-    /// See [`Binding::scope`].
-    pub scope: String,
     old: i64,
     /// The new key, or `None` if the row is deleted.
     new: Option<i64>,
@@ -69,20 +67,22 @@ pub struct KeyChange {
 
 /// Returns the key for each row of `wanted`, and the keys that change. A row gets the key of the live row with its name,
 /// or else its own, or else a free one. With `has_vxlan`, a live key that is too long for VXLAN does not replace one that
-/// fits: the zones would not draw another one, as they only do so at the moment when `vxlan_mode` changes.
+/// fits: the zones would not draw another one, as they only do so at the moment when `vxlan_mode` changes. The rows in
+/// `kept` stay as they are, so their keys are taken.
 ///
 /// # Errors
 /// If no key is free.
 pub fn assign(
     kind: Kind,
     live: &[Binding],
+    kept: &[Binding],
     wanted: &[Binding],
     has_vxlan: bool,
 ) -> anyhow::Result<(Vec<i64>, Vec<KeyChange>)> {
     let max = kind.max_vxlan_key();
     let is_too_long = |key: i64, row: &Binding| has_vxlan && key > max && row.key <= max;
     let (partners, deleted) = pair(live, wanted);
-    let mut taken: HashSet<(&str, i64)> = HashSet::new();
+    let mut taken: HashSet<(&str, i64)> = kept.iter().map(|row| (&*row.scope, row.key)).collect();
     let mut keys: Vec<Option<i64>> = vec![None; wanted.len()];
     // A port that returns to another switch comes after those that are on that switch now.
     for choice in [Choice::LiveInScope, Choice::Live, Choice::Own] {
@@ -111,7 +111,6 @@ pub fn assign(
             changes.push(KeyChange {
                 name: row.name.clone(),
                 alias: row.alias.clone(),
-                scope: row.scope.clone(),
                 old,
                 new: Some(key),
                 is_too_long: is_too_long(old, row),
@@ -122,7 +121,6 @@ pub fn assign(
     changes.extend(deleted.into_iter().map(|row| KeyChange {
         name: row.name.clone(),
         alias: row.alias.clone(),
-        scope: row.scope.clone(),
         old: row.key,
         new: None,
         is_too_long: false,
@@ -259,7 +257,7 @@ mod tests {
             ),
         ] {
             let (assigned, changes) =
-                assign(kind, &rows(live), &rows(backup), false).expect("keys");
+                assign(kind, &rows(live), &[], &rows(backup), false).expect("keys");
             let names: Vec<&str> = changes.iter().map(|change| &*change.name).collect();
             assert_eq!((&*assigned, &*names.join(" ")), (keys, changed), "{live}");
         }
@@ -268,7 +266,7 @@ mod tests {
     #[test]
     fn datapaths_of_one_name_keep_their_keys() {
         let live = rows("/a=1024 /a=1025");
-        let (keys, changes) = assign(Kind::Datapath, &live, &live, false).expect("keys");
+        let (keys, changes) = assign(Kind::Datapath, &live, &[], &live, false).expect("keys");
         assert_eq!((keys, changes), (vec![1024, 1025], Vec::new()));
     }
 }

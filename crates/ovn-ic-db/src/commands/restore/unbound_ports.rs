@@ -58,7 +58,12 @@ pub fn warning(northbound: &Version, southbound: Option<&Version>) -> Option<Str
     }
     let (noun, them) = match unbound.len() {
         0 => return None,
-        _ if southbound.is_none() => return Some(unknown("southbound")),
+        _ if southbound.is_none() => {
+            return Some(format!(
+                "the restore may leave ports from tsp-add or trp-add without a binding, as the southbound database \
+                 cannot be read: the zones would create them anew, without their settings, {SETTINGS}"
+            ));
+        }
         1 => ("port", "it"),
         _ => ("ports", "them"),
     };
@@ -67,22 +72,4 @@ pub fn warning(northbound: &Version, southbound: Option<&Version>) -> Option<Str
         "the restore leaves {noun} {unbound} without a southbound binding: the zones create {them} anew, without \
          their settings, {SETTINGS}"
     ))
-}
-
-/// Returns the warning for a restored southbound database whose ports cannot be read. `None` if it loses no binding.
-pub fn without_northbound(present: &Version, restored: &Version) -> Option<String> {
-    let [present, restored] = [present, restored].map(Bindings::of);
-    let is_lost = |names| !restored.zones.contains_key(names);
-    present
-        .zones
-        .keys()
-        .any(is_lost)
-        .then(|| unknown("northbound"))
-}
-
-fn unknown(database: &str) -> String {
-    format!(
-        "the restore may leave ports from tsp-add or trp-add without a binding, as the {database} database cannot be \
-         read: the zones would create them anew, without their settings, {SETTINGS}"
-    )
 }

@@ -1,0 +1,96 @@
+//! What a restore to running servers decides from both databases, even if it changes only one.
+
+use ic_files::hold_mark;
+use ic_guard::judge::{has_never_had_rules, registered_zones};
+use ic_schemas::IcDatabase::{self, Northbound, Southbound};
+use ovsdb_engine::Version;
+
+use super::changed_zones;
+use super::counters::{self, Counters};
+use super::kept_switches::MissingEvidence;
+use super::live_rules::RulesSource;
+use super::live_values::global_row;
+
+/// The rows of one database before the restore.
+#[derive(Clone, Copy)]
+pub struct Rows<'a> {
+    /// `None` if the database does not answer.
+    pub live: Option<&'a Version>,
+    /// `None` if the database is not restored.
+    pub saved: Option<&'a Version>,
+}
+
+impl Rows<'_> {
+    /// Returns whether the backup was taken of this very database, whose global row keeps its UUID. `None` if it is not
+    /// restored.
+    fn is_origin_of_backup(self) -> Option<bool> {
+        let [live, saved] =
+            [self.live?, self.saved?].map(|it| global_row(it).map(|row| row.uuid()));
+        Some(live.is_some() && live == saved)
+    }
+}
+
+/// The rows of both databases before the restore.
+pub struct Situation<'a> {
+    pub northbound: Rows<'a>,
+    pub southbound: Rows<'a>,
+}
+
+impl<'a> Situation<'a> {
+    fn of(&self, database: IcDatabase) -> Rows<'a> {
+        match database {
+            Northbound => self.northbound,
+            Southbound => self.southbound,
+        }
+    }
+
+    pub fn are_zones_held(&self) -> bool {
+        self.northbound.live.and_then(hold_mark::value).is_some()
+    }
+
+    /// Returns whose rules the databases get. Rules that were never there are not a choice that a restore must respect.
+    pub fn rules(&self, requested: RulesSource) -> RulesSource {
+        match requested {
+            RulesSource::Live if self.has_never_had_rules() => RulesSource::Backup,
+            _ => requested,
+        }
+    }
+
+    pub fn has_never_had_rules(&self) -> bool {
+        let both = [self.northbound.live, self.southbound.live];
+        both.into_iter().flatten().all(has_never_had_rules)
+    }
+
+    /// Returns the value that replaces the live counters, or `None` if they are valid or cannot be compared. See
+    /// [`Counters::correction`] for the flag.
+    pub fn counter(&self, awaits_zones: bool) -> Option<i64> {
+        let saved = self.northbound.saved.map(counters::requested);
+        Counters::read(self.northbound.live?, self.southbound.live?)?
+            .correction(saved, awaits_zones)
+    }
+
+    /// Returns whether a database has started empty in place of that of the backup. The mark alone does not tell, as a
+    /// first installation has it too, and can keep it for long.
+    pub fn has_started_empty(&self, database: IcDatabase) -> bool {
+        let is_new = self.northbound.live.is_some_and(|live| {
+            let has_mark = hold_mark::value(live).is_some() && !hold_mark::is_of_backup(live);
+            has_mark || global_row(live).is_none()
+        });
+        let has_northbound_survived = self.northbound.is_origin_of_backup() == Some(true);
+        self.of(database).is_origin_of_backup() == Some(false)
+            && (is_new || has_northbound_survived)
+    }
+
+    /// Returns why the bindings may not show all ports that the zones have, or `None` if they do.
+    pub fn missing_evidence(&self, has_silent_hosts: bool) -> Option<MissingEvidence> {
+        if has_silent_hosts {
+            return Some(MissingEvidence::SilentZones);
+        }
+        let (live, saved) = (self.southbound.live?, self.southbound.saved?);
+        // With both databases lost, the hold keeps the zones from losing a switch.
+        let is_only_loss = self.northbound.is_origin_of_backup()?
+            && !registered_zones(saved).is_empty()
+            && changed_zones::is_lost(live, saved, self.are_zones_held());
+        is_only_loss.then_some(MissingEvidence::LostDatabase)
+    }
+}
