@@ -93,6 +93,14 @@ impl Stream {
         }
     }
 
+    /// Returns [the peer's certificates](TlsSocket::peer_chain), or none without TLS.
+    pub fn peer_chain(&self) -> Vec<String> {
+        match self {
+            Stream::Tls(stream) => stream.peer_chain(),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns whether the peer has closed at least its sending side, even if bytes before that end are still unread.
     pub fn has_peer_closed(&self) -> bool {
         let socket = match self {

@@ -31,10 +31,11 @@ pub struct Objections {
     pub expiry: Option<String>,
 }
 
-/// Checks keys, directories, database files and ports. Blocks.
+/// Checks keys, directories, ports, and the `files` in the database directory of the settings. Blocks.
 pub fn check(
     settings: &Settings,
     environment: &Environment<'_>,
+    files: &[files::ExistingFile],
     predecessor: Predecessor<'_>,
 ) -> Objections {
     let mut found = Objections::default();
@@ -57,8 +58,7 @@ pub fn check(
         Directories::look_for_databases(it.directories.databases.clone(), environment)
     };
     let directory = directory_of(settings);
-    let files = files::ExistingFile::all(&directory);
-    files::check(settings, &files, &mut found);
+    files::check(settings, files, &mut found);
     let is_served = !matches!(predecessor, Predecessor::None);
     match Host::read(settings, &directory, is_served).decide(Starter::Server) {
         Decision::Start => {}
@@ -85,7 +85,7 @@ pub fn check(
         &mut found.warnings
     };
     on_loopback.extend(own_address::on_loopback(settings));
-    listen_hosts::check(settings, &files, predecessor, &mut found);
+    listen_hosts::check(settings, files, predecessor, &mut found);
     found.errors.extend(ports::check(settings, predecessor));
     found
 }

@@ -34,6 +34,7 @@ mod pod_labels;
 mod protection;
 mod recovery;
 mod refusals;
+mod refused_zones;
 mod release_version;
 mod removed_files;
 mod repair;

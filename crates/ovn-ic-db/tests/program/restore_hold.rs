@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use test_harness::node::Node;
 use test_harness::wait::eventually;
 
-use crate::empty_server::{ZERO, mark, resume};
+use crate::empty_server::{last_transaction, mark};
 
 /// Checks that the server has the hold's mark, and the ID that goes with it.
 fn expect_transaction(node: &Node, transaction: &str) -> Result<()> {
@@ -26,7 +26,7 @@ fn last_transaction_reaches_each_database_that_gets_the_backup() -> Result<()> {
         node.start()?;
         node.cli().wait("zone release", 0, "All zones are served")?;
         node.add_switch("blue")?;
-        let last = resume(&node, ZERO)?.context("a new zone is held")?;
+        let last = last_transaction(&node)?;
         node.cli().expect("backup saved", 0, "")?;
         node.stop()?;
         node.lose_disk()?;

@@ -19,6 +19,7 @@ pub mod error_words;
 mod expiry;
 pub mod key_set;
 mod parameters;
+mod peer_chain;
 mod pem_text;
 mod pending_connections;
 mod rejection;

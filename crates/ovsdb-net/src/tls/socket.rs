@@ -147,6 +147,12 @@ impl TlsSocket {
         Certificate::parse(first.clone().into_owned()).ok()
     }
 
+    /// Returns all certificates that the peer has shown, in base64, or none if they are very long.
+    pub fn peer_chain(&self) -> Vec<String> {
+        let state = self.state.lock();
+        super::peer_chain::encode(state.connection.peer_certificates().unwrap_or_default())
+    }
+
     /// Waits until an operation of `interest` may succeed.
     pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
         let mut all = interest;

@@ -55,7 +55,7 @@ impl VouchedClient {
             uid: stream.peer_uid(),
             tls: matches!(stream, Stream::Tls(_)),
             certificate: stream.peer_name(),
-            certificate_report: CertificateReport::of(stream),
+            certificate_report: CertificateReport::of(stream).map(CertificateReport::without_chain),
             read_only: options.read_only,
             role: options.role.clone(),
             probe_interval_ms: options.probe_interval.map(milliseconds),

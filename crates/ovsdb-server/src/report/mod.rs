@@ -21,6 +21,8 @@ pub(crate) use registry::{SessionRegistration, SessionRegistry};
 
 /// The JSON-RPC method. Its parameter is a database's name, its result a [`DatabaseStatus`].
 pub const METHOD: &str = "ovn_ic_db.status";
+/// The second parameter of [`METHOD`] that adds [`CertificateReport::chain`]. Earlier releases ignore it.
+pub const WITH_CHAINS: &str = "chains";
 /// Maximum number of listed sessions. Further ones are only counted.
 pub const MAX_SESSIONS: usize = 1000;
 
@@ -150,6 +152,10 @@ pub struct CertificateReport {
     /// The first second of its validity. `None` from versions before 0.8.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<i64>,
+    /// All certificates that the client has sent, in base64. Only the member that it has connected to knows them, and
+    /// reports them only on request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chain: Vec<String>,
 }
 
 impl CertificateReport {
@@ -159,7 +165,14 @@ impl CertificateReport {
             issuer: it.issuer,
             not_after: it.not_after,
             not_before: Some(it.not_before),
+            chain: stream.peer_chain(),
         })
+    }
+
+    /// Drops the chain, which is too long for the messages that members exchange all the time.
+    pub(crate) fn without_chain(self) -> CertificateReport {
+        let chain = Vec::new();
+        CertificateReport { chain, ..self }
     }
 }
 

@@ -3,6 +3,7 @@
 use ovsdb::json::Json;
 
 use super::{Request, Session};
+use crate::report::{CertificateReport, WITH_CHAINS};
 
 impl Session {
     pub(super) fn report(&mut self, request: &Request<'_>) {
@@ -11,11 +12,19 @@ impl Session {
         let name = request.params.element(0).and_then(Json::string);
         let served = found.as_deref().ok();
         let report = name.and_then(|name| self.service.report(&name, served, self.id));
-        let report = match (report, found) {
+        let mut report = match (report, found) {
             (Some(report), _) => report,
             (None, Err(error)) => return self.error(id, &error),
             (None, Ok(_)) => return self.unknown_method(id),
         };
+        if request.params.element(1).and_then(Json::string).as_deref() != Some(WITH_CHAINS) {
+            for session in &mut report.sessions {
+                session.certificate = session
+                    .certificate
+                    .take()
+                    .map(CertificateReport::without_chain);
+            }
+        }
         match serde_json::to_vec(&report) {
             Ok(json) => self.result(id, &json),
             Err(error) => self.error_text(id, &error.to_string()),

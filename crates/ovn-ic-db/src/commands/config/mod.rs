@@ -2,6 +2,7 @@
 
 pub mod changes;
 pub mod narrowing;
+mod refused_zones;
 pub mod running;
 
 use std::ffi::OsString;
@@ -145,12 +146,12 @@ impl NextStart<'_> {
             .warnings
             .extend([environment.warnings(), settings.warnings.clone()].concat());
 
-        let running = running::settings(&Directories::look_for_run(
-            settings.directories.run.clone(),
-            &environment,
-        ));
+        let run_directory =
+            Directories::look_for_run(settings.directories.run.clone(), &environment);
+        let running = running::settings(&run_directory);
         let directory =
             Directories::look_for_databases(settings.directories.databases.clone(), &environment);
+        let files = ExistingFile::all(&directory);
         let mut running_settings = None;
         if let Some(running) = running {
             let mut before = given(&running.settings, &running.file_values);
@@ -158,7 +159,7 @@ impl NextStart<'_> {
             running_settings =
                 with_values(&before, |it| Settings::resolve(&RunFlags::default(), it)).ok();
             if has_earlier_defaults(&running.program) {
-                let rows = PortRows::of(&ExistingFile::all(&directory));
+                let rows = PortRows::of(&files);
                 forecast.narrowing = Narrowing::of(&before, &after, &rows);
             }
             // A shell on the host lacks the variable that the image or the service will set again.
@@ -183,8 +184,17 @@ impl NextStart<'_> {
                 .iter()
                 .flat_map(|it| it.nodes.all.iter().chain([&it.nodes.own])),
         );
-        let found = preflight::check(&settings, &environment, predecessor);
+        let found = preflight::check(&settings, &environment, &files, predecessor);
         forecast.warnings.extend(found.warnings);
+        if found.errors.is_empty() {
+            let starts = refused_zones::Starts {
+                next: &settings,
+                running: running_settings.as_ref(),
+            };
+            forecast
+                .warnings
+                .extend(refused_zones::warnings(&starts, &files, &run_directory));
+        }
         forecast.errors = found.errors;
         forecast.expiry = found.expiry;
         forecast.has_predecessor = !matches!(predecessor, Predecessor::None);

@@ -1,0 +1,118 @@
+//! Names the zones that are connected to any member, and that the next start would refuse.
+//!
+//! A zone keeps its session when the settings or the trusted CAs change, so nothing else shows that it depends on them.
+
+mod sessions;
+mod verdict;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use ic_schemas::IcDatabase;
+use ic_settings::Settings;
+use ic_settings::tls_rows::{self, TlsConfig};
+use ic_view::view::View;
+use ovsdb_daemon::program;
+use ovsdb_net::peer::client_host;
+use ovsdb_net::tls::Tls;
+use ovsdb_util::text;
+
+use self::sessions::{Member, Route};
+use self::verdict::{NextPort, Refusal};
+use crate::preflight::files::ExistingFile;
+
+/// How each warning begins. `ovn-ic-db-node` asks before it goes on if it finds these words.
+const OBJECTION: &str = "the next start would refuse";
+
+/// The settings of the next start, and those of the running server if it has told them.
+pub struct Starts<'a> {
+    pub next: &'a Settings,
+    pub running: Option<&'a Settings>,
+}
+
+/// Returns a warning for each zone and reason. Blocks.
+pub fn warnings(starts: &Starts<'_>, files: &[ExistingFile], run_directory: &Path) -> Vec<String> {
+    let mut refusals: BTreeMap<String, BTreeSet<Refusal>> = BTreeMap::new();
+    let (mut warnings, mut view_servers) = (Vec::new(), Vec::new());
+    for file in files {
+        let Some(rows) = file.tls_rows() else {
+            continue;
+        };
+        let next_keys = keys(starts.next, file, &rows);
+        let running_keys = starts.running.and_then(|it| keys(it, file, &rows));
+        let port = NextPort::new(
+            starts,
+            file.database,
+            &rows,
+            next_keys.as_ref().map(|it| it.current()),
+        );
+        let had_keys = running_keys.is_some() || starts.running.is_some_and(|it| it.tls.is_some());
+        if port.is_plaintext_only() && !had_keys {
+            continue;
+        }
+        let route = Route {
+            port: starts.running.unwrap_or(starts.next).port(file.database),
+            prefers_tls: had_keys || starts.running.is_none(),
+            keys: running_keys.or(next_keys),
+        };
+        let members =
+            program::block_on(sessions::query(file, run_directory, &route)).unwrap_or_default();
+        // Each `ovn-ic` is a client of the leader, even through another member.
+        if starts.running.is_some() && !members.iter().any(Member::lists_all_zones) {
+            let name = file.database.database();
+            warnings.push(format!(
+                "no leader of {name} has listed all its clients, so it is unknown whether the next start admits all zones"
+            ));
+        }
+        for session in sessions::of_zones(&members) {
+            let refusal = port.refusal(&session);
+            refusals
+                .entry(client_host(&session.peer))
+                .or_default()
+                .extend(refusal);
+        }
+        if file.database == IcDatabase::Southbound {
+            view_servers.extend(members.into_iter().map(|it| it.address));
+        }
+    }
+    refusals.retain(|_, reasons| !reasons.is_empty());
+    if !refusals.is_empty() {
+        let views = super::running::views(&view_servers);
+        warnings.extend(refusals.iter().flat_map(|(host, reasons)| {
+            let client = client_name(host, &views);
+            reasons
+                .iter()
+                .map(move |it| text::line(&format!("{OBJECTION} {client}, {it}")).into_owned())
+        }));
+    }
+    warnings
+}
+
+/// Returns the keys of a database's client port under some settings, or `None` if it has no usable ones.
+fn keys(settings: &Settings, file: &ExistingFile, rows: &TlsConfig) -> Option<Arc<Tls>> {
+    if let Some(tls) = &settings.tls {
+        return tls.load().ok();
+    }
+    rows.targets().find(|it| it.starts_with("pssl:"))?;
+    tls_rows::keys_for_start(file.database, settings, file.version()?.clone()).ok()?
+}
+
+/// Names the zones at a host. A standby `ovn-ic` and a client of another kind have none.
+fn client_name(host: &str, views: &[View]) -> String {
+    let zones = views.iter().flat_map(|it| &it.zones);
+    let zones = zones.filter(|zone| {
+        zone.writers
+            .iter()
+            .any(|it| it.connected && it.host == host)
+    });
+    let names: BTreeSet<&str> = zones.map(|it| &*it.name).collect();
+    match &Vec::from_iter(names)[..] {
+        [] => format!("the client at {host}"),
+        [zone] => format!("zone {zone} at {host}"),
+        zones => format!(
+            "a client at {host}, the host of the zones {}",
+            zones.join(", ")
+        ),
+    }
+}
