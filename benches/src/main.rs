@@ -169,6 +169,7 @@ fn print_setting(options: &Options, programs: &Programs) -> Result<()> {
     let model = model.trim_start_matches([' ', '\t', ':']);
     println!("reference: {}", programs.version(Role::OvsdbServer)?);
     println!("ovn-ic-db: {}", programs.version(Role::OvnIcDb)?);
+    println!("In ovsdb-server mode, it runs with --durable=asked unless a row says otherwise.");
     println!(
         "{cpus} CPUs ({model}), Linux {}, {} rounds of {} s, clients on {}{}\n",
         kernel.trim(),

@@ -11,6 +11,7 @@ mod options;
 mod paths;
 mod process_role;
 pub mod replication;
+mod torn_tail;
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -1,13 +1,13 @@
 //! Opening and closing databases of any service model.
 
-use std::io::{self, Read as _, Seek as _};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_daemon::control::server_commands::ServerContext;
-use ovsdb_file::{Disk, SyncPolicy, TornRecord};
+use ovsdb_file::{Disk, SyncPolicy};
 use ovsdb_net::tls::SharedTls;
 use ovsdb_raft::wire::transport;
 use ovsdb_server::database_handles::DatabaseHandle;
@@ -15,14 +15,11 @@ use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 use ovsdb_util::text::os_error_text;
 use parking_lot::Mutex;
 
-use super::clustered;
+use super::{clustered, torn_tail};
 use crate::configuration::{DatabaseConfig, ServiceModel, Upstream};
 use crate::replication::relay::Relay;
 use crate::replication::standby::{ActiveBackup, ActiveServer, BackupRole};
 use crate::replication::upstream::{SourceRemotes, UpstreamConfig};
-
-/// Maximum length of a damaged header line that the log quotes, in bytes. A longer one could be a password.
-const MAX_QUOTED_LINE: usize = 7;
 
 /// Maximum time that a relay's first data delays the start. Scripts expect the data as soon as the server is ready.
 const RELAY_DATA_TIMEOUT: Duration = Duration::from_millis(500);
@@ -172,14 +169,11 @@ impl Opener {
                 let file = DatabaseFile::open_with(
                     Arc::new(Disk),
                     &path,
-                    BadRecordPolicy::DropRest,
+                    BadRecordPolicy::DropLast,
                     TransactionIds::Zero,
                 );
                 let file = file.map_err(|error| ovsdb_error(&error))?;
-                if let (Some(torn), Some(dropped)) = (file.torn(), file.save_torn()) {
-                    tracing::error!("{}", torn_message(&given, torn, &path));
-                    tracing::warn!("{dropped}");
-                }
+                torn_tail::save(&file, &given).map_err(|error| ovsdb_error(&error))?;
                 Ok(file)
             }
         };
@@ -279,34 +273,6 @@ fn ovsdb_error(error: &dyn std::fmt::Display) -> String {
     format!("ovsdb error: {error}")
 }
 
-/// Describes an incomplete last record. If it does not begin like a record, the message is that of `ovsdb-server`. It
-/// quotes only a short line: a log must not contain data of the database, or a key that was appended by mistake.
-fn torn_message(given: &str, torn: &TornRecord, path: &Path) -> String {
-    let offset = torn.offset;
-    let start = read_start(path, offset).unwrap_or_default();
-    if start.starts_with(b"OVSDB ") {
-        return torn.reason.clone();
-    }
-    let message = format!("syntax error: {given}: parse error at offset {offset} in header line");
-    let line = start.split(|byte| *byte == b'\n').next().unwrap_or(&[]);
-    let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !b"\"\\".contains(byte);
-    if (1..=MAX_QUOTED_LINE).contains(&line.len()) && line.iter().all(is_plain) {
-        format!("{message} \"{}\"", String::from_utf8_lossy(line))
-    } else {
-        message
-    }
-}
-
-/// Returns enough bytes from an offset of a file to tell whether the line there is short.
-fn read_start(path: &Path, offset: u64) -> io::Result<Vec<u8>> {
-    let mut file = std::fs::File::open(path)?;
-    file.seek(io::SeekFrom::Start(offset))?;
-    let mut bytes = Vec::new();
-    file.take(MAX_QUOTED_LINE as u64 + 1)
-        .read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
 fn check_name(name: &str) -> Result<(), String> {
     if name.starts_with('_') {
         Err(format!(
@@ -314,37 +280,5 @@ fn check_name(name: &str) -> Result<(), String> {
         ))
     } else {
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_short_plain_header_line_is_quoted() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let path = directory.path().join("db");
-        for (tail, quoted) in [
-            ("xxx\n", " \"xxx\""),
-            ("xxx", " \"xxx\""),
-            ("garbage\nlong second line", " \"garbage\""),
-            ("password\n", ""),
-            ("MIIEvQIBADANBgkqhkiG9w0BAQEFAASC\n", ""),
-            ("\x1b[2J\n", ""),
-            ("\0\0\0", ""),
-            ("\n", ""),
-        ] {
-            std::fs::write(&path, format!("intact\n{tail}")).expect("written");
-            let torn = TornRecord {
-                offset: 7,
-                length: tail.len() as u64,
-                reason: String::new(),
-            };
-            assert_eq!(
-                torn_message("db", &torn, &path),
-                format!("syntax error: db: parse error at offset 7 in header line{quoted}")
-            );
-        }
     }
 }

@@ -70,7 +70,7 @@ impl Default for Options {
             syslog_method: None,
             syslog_target: None,
             client_memory: None,
-            durability: SyncPolicy::OnRequest,
+            durability: SyncPolicy::Always,
             detach: false,
             monitor: false,
             keep_working_dir: false,
@@ -277,7 +277,7 @@ mod tests {
     fn common_options_are_parsed() {
         let options = options(
             "--no-chdir --remote=punix:/d/db.sock --remote ptcp:6640:127.0.0.1 --unixctl=/d/db.ctl \
-             --pidfile=/d/db.pid --log-file -vconsole:off -v --durable=always a.db --detach -- -b.db",
+             --pidfile=/d/db.pid --log-file -vconsole:off -v --durable=asked a.db --detach -- -b.db",
         );
         let remotes: Vec<_> = options.remotes.keys().map(String::as_str).collect();
         assert_eq!(remotes, ["ptcp:6640:127.0.0.1", "punix:/d/db.sock"]);
@@ -285,10 +285,15 @@ mod tests {
         assert_eq!(options.pid_file, Some(Some("/d/db.pid".into())));
         assert_eq!(options.log_file, Some(None));
         assert_eq!(options.verbosity, ["console:off", ""]);
-        assert_eq!(options.durability, SyncPolicy::Always);
+        assert_eq!(options.durability, SyncPolicy::OnRequest);
         assert!(options.detach && options.keep_working_dir && !options.process_role.is_detached());
         let databases = ["a.db", "-b.db"].map(str::to_owned);
         assert_eq!(options.databases, Some(databases.to_vec()));
+    }
+
+    #[test]
+    fn every_write_is_synced_by_default() {
+        assert_eq!(options("a.db").durability, SyncPolicy::Always);
     }
 
     #[test]

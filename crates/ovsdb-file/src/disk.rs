@@ -5,8 +5,7 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use rustix::fs::{Advice, CWD, FlockOperation, FsWord, Mode, OFlags, RenameFlags};
@@ -113,7 +112,7 @@ impl FileSystem for Disk {
         };
         match synced {
             Err(error) if is_dir_sync_unsupported(error) => {
-                if !SYNC_WARNING_LOGGED.swap(true, Ordering::Relaxed) {
+                if UNSYNCED.set((dir.to_owned(), error.into())).is_ok() {
                     tracing::warn!(
                         "{}: cannot sync this directory ({error}): after a power cut, new files in it may be \
                          missing and removed ones may be back",
@@ -139,8 +138,13 @@ fn copy(file: &Path, name: &Path) -> io::Result<()> {
     copied
 }
 
-/// Whether the warning about a directory that cannot be synced was logged.
-static SYNC_WARNING_LOGGED: AtomicBool = AtomicBool::new(false);
+static UNSYNCED: OnceLock<(PathBuf, io::Error)> = OnceLock::new();
+
+/// Returns the first directory whose failed sync this process has tolerated, with the error. Opening a database file
+/// syncs its directory, so a server knows this from its start.
+pub fn unsynced_directory() -> Option<&'static (PathBuf, io::Error)> {
+    UNSYNCED.get()
+}
 
 /// Returns whether an error means that directories cannot be synced here. That is so on some
 /// network, FUSE and 9p file systems, and where this user may not list the directory. Any other
@@ -279,7 +283,7 @@ mod tests {
         assert_eq!(rustix::fs::fsync(&open), Err(Errno::INVAL));
         Disk.sync_dir(dir).unwrap();
         sync_parent_dir(&dir.join("status")).unwrap();
-        assert!(SYNC_WARNING_LOGGED.load(Ordering::Relaxed));
+        assert!(unsynced_directory().is_some());
         for error in [Errno::IO, Errno::NOSPC, Errno::NOENT, Errno::ROFS] {
             assert!(!is_dir_sync_unsupported(error), "{error}");
         }

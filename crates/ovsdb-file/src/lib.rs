@@ -61,7 +61,7 @@ pub use commit_permit::CommitPermit;
 pub use compaction_schedule::{CompactionSchedule, Model};
 pub use counters::Counters;
 pub use create::{RecordWriter, replace};
-pub use disk::{Disk, sync_parent_dir};
+pub use disk::{Disk, sync_parent_dir, unsynced_directory};
 pub use error::{Holder, LogError};
 pub use file_system::{Access, FileId, FileSystem, LogFile, Replace};
 pub use lock::Lock;

@@ -54,8 +54,6 @@ pub struct Reader {
     window_at: u64,
     /// The values of `end.offset` and `end.base` before the last record was read.
     previous: (u64, u64),
-    /// Whether a damaged snapshot at the end of the file counts as an incomplete write.
-    drops_damaged_snapshot: bool,
 }
 
 /// The minimum number of bytes that are read at a time, unless the file ends.
@@ -121,7 +119,6 @@ impl Reader {
             window: Bytes::new(),
             window_at: 0,
             previous: (0, 0),
-            drops_damaged_snapshot: false,
         };
         reader.end.magic = reader.read_magic()?;
         match expected {
@@ -132,11 +129,6 @@ impl Reader {
             }),
             _ => Ok(reader),
         }
-    }
-
-    /// Treats a last record with a wrong hash as an incomplete write even if it is a snapshot, as `ovsdb-server` does.
-    pub fn drop_damaged_snapshot(&mut self) {
-        self.drops_damaged_snapshot = true;
     }
 
     /// Returns the kind of file.
@@ -299,8 +291,7 @@ impl Reader {
     /// Returns whether the invalid record at `at`, which has just been read into the window, is a damaged snapshot.
     fn is_damaged_snapshot(&self, at: u64) -> bool {
         let start = usize::try_from(at - self.window_at).unwrap_or(usize::MAX);
-        !self.drops_damaged_snapshot
-            && self.end.magic == Magic::Json
+        self.end.magic == Magic::Json
             && self.end.records == 1
             && snapshot::is_complete(&self.window[start..])
     }

@@ -12,7 +12,7 @@ use serde_json::json;
 use tempfile::TempDir;
 use test_harness::cli::Cli;
 use test_harness::client::Client;
-use test_harness::node::{Node, old_schema};
+use test_harness::node::{Node, old_schema, record};
 use test_harness::server::create_database;
 use test_harness::wait::wait_for;
 
@@ -120,17 +120,40 @@ fn detach_returns_when_databases_are_served() -> Result<()> {
 }
 
 #[test]
+fn damaged_snapshot_does_not_start_an_empty_server() -> Result<()> {
+    let directory = tempfile::tempdir_in(short_temp_dir())?;
+    let (cli, file) = (cli_at(&directory), directory.path().join("a.db"));
+    create_database(&file, &old_schema("nb"))?;
+    let schema = fs::read_to_string(&file)?;
+    let row = r#"{"11111111-1111-4111-8111-111111111111":{"name":"blue"}}"#;
+    let text = format!(r#"{{"Transit_Switch":{row},"_comment":"compacted"}}"#);
+    let snapshot = record("JSON", &text);
+    let cut = &snapshot[..snapshot.len() - 20];
+    let start = "ovsdb-server --run=true a.db";
+    for (rest, is_refused) in [
+        (format!("{snapshot}{cut}"), false),
+        ("\0".repeat(200), false),
+        (snapshot[..70].to_owned(), false),
+        (snapshot.replace("blue", "bluE"), true),
+        (record("JSON", &text.replace("name", "nane")), true),
+        (cut.to_owned(), true),
+    ] {
+        fs::write(&file, format!("{schema}{rest}"))?;
+        cli.expect(start, is_refused.into(), "")?;
+        ensure!(fs::read_to_string(&file)?.ends_with(&rest) == is_refused);
+    }
+    let refusal = cli.expect(start, 1, "the database would be empty")?;
+    let way_out = refusal.split('`').nth(1).context("no command")?;
+    ensure!(cli.shell(way_out)?.0 == 0);
+    cli.expect(start, 0, "").map(drop)
+}
+
+#[test]
 fn backup_stops_replicating_before_it_waits_for_its_disk() -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     listener.set_nonblocking(true)?;
     let source = format!("--sync-from=tcp:{}", listener.local_addr()?);
-    let line = [
-        "ovsdb-server",
-        "--unixctl=none",
-        "--durable=always",
-        &source,
-        "a.db",
-    ];
+    let line = ["ovsdb-server", "--unixctl=none", &source, "a.db"];
     let mut backup = Node::new()?.arguments(&line);
     create_database(&backup.path("a.db"), &old_schema("nb"))?;
     backup.intercept_syncs()?;

@@ -46,6 +46,29 @@ async fn promoted_backup_stops_replicating() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_follows_a_new_source_when_it_is_told_to_connect() {
+    let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
+    let dir = dir.path();
+    let [old, new] =
+        ["old", "new"].map(|name| LocalServer::standalone(dir, name, &create(dir, name, SCHEMA)));
+    let file = create(dir, "local", SCHEMA);
+    let local = LocalServer::backup(dir, "local", &file, &old.socket, "");
+    let source = format!("unix:{}", new.socket.display());
+    local.standby().set_active_server(&source);
+    write(&old.socket, 1);
+    write(&new.socket, 2);
+    wait_for_same(&old.socket, &local.socket);
+
+    local.standby().connect();
+    wait_for_same(&new.socket, &local.socket);
+    let replicating = format!("replicating: {source}");
+    let is_replicating = || local.standby().sync_status().contains(&replicating);
+    wait_until("the status names the new source", is_replicating);
+    local.standby().connect();
+    assert!(is_replicating(), "the same source is no reason to restart");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_does_not_replicate_itself() {
     let dir = tempfile::tempdir_in(short_temp_dir()).expect("temporary directory");
     let dir = dir.path();

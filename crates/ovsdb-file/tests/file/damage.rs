@@ -163,9 +163,6 @@ fn is_damaged_after(texts: &[&str], change: fn(&mut Vec<u8>)) -> bool {
     let mut bytes = buffer.as_bytes().to_vec();
     change(&mut bytes);
     std::fs::write(&path, bytes).unwrap();
-    let mut lenient = Reader::open(&Disk, &path, None).unwrap();
-    lenient.drop_damaged_snapshot();
-    assert!(lenient.finish().unwrap().torn.is_some());
     match Reader::open(&Disk, &path, None).and_then(Reader::finish) {
         Ok(end) if end.torn.is_some() => false,
         Err(LogError::Damaged { .. }) => true,

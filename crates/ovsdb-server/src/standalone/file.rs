@@ -9,7 +9,7 @@ use ovsdb_file::{
     Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, SyncPolicy, TornRecord,
 };
 
-use super::replay::{FileTransactions, Replayed, derived_ids, replay};
+use super::replay::{FileTransactions, Replayed, derived_ids, is_last_record, replay};
 use super::snapshot::Snapshot;
 use super::standalone_log::StandaloneLog;
 use super::transaction_id;
@@ -30,13 +30,13 @@ pub enum OpenError {
     },
 }
 
-/// How to handle a record that cannot be applied, or a damaged snapshot at the end of the file.
+/// How to handle a record that cannot be applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BadRecordPolicy {
     /// Opening the file fails.
     None,
-    /// The record and all later ones are dropped, as `ovsdb-server` does.
-    DropRest,
+    /// The last record is dropped, as `ovsdb-server` does. At any other, opening fails, as the later ones would be lost.
+    DropLast,
 }
 
 /// Whether the transactions of a database have IDs, by which clients of `monitor_cond_since` resume.
@@ -93,11 +93,11 @@ impl DatabaseFile {
             history,
             end,
             ..
-        } = match (replay(&*fs, &lock, policy, ids, None, ignore), policy) {
-            (Err(OpenError::Record { offset, error, .. }), BadRecordPolicy::DropRest)
-                if offset > 0 =>
+        } = match (replay(&*fs, &lock, ids, None, ignore), policy) {
+            (Err(OpenError::Record { offset, error, .. }), BadRecordPolicy::DropLast)
+                if offset > 0 && is_last_record(&*fs, &lock, offset) =>
             {
-                replay(&*fs, &lock, policy, ids, Some((offset, &error)), ignore)?
+                replay(&*fs, &lock, ids, Some((offset, &error)), ignore)?
             }
             (outcome, _) => outcome?,
         };
@@ -189,6 +189,11 @@ impl DatabaseFile {
     /// Returns the incomplete last record, if any. [`start`](Self::start) drops it.
     pub fn torn(&self) -> Option<&TornRecord> {
         self.end.torn.as_ref()
+    }
+
+    /// Returns whether the schema is the only intact record.
+    pub fn has_only_schema(&self) -> bool {
+        self.end.records == 1
     }
 
     /// Saves a copy of the incomplete last record next to the file ([`TornRecord::save`]). Returns a description of the

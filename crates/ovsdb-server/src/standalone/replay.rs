@@ -9,7 +9,7 @@ use ovsdb_engine::record::{self, Strictness};
 use ovsdb_engine::{Commit, History, Version};
 use ovsdb_file::{FileSystem, Lock, LogEnd, LogError, Magic, Reader};
 
-use super::file::{BadRecordPolicy, OpenError, TransactionIds};
+use super::file::{OpenError, TransactionIds};
 use super::{snapshot, transaction_id};
 
 /// The contents of a file.
@@ -35,7 +35,6 @@ pub struct FileTransactions {
 pub(super) fn replay(
     fs: &dyn FileSystem,
     lock: &Lock,
-    policy: BadRecordPolicy,
     ids: TransactionIds,
     until: Option<(u64, &Error)>,
     on_record: &mut dyn FnMut(&Version, &History),
@@ -47,9 +46,6 @@ pub(super) fn replay(
         error,
     };
     let mut reader = Reader::open_durable(fs, lock, Some(Magic::Json))?;
-    if policy == BadRecordPolicy::DropRest {
-        reader.drop_damaged_snapshot();
-    }
     // The reader already reports a file with an incomplete first record as damaged.
     let first = reader.next_record()?;
     let first = first.ok_or_else(|| LogError::Empty { file: file() })?.json;
@@ -85,6 +81,19 @@ pub(super) fn replay(
     })
 }
 
+/// Returns whether nothing but an incomplete write follows the record at `offset`. False if the file cannot be read.
+pub(super) fn is_last_record(fs: &dyn FileSystem, lock: &Lock, offset: u64) -> bool {
+    let Ok(mut reader) = Reader::open(fs, lock.file(), Some(Magic::Json)) else {
+        return false;
+    };
+    loop {
+        match reader.next_record() {
+            Ok(Some(record)) if record.offset <= offset => {}
+            next => return matches!(next, Ok(None)),
+        }
+    }
+}
+
 /// Returns the last `limit` IDs that the transactions of a file have, oldest first.
 pub(super) fn derived_ids(
     fs: &dyn FileSystem,
@@ -100,15 +109,7 @@ pub(super) fn derived_ids(
         ids.extend(new.into_iter().rev());
         ids.drain(..ids.len().saturating_sub(limit));
     };
-    let policy = BadRecordPolicy::None;
-    let replayed = replay(
-        fs,
-        lock,
-        policy,
-        TransactionIds::Derived,
-        None,
-        &mut collect,
-    )?;
+    let replayed = replay(fs, lock, TransactionIds::Derived, None, &mut collect)?;
     Ok(FileTransactions {
         ids: ids.into(),
         has_own_snapshot: replayed.has_own_snapshot,

@@ -21,12 +21,6 @@ pub struct ActiveServer {
     pub excluded: Option<String>,
 }
 
-impl ActiveServer {
-    fn is_same(&self, other: &ActiveServer) -> bool {
-        self.settings.remotes == other.settings.remotes && self.excluded == other.excluded
-    }
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackupRole {
     /// Clients can write to it.
@@ -145,8 +139,10 @@ impl ActiveBackup {
             (BackupRole::Active, _) => entry.promote(),
             (BackupRole::Backup, None) => return Err(format!("{name}: a backup needs a source")),
             (BackupRole::Backup, Some(source)) => {
-                if previous.is_some_and(|previous| previous.is_same(source))
+                if previous.is_some_and(|previous| previous.excluded == source.excluded)
                     && let Some(replication) = &entry.replication
+                    // `set_active_server` changes the entry's remotes, but not those in use.
+                    && replication.has_remotes(&source.settings.remotes)
                 {
                     let settings = source.settings.clone();
                     replication.set(move |current| *current = settings);
@@ -268,8 +264,8 @@ impl ActiveBackup {
         self.state.lock().source.clone()
     }
 
-    /// Implements `ovsdb-server/connect-active-ovsdb-server`, which makes all standalone databases backups. Returns the
-    /// command's reply.
+    /// Implements `ovsdb-server/connect-active-ovsdb-server`, which makes all standalone databases backups. Those that
+    /// are backups already reconnect if their source has changed. Returns the command's reply.
     pub fn connect(&self) -> String {
         let mut state = self.state.lock();
         let Some(source) = state.source.clone() else {
@@ -281,9 +277,6 @@ impl ActiveBackup {
         };
         for name in self.service.standalone_names() {
             let entry = state.entries.get(&name);
-            if entry.is_some_and(|entry| entry.replication.is_some()) {
-                continue;
-            }
             let configured = entry.and_then(|entry| entry.source.clone());
             let source = configured.unwrap_or_else(|| default.clone());
             let new_role = Some((BackupRole::Backup, Some(source)));

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use self::standby_sync::StandbySync;
 #[cfg(feature = "testing")]
 use crate::replication::upstream::testing::ProtocolHarness;
-use crate::replication::upstream::{UpstreamConfig, run};
+use crate::replication::upstream::{SourceRemotes, UpstreamConfig, run};
 
 pub use active_backup::{ActiveBackup, ActiveServer, BackupRole};
 pub use excluded::ExcludedTables;
@@ -136,6 +136,10 @@ impl Replication {
     pub fn set(&self, change: impl FnOnce(&mut UpstreamConfig)) {
         self.settings.send_modify(change);
         self.wake.notify_one();
+    }
+
+    fn has_remotes(&self, remotes: &SourceRemotes) -> bool {
+        self.settings.borrow().remotes == *remotes
     }
 
     pub fn phase(&self) -> Phase {

@@ -161,10 +161,15 @@ fn first_fault_of_long_file_decides() {
             let opened = DatabaseFile::open_with(
                 Arc::new(Disk),
                 &path,
-                BadRecordPolicy::DropRest,
+                BadRecordPolicy::DropLast,
                 TransactionIds::Zero,
             );
-            let opened = opened.unwrap();
+            let is_refused = matches!(opened, Err(OpenError::Record { .. }));
+            assert!(is_refused, "{count}: intact records follow");
+
+            std::fs::write(&path, [&valid, &invalid, next].concat()).unwrap();
+            let (policy, ids) = (BadRecordPolicy::DropLast, TransactionIds::Zero);
+            let opened = DatabaseFile::open_with(Arc::new(Disk), &path, policy, ids).unwrap();
             assert_eq!(opened.version().row_count(), count);
             assert_eq!(opened.torn().unwrap().offset, valid.len() as u64);
         }
@@ -172,7 +177,7 @@ fn first_fault_of_long_file_decides() {
 }
 
 #[test]
-fn damaged_snapshot_is_dropped_only_on_request() {
+fn damaged_snapshot_is_never_dropped() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     let snapshot =
@@ -183,9 +188,8 @@ fn damaged_snapshot_is_dropped_only_on_request() {
         matches!(error, OpenError::Log(LogError::Damaged { .. })),
         "{error}"
     );
-    let (policy, ids) = (BadRecordPolicy::DropRest, TransactionIds::Zero);
-    let file = DatabaseFile::open_with(Arc::new(Disk), &path, policy, ids).unwrap();
-    assert!(file.torn().is_some() && file.version().row_count() == 0);
+    let (policy, ids) = (BadRecordPolicy::DropLast, TransactionIds::Zero);
+    assert!(DatabaseFile::open_with(Arc::new(Disk), &path, policy, ids).is_err());
 }
 
 #[test]

@@ -23,15 +23,11 @@ impl SingleServer {
     pub fn start(program: Program, dir: &Path) -> Result<Self> {
         let northbound = dir.join("nb.db");
         create_database(&northbound, &debian_schema(Bound::North.schema())?)?;
-        let mut options = Options {
+        let options = Options {
             tcp: true,
             arguments: vec![northbound.into()],
             ..Options::default()
         };
-        if program == Program::OvnIcDb {
-            // This is the default of `run`, which operators use.
-            options.arguments.insert(0, "--durable=always".into());
-        }
         let southbound = Source::Schema(debian_schema(Bound::South.schema())?);
         let server = Server::start(program, &southbound, &options)?;
         Ok(Self { server })
