@@ -10,3 +10,4 @@ pub mod inspection;
 pub mod local_file;
 pub mod repair;
 pub mod replaced_mark;
+pub mod replaced_members;

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use ic_observer::clock_step::ClockStep;
 use ic_view::view::Timestamp;
@@ -30,6 +30,11 @@ pub fn timestamp_of(instant: Instant) -> Timestamp {
     let (start, time) = *START;
     let skipped = SKIPPED.load(Ordering::Relaxed);
     time.saturating_add(milliseconds(instant.saturating_duration_since(start)) + skipped)
+}
+
+/// Returns the time that tests have skipped.
+pub fn skipped() -> Duration {
+    Duration::from_millis(SKIPPED.load(Ordering::Relaxed))
 }
 
 /// Returns the time of the system clock, which can step.

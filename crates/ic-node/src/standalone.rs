@@ -1,11 +1,11 @@
 //! Opens or creates the file of a standalone database, and converts its schema.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use ic_files::backup::{before_conversion, copied, restored};
-use ic_files::conversion::{Conversion, selected_schema};
+use ic_files::backup::{copied, restored};
+use ic_files::conversion::selected_schema;
 use ic_files::hold_mark;
 use ic_files::local_file::check_name;
 use ic_schemas::IcDatabase;
@@ -14,6 +14,7 @@ use ovsdb_file::{Disk, FileSystem};
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 
 use crate::schemas::Schemas;
+use crate::schemas::standalone::convert_if_selected;
 
 /// Without transaction IDs, a zone would fetch all rows on every reconnection.
 const IDS: TransactionIds = TransactionIds::Derived;
@@ -34,7 +35,7 @@ fn open_existing(database: IcDatabase, path: &Path) -> anyhow::Result<Option<Dat
     Ok(Some(file))
 }
 
-/// Opens or creates the file. Converts an existing database to the schema that `schemas` selects. Blocks.
+/// Opens or creates the file. Converts an existing database to the schema that a setting selects. Blocks.
 ///
 /// If the conversion is impossible, the database keeps its schema and the reason is logged.
 pub fn prepare(
@@ -66,35 +67,7 @@ pub fn prepare(
         // A server whose disk is full can still serve reads.
         tracing::error!(db, "zones are not protected from this backup: {error}");
     }
-    let Some(conversion) = Conversion::of(policy, file.version(), &schema) else {
-        return Ok(file);
-    };
-    let path = file.path().to_owned();
-    let (old, new) = conversion.ids();
-    // In memory first, so that an impossible conversion leaves no backup behind.
-    let converted =
-        conversion.apply_unless(file.version(), || schemas.reason_for_counters(database));
-    match converted.and_then(|converted| replace(&mut file, converted)) {
-        Ok(copy) => tracing::info!(
-            db,
-            "{}: converted from schema {old} to {new}; the old file was saved as {}",
-            path.display(),
-            copy.display()
-        ),
-        Err(error) if conversion.is_optional => tracing::warn!(
-            db,
-            "{}: keeps schema {old}, as it cannot be converted to {new}: {error:#}",
-            path.display()
-        ),
-        Err(error) => {
-            tracing::error!(
-                db,
-                "{}: cannot be converted from schema {old} to {new}; serving it with schema {old}: {error:#}",
-                path.display()
-            );
-            schemas.set_failure(database, &conversion, format!("{error:#}"));
-        }
-    }
+    convert_if_selected(database, &mut file, &schema, schemas);
     Ok(file)
 }
 
@@ -116,13 +89,4 @@ pub(crate) fn marked_if_backup(
         file.path().display()
     );
     restored::with_transaction(hold_mark::renewed(file.version())?, backup.transaction).map(Some)
-}
-
-/// Replaces the data of a file, and returns the path of its backup.
-fn replace(file: &mut DatabaseFile, converted: Version) -> anyhow::Result<PathBuf> {
-    let present = file.version().schema();
-    let copy = before_conversion::copy_file(file.path(), &present.version, &present.cksum)
-        .context("cannot create the backup")?;
-    file.rewrite(converted)?;
-    Ok(copy)
 }

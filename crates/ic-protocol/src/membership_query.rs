@@ -6,6 +6,8 @@ use ovsdb::Uuid;
 use ovsdb_net::client::{CallError, Client};
 use serde_json::{Value, json};
 
+const COLUMNS: [&str; 2] = ["cid", "connected"];
+
 /// A server's membership in a database's cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Membership {
@@ -13,6 +15,18 @@ pub struct Membership {
     pub cluster: Uuid,
     /// Whether the server is connected to a quorum of the cluster.
     pub connected: bool,
+}
+
+impl Membership {
+    /// Reads a database's row in `_Server`. Returns `None` if the server is not a member of a cluster.
+    pub fn of_row(row: &Value) -> Option<Membership> {
+        // A server that has not joined a cluster yet has an empty set or a zero UUID there.
+        let cluster: Uuid = row["cid"].get(1)?.as_str()?.parse().ok()?;
+        (!cluster.is_nil()).then_some(Membership {
+            cluster,
+            connected: row["connected"].as_bool().unwrap_or(false),
+        })
+    }
 }
 
 /// Queries a server's membership. Returns `None` if the server is not a member of a cluster. Has no timeout: callers
@@ -24,8 +38,20 @@ pub async fn query_membership(
     mut client: Client,
     database: &str,
 ) -> Result<Option<Membership>, CallError> {
-    let row = server_row(&mut client, database, &["cid", "connected"]).await?;
-    Ok(read(&row))
+    let row = server_row(&mut client, database, &COLUMNS).await?;
+    Ok(Membership::of_row(&row))
+}
+
+/// Returns the `params` that [`query_membership`] sends. They must not change, because a guard answers exactly this
+/// query from the members of a replaced cluster, whatever their version.
+pub fn membership_params(database: &str) -> Value {
+    select(database, &COLUMNS)
+}
+
+fn select(database: &str, columns: &[&str]) -> Value {
+    json!(["_Server", {
+        "op": "select", "table": "Database", "where": [["name", "==", database]], "columns": columns
+    }])
 }
 
 /// Returns columns of a database's row in `_Server`, or null if the server does not serve the database.
@@ -37,10 +63,8 @@ pub async fn server_row(
     database: &str,
     columns: &[&str],
 ) -> Result<Value, CallError> {
-    let select = json!(["_Server", {
-        "op": "select", "table": "Database", "where": [["name", "==", database]], "columns": columns
-    }]);
-    let reply = client.call("transact", &select.to_string()).await?;
+    let params = select(database, columns).to_string();
+    let reply = client.call("transact", &params).await?;
     let reply: Value =
         serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
     Ok(reply[0]["rows"][0].clone())
@@ -58,15 +82,6 @@ pub fn is_unreachable(error: &CallError) -> bool {
     matches!(error, CallError::Io(error) if kinds.contains(&error.kind()))
 }
 
-fn read(row: &Value) -> Option<Membership> {
-    // A server that has not joined a cluster yet has an empty set or a zero UUID there.
-    let cluster: Uuid = row["cid"].get(1)?.as_str()?.parse().ok()?;
-    (!cluster.is_nil()).then_some(Membership {
-        cluster,
-        connected: row["connected"].as_bool().unwrap_or(false),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -79,13 +94,13 @@ mod tests {
             cluster: Uuid::from_u128(9),
             connected: true,
         };
-        assert_eq!(read(&row), Some(expected));
+        assert_eq!(Membership::of_row(&row), Some(expected));
         for none in [
             json!({"cid": ["set", []], "connected": true}),
             json!({"cid": ["uuid", Uuid::nil().to_string()], "connected": false}),
             Value::Null,
         ] {
-            assert_eq!(read(&none), None, "{none}");
+            assert_eq!(Membership::of_row(&none), None, "{none}");
         }
     }
 }

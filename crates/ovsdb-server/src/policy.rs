@@ -90,6 +90,10 @@ pub trait Policy: PeerAdmission {
     /// answer must not contain rows.
     fn answers_while_paused(&self, peer: &Peer, method: &str) -> bool;
 
+    /// Returns the `params` of the only transaction on `_Server` that a client may send although it is denied, or `None`
+    /// if the client is not denied or may send nothing.
+    fn query_of_denied(&self, version: &Version, peer: &Peer) -> Option<serde_json::Value>;
+
     /// Checks a request.
     ///
     /// # Errors

@@ -107,6 +107,8 @@ pub struct Service {
     policy: OnceLock<Arc<dyn Policy>>,
     pub(crate) resume_check: OnceLock<ResumeCheck>,
     move_check: OnceLock<clients::MoveCheck>,
+    /// See [`Service::first_replica`].
+    first_replica: OnceLock<String>,
     /// Whether clients may use conditional monitoring.
     conditional_monitoring: AtomicBool,
     /// Runtime for the sessions above [`MAX_LOCAL_SESSIONS`](sessions::MAX_LOCAL_SESSIONS), if set.
@@ -163,6 +165,7 @@ impl Service {
             policy: OnceLock::new(),
             resume_check: OnceLock::new(),
             move_check: OnceLock::new(),
+            first_replica: OnceLock::new(),
             conditional_monitoring: AtomicBool::new(true),
             overflow_runtime: OnceLock::new(),
             network_threads: sessions::thread_limit(),

@@ -106,19 +106,3 @@ fn three_nodes_return_to_debians_package() -> Result<()> {
         DebianHost::test(base, |b| DebianHost::test(base, |c| packages(&[a, b, c])))
     })
 }
-
-/// The backup of an active/backup pair replicates only while the schema stays the same.
-#[test]
-#[ignore = "too slow for make test: make migration-test"]
-fn package_can_be_installed_without_a_conversion() -> Result<()> {
-    DebianHost::test("bookworm-ovn", |host| {
-        let mut zones = old_packages(&[host])?;
-        zones.add_switch_with_ports("older")?;
-        host.run("systemctl mask ovn-ic-db")?;
-        host.apt("install /mnt/0.0.1.deb")?;
-        host.run("systemctl unmask ovn-ic-db")?;
-        host.run("ovn-ic-db-node set OVN_IC_DB_SCHEMA_UPGRADE=false && ovn-ic-db-node start")?;
-        host.run("ovsdb-tool db-version /etc/ovn/ovn_ic_sb_db.db | grep -x 1.1.1")?;
-        zones.check_ports()
-    })
-}

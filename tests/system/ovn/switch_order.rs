@@ -50,8 +50,9 @@ fn standalone_server_keeps_the_order() -> Result<()> {
     };
     let before = with_ovsdb_server()?;
 
-    // The first start also converts the schema.
     node.start()?;
+    node.skip_conversion_delay()?;
+    node.wait_for_log("nb", "converted from schema")?;
     assert_eq!(order(&socket)?, before, "after the migration");
     node.kill9();
     node.start()?;

@@ -8,6 +8,7 @@ mod copies;
 mod methods;
 mod policy;
 mod refusals;
+mod replaced_members;
 mod upkeep;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use std::net::IpAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
+use ic_files::replaced_members::ReplacedMember;
 use ic_guard::judge::{Judge, RulesCache};
 use ic_guard::rules::{Mode, Rules};
 use ic_protocol::methods::Caller;
@@ -35,6 +37,7 @@ use parking_lot::Mutex;
 pub(crate) use self::awaited_rules::expect_rules;
 use self::refusals::Refusals;
 pub use self::refusals::{Refusal, RefusalKind};
+pub(crate) use self::replaced_members::read_replaced_members;
 
 pub struct Guard {
     /// The name of the database.
@@ -49,6 +52,8 @@ pub struct Guard {
     /// The addresses of the current members and of the nodes added by `cluster add`. This is a copy, because the writer
     /// reads it and must not wait for Raft.
     members: Mutex<BTreeSet<IpAddr>>,
+    /// The members of the clusters that were recovered on this node. Unset until they have been read.
+    replaced_members: OnceLock<Vec<ReplacedMember>>,
     /// Whether this member has had no leader for so long that its rules and member list may be out of date.
     is_left_behind: AtomicBool,
     rules: Mutex<RulesCache>,
@@ -94,6 +99,7 @@ impl Guard {
             sibling: OnceLock::new(),
             nodes: nodes.to_vec(),
             members: Mutex::default(),
+            replaced_members: OnceLock::new(),
             is_left_behind: AtomicBool::new(false),
             rules: Mutex::default(),
             rules_in_file: Mutex::default(),

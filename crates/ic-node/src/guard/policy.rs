@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation, protection};
 use ic_guard::rules::{Grant, Mode, Rules};
+use ic_protocol::membership_query::membership_params;
 use ic_protocol::methods::REPORT;
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::{Amendments, Placeholder, Proposed, Version};
@@ -163,6 +164,11 @@ impl Policy for Guard {
                 .nodes
                 .iter()
                 .any(|it| names::has_address(it, peer.address))
+    }
+
+    fn query_of_denied(&self, version: &Version, peer: &Peer) -> Option<serde_json::Value> {
+        (self.access(version, peer) == Access::Denied && self.is_replaced_member(peer.address))
+            .then(|| membership_params(self.database))
     }
 
     fn check(&self, version: &Version, peer: &Peer, privilege: Privilege) -> Result<(), Error> {

@@ -74,6 +74,7 @@ pub struct ClusterMember {
     schemas: Arc<Schemas>,
     switches: DesiredSwitches,
     switch_interval: Duration,
+    blocked_deletion: Arc<agreement::SharedBlockedDeletion>,
     protects_zones: bool,
     /// The kind of data that this node's standalone files contained at startup.
     standalone_data: StandaloneData,
@@ -127,6 +128,7 @@ impl ClusterMember {
             schemas: Arc::new(Schemas::new(settings.schemas)),
             switches: settings.transit_switches.clone(),
             switch_interval: settings.leader_probe_interval,
+            blocked_deletion: Arc::default(),
             protects_zones: settings.protects_zones,
             standalone_data: StandaloneData::None,
             client_port: settings.port(database),
@@ -150,6 +152,16 @@ impl ClusterMember {
     #[must_use]
     pub fn with_schemas(mut self, schemas: Arc<Schemas>) -> Self {
         self.schemas = schemas;
+        self
+    }
+
+    /// Shares with the node's view which members keep this one from deleting transit switches.
+    #[must_use]
+    pub(crate) fn with_blocked_deletion(
+        mut self,
+        shared: Arc<agreement::SharedBlockedDeletion>,
+    ) -> Self {
+        self.blocked_deletion = shared;
         self
     }
 
@@ -428,7 +440,9 @@ impl ClusterMember {
                 let database = Arc::clone(database);
                 let switches = self.switches.clone();
                 let reconciler = SwitchReconciler::new(database, switches, self.switch_interval);
-                reconciler.run_while_leader(member).await;
+                reconciler
+                    .run_while_leader(member, &self.blocked_deletion)
+                    .await;
             }
         }
         std::future::pending().await

@@ -7,16 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
-use ic_files::backup::before_conversion;
 use ic_files::conversion::{Conversion, selected_schema};
 use ic_schemas::IcDatabase;
-use ovsdb::{Error, Tag};
 use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::ticks;
 
-use crate::schemas::Schemas;
+use crate::schemas::{Schemas, is_overtaken};
 
 /// Interval between two checks whether the schema can be converted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -69,8 +66,9 @@ impl SchemaUpgrader<'_> {
                 let result = self.try_convert(version, conversion.clone()).await;
                 if result
                     .as_ref()
-                    .is_err_and(|error| self.is_overtaken(&conversion, error))
+                    .is_err_and(|error| is_overtaken(&conversion, error, self.version().as_ref()))
                 {
+                    // The next checks decide from the new schema.
                     let (db, name) = (self.database.short(), self.database.database());
                     let (_, new) = conversion.ids();
                     tracing::info!(
@@ -108,16 +106,6 @@ impl SchemaUpgrader<'_> {
         }
     }
 
-    /// Returns whether an attempt has failed because another conversion has ended or is in progress. Nothing is wrong
-    /// then, and the next checks decide from its schema.
-    fn is_overtaken(&self, conversion: &Conversion, error: &anyhow::Error) -> bool {
-        let tag = error.downcast_ref::<Error>().map(|it| it.tag);
-        tag == Some(Tag::ResourcesExhausted)
-            || self
-                .version()
-                .is_some_and(|it| !conversion.starts_from(&it))
-    }
-
     fn report(&self, conversion: &Conversion, result: anyhow::Result<PathBuf>, is_repeated: bool) {
         let db = self.database.short();
         let (old, new) = conversion.ids();
@@ -149,7 +137,7 @@ impl SchemaUpgrader<'_> {
         }
     }
 
-    /// Converts a copy in memory first, so that an impossible conversion leaves no backup behind.
+    /// Converts the database, and returns the path of its backup.
     async fn try_convert(
         &self,
         version: Version,
@@ -158,15 +146,7 @@ impl SchemaUpgrader<'_> {
         let path = self.path.to_owned();
         let (trial, schemas, database) =
             (conversion.clone(), Arc::clone(self.schemas), self.database);
-        let back_up = move || -> anyhow::Result<PathBuf> {
-            trial.apply_unless(&version, || schemas.reason_for_counters(database))?;
-            before_conversion::keep_contents(
-                &path,
-                &version,
-                "saved before the schema was converted",
-            )
-            .context("cannot create the backup")
-        };
+        let back_up = move || schemas.back_up(database, &path, &version, &trial);
         let copy = tokio::task::spawn_blocking(back_up).await??;
         // Clients may have written or converted since the trial run, so check the data that is actually converted.
         let schema = Arc::clone(&conversion.to);

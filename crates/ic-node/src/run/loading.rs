@@ -151,6 +151,7 @@ pub(super) async fn load(
                     Arc::new(ThisHost),
                 )
                 .with_schemas(Arc::clone(schemas))
+                .with_blocked_deletion(Arc::clone(&process.blocked_deletion))
                 .with_standalone_data(data)
                 .with_tls_rows(tls_rows);
                 let task = member.start(local_file).await?;

@@ -40,8 +40,10 @@ use crate::member::pending_decisions::{self, Decisions};
 use crate::observed_server::ObservedServer;
 use crate::pod_labels::PodLabels;
 use crate::schemas::Schemas;
+use crate::schemas::standalone::DelayedConversion;
 use crate::start_screen::StartScreen;
 use crate::tls_rows::TlsCheck;
+use crate::transit_switches::agreement::SharedBlockedDeletion;
 use crate::view::sessions::is_ovn_ic;
 use crate::view::{Interconnection, InterconnectionConfig};
 use crate::zones_file::ZonesFile;
@@ -96,6 +98,7 @@ pub async fn run(
         stop: &stop,
         tls: &tls,
         overflow_runtime: overflow_runtime.as_ref(),
+        blocked_deletion: Arc::default(),
     };
     let outcome = tokio::select! {
         outcome = serve(&process, &mut running) => outcome,
@@ -119,6 +122,7 @@ struct Process<'a> {
     stop: &'a ShutdownSignal,
     tls: &'a Option<Arc<Tls>>,
     overflow_runtime: Option<&'a Handle>,
+    blocked_deletion: Arc<SharedBlockedDeletion>,
 }
 
 /// The tasks that have to be closed before the program exits.
@@ -207,10 +211,13 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
     let (failed, mut failures) = mpsc::channel(1);
     let files = loading::open_files(settings, directories).await?;
     crate::guard::expect_rules(&guards, &files);
+    crate::guard::read_replaced_members(&guards, directories);
     loading::load(
         process, servers, files, &decisions, &schemas, &hold, &failed,
     )
     .await?;
+    let delayed = DelayedConversion::new(&schemas, servers);
+    servers[0].spawn(delayed.run());
     crate::service_manager::report_ready();
     if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
         let mut by_rows = servers.iter().filter_map(|server| {
@@ -241,6 +248,7 @@ fn open_servers(
         stop,
         tls,
         overflow_runtime,
+        ..
     } = *process;
     let default_options = DefaultOptions {
         probe_interval: settings.probe_interval,
@@ -350,6 +358,7 @@ fn start_view(
     Interconnection::start(InterconnectionConfig {
         schemas: Arc::clone(schemas),
         program: VERSION,
+        blocked_deletion: Arc::clone(&process.blocked_deletion),
         hold,
         fence,
         zones_file,

@@ -38,6 +38,7 @@ pub(super) async fn resolve(
         stop: &close,
         tls,
         overflow_runtime: None,
+        blocked_deletion: Arc::default(),
     };
     let outcome = tokio::select! {
         outcome = serve(&process, &mut running) => {

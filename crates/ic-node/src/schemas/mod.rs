@@ -1,13 +1,18 @@
 //! Selects the schemas of a node's databases, and records the outcome of conversions.
 //!
-//! A standalone database is converted at startup, a clustered one by its leader (`member/schema_upgrader.rs`).
+//! A standalone database is converted by `standalone`, a clustered one by its leader (`member/schema_upgrader.rs`).
 
+pub(crate) mod standalone;
+
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
+use ic_files::backup::before_conversion;
 use ic_files::conversion::{Conversion, selected_schema};
 use ic_observer::reports::member::{ConversionFailure, SchemaReport};
 use ic_schemas::{Direction, IcDatabase, SchemaPolicy};
+use ovsdb::{Error, Tag};
 use ovsdb_engine::Version;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_server::service::Service;
@@ -85,6 +90,20 @@ impl Schemas {
         Ok(())
     }
 
+    /// Saves the data of a served database before its conversion, and returns the path of the backup. Converts a copy in
+    /// memory first, so that an impossible conversion leaves no backup behind. Blocks.
+    pub(crate) fn back_up(
+        &self,
+        database: IcDatabase,
+        path: &Path,
+        version: &Version,
+        conversion: &Conversion,
+    ) -> anyhow::Result<PathBuf> {
+        conversion.apply_unless(version, || self.reason_for_counters(database))?;
+        before_conversion::keep_contents(path, version, "saved before the schema was converted")
+            .context("cannot create the backup")
+    }
+
     pub fn policy(&self) -> SchemaPolicy {
         self.setting
     }
@@ -137,4 +156,15 @@ impl Schemas {
             failures: self.failures.lock().clone(),
         }
     }
+}
+
+/// Returns whether an attempt has failed because another conversion has ended or is in progress. Nothing is wrong then.
+/// `present` is the data after the attempt.
+pub(crate) fn is_overtaken(
+    conversion: &Conversion,
+    error: &anyhow::Error,
+    present: Option<&Version>,
+) -> bool {
+    let tag = error.downcast_ref::<Error>().map(|it| it.tag);
+    tag == Some(Tag::ResourcesExhausted) || present.is_some_and(|it| !conversion.starts_from(it))
 }

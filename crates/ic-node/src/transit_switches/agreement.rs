@@ -1,18 +1,21 @@
 //! Decides which numbered switches a leader keeps for other members.
 //!
-//! Deleting a switch also deletes the zones' ports on it, and creating it again does not restore them. So one node with
-//! an outdated `TS_NUM` must not decide alone.
+//! Deleting a switch also deletes the zones' ports on it, and creating it again does not restore them. So every member
+//! must agree, on an open connection. No length of silence counts as consent: the leader itself may have been paused, and
+//! a member that is down may have been given another `TS_NUM`.
 
-use std::time::Duration;
-
+use ic_observer::reports::member::{BlockedDeletion, MemberSwitches};
 use ic_settings::switches::DesiredSwitches;
+use ovsdb_net::address::Host;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
+use parking_lot::Mutex;
 
 /// Name of the fact by which a member announces its `TS_NUM`.
 const COUNT_FACT: &str = "switches";
-/// How long a silent member still counts, because it may be restarting.
-const MAX_ABSENCE: Duration = Duration::from_secs(30);
+
+/// The deletion that this node last found blocked as the leader, for its view.
+pub type SharedBlockedDeletion = Mutex<Option<BlockedDeletion>>;
 
 /// Adds this node's `TS_NUM` to the announcement of a member.
 pub fn announce(announcement: Announcement, wanted: &DesiredSwitches) -> Announcement {
@@ -24,31 +27,53 @@ pub fn announce(announcement: Announcement, wanted: &DesiredSwitches) -> Announc
     }
 }
 
-/// Returns how many switches the other members want to keep. `tenure` is how long this member has been the leader.
-pub fn kept_by_others(node: &Node, tenure: Duration) -> u32 {
-    let status = node.status();
-    let all = status.servers.iter().chain(&status.changes);
-    let counts = all.filter(|it| it.id != status.server_id).map(|server| {
-        let silence = server
-            .last_message
-            .map_or(Duration::MAX, Duration::from_millis);
-        // Followers do not talk to each other, so only the silence since the election counts. Allow for heartbeats that
-        // are up to one election timer apart.
-        let absence = silence
-            .min(tenure)
-            .saturating_sub(Duration::from_millis(status.election_timer));
-        kept_by(node.announcement(server.id).as_ref(), absence)
-    });
-    counts.max().unwrap_or(0)
+fn announced_count(announcement: &Announcement) -> Option<u32> {
+    announcement.fact(COUNT_FACT)?.parse().ok()
 }
 
-/// Returns how many switches a member wants to keep: all, if it has no `TS_NUM` or is too old to announce it.
-fn kept_by(announcement: Option<&Announcement>, absence: Duration) -> u32 {
-    if absence > MAX_ABSENCE {
-        return 0;
-    }
-    let count = announcement.and_then(|it| it.fact(COUNT_FACT)?.parse().ok());
-    count.unwrap_or(u32::MAX)
+/// Returns what the other members announce, including those that are joining or leaving.
+pub fn other_members(node: &Node) -> Vec<MemberSwitches> {
+    let status = node.status();
+    let all = status.servers.iter().chain(&status.changes);
+    let others = all.filter(|it| it.id != status.server_id).map(|server| {
+        let host = Host::of_address(&server.address);
+        let announcement = node.peers().announcement(server.id);
+        MemberSwitches {
+            host: host.map_or_else(|| server.address.clone(), |it| it.to_string()),
+            is_connected: node.is_connected(server.id),
+            count: announcement.as_ref().and_then(announced_count),
+        }
+    });
+    let mut others = Vec::from_iter(others);
+    others.sort_by(|a, b| a.host.cmp(&b.host));
+    others.dedup();
+    others
+}
+
+/// Returns how many switches a member wants to keep: all, unless it announces a number.
+fn kept_by(member: &MemberSwitches) -> u32 {
+    member.count.unwrap_or(u32::MAX)
+}
+
+/// Returns how many switches must stay for these members.
+pub fn kept_by_any(members: &[MemberSwitches]) -> u32 {
+    members.iter().map(kept_by).max().unwrap_or(0)
+}
+
+/// Returns the members for which a leader with `count` switches keeps those in `kept`, which has their numbers and
+/// names. Returns `None` if it keeps none.
+pub fn blocked_deletion(
+    count: u32,
+    kept: &[(u32, String)],
+    members: &[MemberSwitches],
+) -> Option<BlockedDeletion> {
+    let lowest = kept.iter().map(|(number, _)| *number).min()?;
+    let blocking = members.iter().filter(|it| kept_by(it) > lowest);
+    Some(BlockedDeletion {
+        count,
+        switches: kept.iter().map(|(_, name)| name.clone()).collect(),
+        members: blocking.cloned().collect(),
+    })
 }
 
 #[cfg(test)]
@@ -58,20 +83,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn member_keeps_its_count_or_all_until_it_is_gone() {
+    fn member_keeps_its_announced_count_or_all() {
         let (count, families) = (3, Families::V4);
-        let three = announce(
-            Announcement::new([]),
-            &DesiredSwitches::Number { count, families },
+        let [three, unset] = [
+            DesiredSwitches::Number { count, families },
+            DesiredSwitches::Nothing,
+        ]
+        .map(|wanted| MemberSwitches {
+            count: announced_count(&announce(Announcement::new([]), &wanted)),
+            ..MemberSwitches::default()
+        });
+        let both = [three, unset];
+        assert_eq!(
+            [0, 1, 2].map(|it| kept_by_any(&both[..it])),
+            [0, 3, u32::MAX]
         );
-        let unset = announce(Announcement::new([]), &DesiredSwitches::Nothing);
-        for (announcement, kept) in [
-            (Some(&three), 3),
-            (Some(&unset), u32::MAX),
-            (None, u32::MAX),
-        ] {
-            assert_eq!(kept_by(announcement, MAX_ABSENCE), kept);
-            assert_eq!(kept_by(announcement, MAX_ABSENCE * 2), 0);
-        }
+
+        let blocking = |number| {
+            let blocked = blocked_deletion(1, &[(number, String::new())], &both);
+            blocked.expect("a switch is kept").members
+        };
+        assert_eq!(blocking(2), both);
+        assert_eq!(blocking(3), both[1..]);
+        assert_eq!(blocked_deletion(1, &[], &both), None);
     }
 }

@@ -10,9 +10,8 @@ use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
 use ovsdb_server::own_transaction;
-use tokio::time::Instant;
 
-use crate::transit_switches::agreement::kept_by_others;
+use crate::transit_switches::agreement::{self, SharedBlockedDeletion};
 use crate::transit_switches::plan::{SwitchPlan, TransitSwitch, plan, plan_marks};
 
 /// Maximum number of plans per round. A plan fails if a client changes its rows at the same time.
@@ -29,6 +28,8 @@ pub struct SwitchReconciler {
     marked: bool,
     /// The number of switches that other members want to keep.
     kept: u32,
+    /// See [`SwitchPlan::kept_for_others`]. Empty if the last round has failed.
+    kept_for_others: Vec<(u32, String)>,
     /// Why the last plan kept switches beyond `TS_NUM`. Each reason is logged only once.
     reasons_to_keep: BTreeSet<String>,
     /// The error of the last round, which is logged only once, or `None` after a success.
@@ -48,6 +49,7 @@ impl SwitchReconciler {
             interval,
             marked: false,
             kept: 0,
+            kept_for_others: Vec::new(),
             reasons_to_keep: BTreeSet::new(),
             last_error: None,
         }
@@ -83,27 +85,21 @@ impl SwitchReconciler {
     }
 
     /// Runs all rounds for a member of a cluster, but only while it is the leader.
-    pub async fn run_while_leader(mut self, member: &ClusteredDatabase) {
+    pub async fn run_while_leader(
+        mut self,
+        member: &ClusteredDatabase,
+        blocked: &SharedBlockedDeletion,
+    ) {
         let mut leadership = member.leadership();
-        // The term of the last round, and the time of the first round in that term.
-        let mut tenure = None;
-        loop {
-            let leads = leadership.wait_for(|leadership| leadership.leading.is_some());
-            let Ok(term) = leads.await.map(|leadership| leadership.term) else {
-                return;
-            };
-            let since = match tenure {
-                Some((known, since)) if known == term => since,
-                _ => Instant::now(),
-            };
-            self.kept = member
-                .node()
-                .map_or(u32::MAX, |node| kept_by_others(node, since.elapsed()));
-            tenure = Some((term, since));
+        while leadership.wait_for(|it| it.leading.is_some()).await.is_ok() {
+            let others = member.node().map(|node| agreement::other_members(node));
+            self.kept = others.as_deref().map_or(u32::MAX, agreement::kept_by_any);
             self.reconcile_and_log().await;
-            if !matches!(self.wanted, DesiredSwitches::Number { .. }) {
+            let DesiredSwitches::Number { count, .. } = self.wanted else {
                 return;
-            }
+            };
+            *blocked.lock() = others
+                .and_then(|it| agreement::blocked_deletion(count, &self.kept_for_others, &it));
             tokio::time::sleep(self.interval).await;
         }
     }
@@ -130,6 +126,7 @@ impl SwitchReconciler {
     /// versions.
     async fn reconcile(&mut self) -> Result<Vec<String>, String> {
         let mut log_lines = Vec::new();
+        self.kept_for_others.clear();
         if !self.marked {
             log_lines = self.execute(plan_marks).await?.log_lines;
             self.marked = true;
@@ -141,6 +138,7 @@ impl SwitchReconciler {
         log_lines.extend(done.log_lines);
         log_lines.extend(&done.reasons_to_keep - &self.reasons_to_keep);
         self.reasons_to_keep = done.reasons_to_keep;
+        self.kept_for_others = done.kept_for_others;
         Ok(log_lines)
     }
 

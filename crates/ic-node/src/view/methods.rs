@@ -133,6 +133,7 @@ fn without_zones(report: MemberReport) -> MemberReport {
             ..GuardReport::default()
         },
         transactions_of_hold: None,
+        blocked_deletion: None,
         ..report
     }
 }

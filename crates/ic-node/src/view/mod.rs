@@ -57,6 +57,7 @@ use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
+use crate::transit_switches::agreement::SharedBlockedDeletion;
 use crate::zones_file::ZonesFile;
 
 pub use self::handle::InterconnectionHandle;
@@ -88,6 +89,7 @@ pub struct InterconnectionConfig {
     pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
     /// The schema settings and the outcome of conversions.
     pub schemas: Arc<Schemas>,
+    pub(crate) blocked_deletion: Arc<SharedBlockedDeletion>,
     /// The directory of the database files.
     pub directory: PathBuf,
     /// The TLS files, or `None` if TLS is off.

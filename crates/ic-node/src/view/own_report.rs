@@ -17,6 +17,7 @@ use ovsdb_net::tls::Tls;
 use ovsdb_raft::status::{self as raft, ElectionReason, MemberStatus};
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
+use ovsdb_util::text::os_error_text;
 
 use super::InterconnectionConfig;
 use super::host_aliases::HostAliases;
@@ -25,6 +26,7 @@ use super::raft_report::{NodeOf, not_joined, raft_report, unreachable};
 use super::recent_durations::RecentDurations;
 use crate::observed_server::ObservedServer;
 use crate::open_files;
+use crate::transit_switches::agreement::SharedBlockedDeletion;
 
 /// Makes the reports of this server.
 pub struct OwnReporter {
@@ -37,6 +39,7 @@ pub struct OwnReporter {
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     directory: PathBuf,
     tls: Option<Arc<Tls>>,
+    blocked_deletion: Arc<SharedBlockedDeletion>,
     syncs: RecentDurations,
     sync_watch: SyncWatch,
     latencies: RecentDurations,
@@ -57,6 +60,7 @@ impl OwnReporter {
             servers: config.databases.clone(),
             directory: config.directory.clone(),
             tls: config.tls.clone(),
+            blocked_deletion: Arc::clone(&config.blocked_deletion),
             syncs: RecentDurations::default(),
             sync_watch: SyncWatch::default(),
             latencies: RecentDurations::default(),
@@ -146,6 +150,9 @@ impl OwnReporter {
             displacement: files()
                 .find_map(|(path, file)| Some(file.displacement(path)?.to_string())),
             restorations: files().map(|(_, file)| file.restorations.get()).sum(),
+            unsynced_directory: ovsdb_file::unsynced_directory()
+                .map(|(directory, error)| (absolute(directory), os_error_text(error))),
+            blocked_deletion: self.blocked_deletion.lock().clone(),
             sync: syncs,
             slow_syncs,
             latency,

@@ -1,4 +1,4 @@
-//! Database files that another program has deleted or replaced.
+//! Database files that another program has deleted or replaced, or whose directory cannot be synced.
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
@@ -40,5 +40,28 @@ pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Op
         Text::from("After a restart, this server has only the data that is in the new file.");
     issue.evidence = text!("{}.", displacement);
     issue.commands = vec![with_path(host, "ls -l", &report.directory, "/etc/ovn")];
+    Some(issue)
+}
+
+/// Returns an issue if a member cannot sync the directory of its databases. The server works, so `health` passes.
+pub(super) fn unsynced(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
+    let host = &member.host;
+    let (directory, error) = members.fresh(now, host)?.unsynced_directory.as_ref()?;
+    let what = text!(
+        "The database directory on {:address} cannot be synced",
+        host
+    );
+    let remedy = Text::from(
+        "Move the databases to a local file system, or let the server's user read the directory. \
+         Then restart ovn-ic-db on that node.",
+    );
+    let (kind, severity) = (FindingKind::DirectoryUnsynced, Severity::Warning);
+    let mut issue = issue(kind, severity, "unsynced", host, what, remedy);
+    issue.effect = Text::from(
+        "A power failure can undo the creation or compaction of a database file, and so lose the writes since then.",
+    );
+    issue.evidence = text!("{:code}: {}.", directory, error);
+    let commands = ["df -T", "ls -ld"].map(|line| with_path(host, line, directory, "/etc/ovn"));
+    issue.commands = commands.into();
     Some(issue)
 }

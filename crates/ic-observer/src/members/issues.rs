@@ -69,6 +69,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         issues.extend(disk(members, now, member, &databases));
         issues.extend(super::slow_disk::issue_of(members, now, member, &databases));
         issues.extend(super::files::replaced(members, now, member));
+        issues.extend(super::files::unsynced(members, now, member));
         issues.extend(super::open_files::issue_of(members, now, member));
         if !is_gone {
             issues.extend(super::stalls::stalled(members, now, member, &databases));
@@ -82,6 +83,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     issues.extend(versions(members, now));
     issues.extend(super::schemas::issues(members, now));
     issues.extend(super::settings::issue(members, now));
+    issues.extend(super::blocked_deletion::issue(members, now));
     issues.extend(super::standalone::issues(members, &databases));
     issues.extend(super::other_cluster::issues(members, &databases));
     issues.extend(clocks(members, now));

@@ -1,5 +1,6 @@
 //! The state of the cluster's members, built from their reports and from what they know about each other.
 
+mod blocked_deletion;
 pub mod checks;
 mod closed_ports;
 mod commands;

@@ -56,6 +56,12 @@ pub struct MemberReport {
     pub is_disk_stalled: bool,
     /// Which database file was replaced by another one, and where the data in use is. `None` if none was.
     pub displacement: Option<String>,
+    /// The directory that it cannot sync, and the error. `None` if there is none, and from versions before 0.11.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsynced_directory: Option<(String, String)>,
+    /// The deletion of transit switches that it last found blocked as the northbound leader, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked_deletion: Option<BlockedDeletion>,
     /// Number of times that it has recreated a deleted file since startup.
     pub restorations: u64,
     /// The 99th percentile of its disk sync times over the last few minutes, in milliseconds.
@@ -164,6 +170,28 @@ pub struct UnknownTransaction {
     pub host: String,
     /// See [`super::clients::HeldHost::is_silent`].
     pub is_silent: bool,
+}
+
+/// Transit switches beyond a leader's `TS_NUM` that it keeps for other members.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BlockedDeletion {
+    /// The leader's `TS_NUM`.
+    pub count: u32,
+    /// The names of the switches.
+    pub switches: Vec<String>,
+    /// The members that want at least one of them, or may want it.
+    pub members: Vec<MemberSwitches>,
+}
+
+/// What a leader knows of another member's `TS_NUM`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberSwitches {
+    pub host: String,
+    pub is_connected: bool,
+    /// `None` if the member is not connected, has no `TS_NUM`, or runs `ovsdb-server`.
+    pub count: Option<u32>,
 }
 
 /// An election that replaced a lost leader, as opposed to a leadership transfer.

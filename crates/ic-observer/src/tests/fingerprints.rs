@@ -220,6 +220,19 @@ fn all_findings(
             of_members(|it, _| it.settings = [("TS_NAME".to_owned(), it.host.clone())].into()),
         ),
         (
+            "unsynced",
+            of_members(|it, _| it.unsynced_directory = Some(Default::default())),
+        ),
+        (
+            "deletion",
+            of_members(|it, _| {
+                it.blocked_deletion = Some(BlockedDeletion {
+                    members: vec![MemberSwitches::default()],
+                    ..BlockedDeletion::default()
+                });
+            }),
+        ),
+        (
             "standalone",
             of_members(|it, _| it.is_standalone_ovsdb = it.host == "b"),
         ),

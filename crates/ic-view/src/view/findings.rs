@@ -367,6 +367,10 @@ finding_kinds! {
     ///
     /// Fix: To keep the current data, move the new file away. A restart switches to the new file's data.
     FileReplaced,
+    /// Nodes: A server cannot sync the directory of its databases, so a power failure can lose acknowledged writes.
+    ///
+    /// Fix: Move the databases to a local file system, or let the server's user read the directory. Then restart it.
+    DirectoryUnsynced,
     /// Nodes: A server's clients have used up their [quota of open files](limits.md#open-files) for 15 s, so new ones wait.
     ///
     /// Fix: Stop the client that leaks connections, or raise the limit of open files and restart the server.
@@ -402,6 +406,11 @@ finding_kinds! {
     ///
     /// Fix: Set the same values, and restart the nodes one at a time.
     SettingsDiffer,
+    /// Nodes: The leader keeps transit switches beyond its `TS_NUM`, because a member
+    /// [has not agreed](cluster.md#settings-that-must-match).
+    ///
+    /// Fix: Run that member with the lower `TS_NUM`, or remove it. To keep the switches, raise `TS_NUM` on all nodes.
+    DeletionBlocked,
     /// Nodes: A node that should be a member runs a standalone server, which does not have the cluster's data.
     ///
     /// Fix: [Give it the cluster's settings](../nodes.md#replace-a-node-at-the-same-address), and restart it.

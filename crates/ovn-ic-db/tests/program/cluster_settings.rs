@@ -78,6 +78,26 @@ fn switches_stay_until_no_member_wants_them() -> Result<()> {
 }
 
 #[test]
+fn absent_member_blocks_a_deletion_until_it_is_removed() -> Result<()> {
+    let mut cluster = start(Vec::new(), "TS_NUM=2 OVN_LEADER_PROBE_INTERVAL=1")?;
+    wait_for_switches(&cluster, "ts ts1")?;
+    // What a member has announced before it went down does not count.
+    restart(&mut cluster, 2, "TS_NUM", "1")?;
+    restart(&mut cluster, 0, "TS_NUM", "1")?;
+    cluster.wait(0, "cluster transfer-leader @0", 0, "@0")?;
+    cluster.node_mut(2).stop()?;
+    cluster.node_mut(1).stop()?;
+    cluster.node_mut(1).set_variable("TS_NUM", "1");
+    cluster.node_mut(1).launch()?;
+    cluster.wait_shown(1, "doctor", "not deleted: @2 is not connected")?;
+    assert_eq!(cluster.node(0).switches()?, "ts ts1");
+    cluster.wait(0, "cluster remove @2", 0, "")?;
+    cluster.node_mut(0).wait("the deletion", |node| {
+        Ok(node.switches().ok().filter(|it| it == "ts").map(drop))
+    })
+}
+
+#[test]
 fn standalone_server_at_the_address_of_a_member_is_named() -> Result<()> {
     let mut cluster = start(Vec::new(), "")?;
     let address = cluster.addressed("@2");

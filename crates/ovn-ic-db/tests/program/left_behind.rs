@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use test_harness::client::Received;
 use test_harness::cluster::Cluster;
 use test_harness::cluster::status::announced;
@@ -12,6 +12,7 @@ use test_harness::fixtures::zones::{SOUTHBOUND, connect_from};
 use test_harness::wait::eventually;
 use test_harness::world::Side;
 
+use crate::cluster_add::start as start_guarded;
 use crate::cluster_commands::start_three;
 
 pub fn serves(cluster: &Cluster, node: usize, side: Side) -> Result<bool> {
@@ -70,6 +71,54 @@ fn old_majority_stops_for_a_recovered_cluster_and_remembers_that() -> Result<()>
     }
     cluster.wait(0, "cluster members", 0, "Quorum: 3 of 3")?;
     ensure!(cluster.node(2).switches()?.contains("green"));
+    Ok(())
+}
+
+#[test]
+fn guard_tells_unlisted_old_members_of_the_recovery_and_nothing_else() -> Result<()> {
+    let (_keys, mut cluster) = start_guarded(&[0, 1, 2], None)?;
+    cluster.wait_shown(0, "guard", "enforce")?;
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    // The second recovery knows no other member, but must not forget those of the first.
+    for _ in 0..2 {
+        cluster.node_mut(0).kill9();
+        cluster.expect(0, "cluster recover --yes", 0, "")?;
+        cluster.launch_with(0, "NODE_IPS=@0 LOCAL_IP=@0")?;
+        cluster.wait(0, "health", 0, "healthy")?;
+    }
+    for node in [1, 2] {
+        cluster.node_mut(node).launch()?;
+    }
+    for node in [1, 2] {
+        cluster.wait(node, "health", 1, "has replaced cluster")?;
+        wait_until_zones_are_turned_away(&cluster, node)?;
+    }
+
+    let port = cluster.node(0).port("sb")?;
+    let server = SocketAddr::new(cluster.addressed("@0").parse()?, port);
+    let ask = |host: &str, method: &str, params: &Value| {
+        let mut client = connect_from(cluster.addressed(host).parse()?, server)?;
+        let reply = client.call(method, params.clone())?;
+        ensure!(client.receive_or_end()?.is_none(), "it stays connected");
+        Ok(reply)
+    };
+    let query = |columns: &[&str]| json!(["_Server", {"op": "select", "table": "Database", "where": [["name", "==", SOUTHBOUND]], "columns": columns}]);
+    let allowed = query(&["cid", "connected"]);
+    eventually(|| {
+        ensure!(ask("@1", "transact", &allowed)?[0]["rows"][0]["connected"] == true);
+        Ok(())
+    })?;
+    let rows = json!([SOUTHBOUND, {"op": "select", "table": "IC_SB_Global", "where": []}]);
+    for (host, method, params) in [
+        ("@3", "transact", &allowed),
+        ("@1", "transact", &query(&["cid", "schema"])),
+        ("@1", "transact", &rows),
+        ("@1", "echo", &allowed),
+    ] {
+        let mut client = connect_from(cluster.addressed(host).parse()?, server)?;
+        let reply = client.call(method, params.clone());
+        ensure!(reply.is_err(), "{host} {method} {params}: {reply:?}");
+    }
     Ok(())
 }
 

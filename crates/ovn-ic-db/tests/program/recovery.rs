@@ -172,6 +172,28 @@ fn recovery_without_keys_is_refused_only_while_a_majority_runs() -> Result<()> {
 }
 
 #[test]
+fn reply_of_another_installation_is_not_that_of_a_member() -> Result<()> {
+    let mut cluster = start_three(Some(STEADY_TIMER))?;
+    cluster.node_mut(2).stop()?;
+    let before = fs::read(cluster.node(2).file("nb"))?;
+    for (other, why) in [
+        (Node::new()?.single_member()?, "another cluster answers"),
+        (Node::new()?, "not clustered"),
+    ] {
+        // It runs beside both members, at the port that the shell takes for theirs.
+        let mut other = other.on_addresses(&cluster.addressed("127.0.0.1,@0,@1"))?;
+        other.start()?;
+        other.cli().wait("health", 0, "healthy")?;
+        let port = other.port("nb")?.to_string();
+        let shell = cluster.node(2).cli().set("OVN_IC_DB_NB_PORT", port);
+        let line = format!("{RECOVER} --only=nb --db-dir db");
+        eventually(|| shell.expect(&line, 1, why))?;
+        ensure!(fs::read(cluster.node(2).file("nb"))? == before);
+    }
+    Ok(())
+}
+
+#[test]
 fn recovery_is_undone_when_the_new_cluster_is_gone() -> Result<()> {
     let mut cluster = start_three(None)?;
     force_recovery(&mut cluster)?;

@@ -131,6 +131,7 @@ fn failed_conversion_upwards_is_a_finding() -> Result<()> {
     let mut program = Node::new()?;
     old_database(&program.database("sb")?, "sb", &zone_operations("stt"))?;
     program.start()?;
+    program.skip_conversion_delay()?;
     let shown = wait_for_doctor(&program, "The southbound cannot be converted")?;
     ensure!(shown.contains("use STT to Geneve"), "{shown}");
     Ok(())
@@ -150,11 +151,48 @@ fn default_replaces_older_schemas_and_latest() -> Result<()> {
                 None => program.unset(SETTING),
             };
             program.start()?;
+            program.skip_conversion_delay()?;
             wait_for_cksum(&mut program, cksum)?;
             ensure!(program.zones()? == "zone");
             program.stop()?;
         }
     }
+    Ok(())
+}
+
+#[test]
+fn replica_of_one_database_keeps_both_schemas_until_the_next_start() -> Result<()> {
+    const KEPT: &str = "as a backup server on";
+    const TOO_LATE: &str = "too late to prevent the conversion";
+    let connect_as_replica =
+        |program: &Node| program.client("sb")?.call("get_server_id", json!([]));
+    let mut program = Node::new()?.set(SETTING, "25.03");
+    program.start()?;
+    program.add_switch("blue")?;
+    program.stop()?;
+
+    program = program.unset(SETTING);
+    program.start()?;
+    // It leaves at once, like a backup whose host reboots.
+    connect_as_replica(&program)?;
+    program.skip_conversion_delay()?;
+    program.wait_for_log("nb", KEPT)?;
+    assert_eq!(served_schemas(&program)?, OF_25_03);
+    assert_eq!(backups(&program)?, [""; 0]);
+    program.stop()?;
+
+    program.start()?;
+    program.add_switch("green")?;
+    program.skip_conversion_delay()?;
+    wait_for_schemas(&mut program, LATEST)?;
+    assert_eq!(backups(&program)?.len(), 2);
+    connect_as_replica(&program)?;
+    program.wait_for_output(TOO_LATE)?;
+    program.kill9();
+
+    program.start()?;
+    assert_eq!(served_schemas(&program)?, LATEST);
+    assert_eq!(program.switches()?, "blue green");
     Ok(())
 }
 
@@ -177,6 +215,7 @@ fn latest_with_a_shared_key_stays_without_a_finding() -> Result<()> {
         let mut program = with_shared_key(program)?;
         program.stop()?;
         program.start()?;
+        program.skip_conversion_delay()?;
         program.wait_for_output("keeps schema 2.7.0")?;
         program.cli().wait("health", 0, "")?;
         for command in ["doctor --format json", "status --format json"] {
@@ -221,6 +260,7 @@ fn duplicate_route_is_no_reason_to_keep_an_old_schema() -> Result<()> {
 
     program = program.unset(SETTING);
     program.start()?;
+    program.skip_conversion_delay()?;
     let shown = wait_for_doctor(&program, "The southbound cannot be converted")?;
     ensure!(
         shown.contains("10.9.0.0/24") && shown.contains("remove one next hop"),

@@ -34,6 +34,17 @@ impl Service {
         self.move_check.get().is_some_and(|check| check(behavior))
     }
 
+    /// Returns the host of the first backup server that has connected since startup, if any. A backup begins with
+    /// `get_server_id`, so as not to replicate itself. OVN's daemons and tools never send that.
+    pub fn first_replica(&self) -> Option<&str> {
+        self.first_replica.get().map(String::as_str)
+    }
+
+    pub(crate) fn record_replica(&self, peer: &str) {
+        self.first_replica
+            .get_or_init(|| ovsdb_net::peer::client_host(peer).to_string());
+    }
+
     /// Returns the UUID of the clustered database's row in `_Server`. A service with the hand-over has only one.
     pub(crate) fn clustered_row(&self) -> Option<Uuid> {
         self.rows.uuid_of(Model::Clustered)

@@ -74,6 +74,7 @@ impl Session {
                 self.result(id, &names);
             }
             "get_server_id" => {
+                self.service.record_replica(&self.peer);
                 let mut text = Vec::new();
                 write::uuid(&mut text, &self.service.id);
                 self.result(id, &text);

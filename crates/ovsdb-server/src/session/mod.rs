@@ -21,6 +21,7 @@ mod reading;
 mod report;
 mod resume;
 mod role_check;
+mod single_query;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,7 @@ use memory::SessionMemory;
 use monitors::Monitors;
 use moving::MoveState;
 use pending::PendingTransactions;
+use single_query::SingleQuery;
 use transactions::Submission;
 
 /// High-water mark of the outbox, in bytes. Above it, no more input is read.
@@ -194,6 +196,11 @@ pub(crate) async fn run(
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
 ) {
+    if let Some(query) = SingleQuery::of(&service, id).filter(|_| !remote.is_paused()) {
+        Box::pin(query.serve(&service, &connection.stream)).await;
+        service.counters.session_ends.count(SessionEnd::Server);
+        return service.leave(id);
+    }
     let supervised = Supervised::admit(&service, id, remote.is_paused());
     if supervised.as_ref().is_some_and(Supervised::is_denied) {
         service.counters.session_ends.count(SessionEnd::Server);

@@ -21,7 +21,7 @@ fn schema_of(file: &str) -> Result<(String, String)> {
 
 #[test]
 fn old_schemas_are_converted_after_a_backup() -> Result<()> {
-    let mut program = Node::new()?;
+    let mut program = Node::new()?.set("OVN_IC_DB_SCHEMA", "compatible");
     let (nb, sb) = (program.database("nb")?, program.database("sb")?);
     debian_database(&nb, "nb", SWITCH)?;
     debian_database(&sb, "sb", &zone_operations("geneve"))?;
@@ -96,11 +96,9 @@ fn inconvertible_database_is_served_unchanged() -> Result<()> {
     debian_database(&sb, "sb", &zone_operations("stt"))?;
     let before = fs::read(&sb)?;
     program.start()?;
-    let said = program.startup_output()?;
-    assert!(
-        said.contains("|ERR|") && said.contains("cannot be converted"),
-        "{said}"
-    );
+    program.skip_conversion_delay()?;
+    let said = program.wait_for_output("cannot be converted")?;
+    assert!(said.contains("|ERR|"), "{said}");
     assert!(said.contains("stt"), "{said}");
     let version = tool("ovsdb-tool", ["db-version", utf8(&sb)?])?;
     assert!(fs::read(&sb)? == before, "the file is touched");
@@ -125,11 +123,8 @@ fn inconvertible_database_is_served_unchanged() -> Result<()> {
     let delete = r#"["OVN_IC_Southbound",{"op":"update","table":"Encap","where":[],"row":{"type":"vxlan"}}]"#;
     tool("ovsdb-tool", ["transact", utf8(&sb)?, delete])?;
     program.start()?;
-    assert!(
-        program.startup_output()?.contains("converted from schema"),
-        "{}",
-        program.said()
-    );
+    program.skip_conversion_delay()?;
+    program.wait_for_output("; the old data was saved as")?;
     assert!(program.ctl("sb", &["show"])?.contains("zone second"));
     Ok(())
 }
@@ -217,6 +212,7 @@ fn schema_upgrade_can_be_disabled() -> Result<()> {
 
         program = program.unset("OVN_IC_DB_SCHEMA_UPGRADE");
         program.start()?;
+        program.skip_conversion_delay()?;
         program.wait("the newest schemas", |program| {
             let schemas = served_schemas(program).ok();
             Ok(schemas.filter(|schemas| schemas.iter().zip(&held).all(|(new, old)| new != old)))

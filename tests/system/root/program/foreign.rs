@@ -124,6 +124,26 @@ fn database_files_of_root_fail_start_with_advice() -> Result<()> {
 }
 
 #[test]
+fn directory_that_cannot_be_synced_is_a_finding() -> Result<()> {
+    const FINDING: &str = "cannot be synced";
+    let mut program = of_root()?;
+    let directory = program.path("db");
+    give_all(&directory)?;
+    // A directory is opened for reading to be synced.
+    fs::set_permissions(&directory, fs::Permissions::from_mode(0o300))?;
+    program.start()?;
+    program.cli().wait_shown("doctor", FINDING)?;
+    program.cli().wait("health", 0, "healthy")?;
+    program.stop()?;
+
+    fs::set_permissions(&directory, fs::Permissions::from_mode(0o700))?;
+    program.start()?;
+    let said = program.cli().wait("doctor", 0, "")?;
+    ensure!(!said.contains(FINDING), "{said}");
+    program.stop()
+}
+
+#[test]
 fn run_files_of_root_fail_start_with_advice() -> Result<()> {
     let mut program = Node::started()?;
     program.add_switch("kept")?;

@@ -19,8 +19,7 @@ const VENDOR: (&str, &str) = ("vendor", "kube-ovn");
 const SUBNET: &str = "subnet";
 /// Namespace of the UUIDs that are derived from the names of switches. It must never change.
 const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_6645_6646);
-const KEPT_FOR_OTHERS: &str =
-    "keeping transit switches beyond TS_NUM: another member has a higher TS_NUM, or announces none";
+const KEPT_FOR_OTHERS: &str = "keeping transit switches beyond TS_NUM: another member has a higher TS_NUM, announces none, or is not connected";
 
 /// The columns of a `Transit_Switch` row that a plan needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,6 +70,8 @@ pub struct SwitchPlan {
     pub log_lines: Vec<String>,
     /// The lines for the log that say why switches beyond `TS_NUM` are kept.
     pub reasons_to_keep: BTreeSet<String>,
+    /// The numbers and names of the switches beyond `TS_NUM` that are kept for other members.
+    pub kept_for_others: Vec<(u32, String)>,
 }
 
 impl SwitchPlan {
@@ -226,6 +227,8 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch], kept: u32) -> S
                     ));
                 } else if number < kept {
                     plan.reasons_to_keep.insert(KEPT_FOR_OTHERS.to_owned());
+                    plan.kept_for_others
+                        .insert(0, (number, switch.name.clone()));
                 } else {
                     plan.delete(switch)
                 }

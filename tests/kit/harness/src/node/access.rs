@@ -32,6 +32,12 @@ impl Node {
         Ok(reply.as_str().context("no text")?.to_owned())
     }
 
+    /// Lets the time pass for which a standalone server waits before it converts its databases unasked.
+    pub fn skip_conversion_delay(&self) -> Result<()> {
+        self.control("sb", &["ovn-ic-db/skip-time", "30000"])
+            .map(drop)
+    }
+
     /// Runs `ovn-ic-nbctl` or `ovn-ic-sbctl` on a database's client socket. Returns its output.
     pub fn ctl(&self, db: impl AsRef<str>, arguments: &[&str]) -> Result<String> {
         let db = db.as_ref();

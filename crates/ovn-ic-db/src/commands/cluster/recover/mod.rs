@@ -12,8 +12,8 @@ use std::time::SystemTime;
 use anyhow::{Context, bail};
 use futures_util::future::try_join_all;
 use ic_client::exit;
-use ic_files::backup_name;
 use ic_files::inspection::{Recovered, recover};
+use ic_files::{backup_name, replaced_members};
 use ic_node::hold;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
@@ -101,6 +101,12 @@ fn create_clusters(flags: &RecoverFlags) -> anyhow::Result<()> {
     } in prepared
     {
         store_transactions(path, &plan);
+        replaced_members::add(path, &plan.replaced_members).with_context(|| {
+            format!(
+                "{}: cannot be written",
+                replaced_members::path(path).display()
+            )
+        })?;
         replace(lock, &plan, now)?;
     }
     Ok(())

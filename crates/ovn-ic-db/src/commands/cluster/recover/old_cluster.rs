@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use ic_bootstrap::NodeNames;
 use ic_bootstrap::lineage::replaces;
 use ic_files::inspection::Inspected;
-use ic_protocol::membership_query::{Membership, is_unreachable, query_membership};
+use ic_protocol::membership_query::{Membership, is_unreachable, server_row};
 use ic_schemas::IcDatabase;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::{Environment, KeyFlags};
@@ -21,6 +21,7 @@ use ovsdb_net::client::{Client, keys, source};
 use ovsdb_net::names;
 use ovsdb_net::tls::Tls;
 use ovsdb_util::text::{line, shell_word};
+use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Time for a node to reply, and then to accept a connection at its Raft port. A slower one counts as lost.
@@ -31,7 +32,10 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
 const ELECTION_TIME: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A node's membership, if it has one, or why it could not be asked.
+const OTHER_CLUSTER: &str = "another cluster answers there";
+const NOT_JOINED: &str = "the server that answers has not joined a cluster";
+
+/// A node's membership in this cluster or a successor, `None` if it has yet to join one, or why it could not be asked.
 type Answer = Result<Option<Membership>, String>;
 
 /// The cluster that a recovery replaces.
@@ -180,6 +184,12 @@ impl OldCluster {
         answers: &'a [(&'a Host, Answer)],
     ) -> Vec<(&'a Host, &'a str)> {
         let (mut replying, mut unasked) = (0, Vec::new());
+        // A server that waits to join is usually a lost member's replacement. But if another cluster uses that port, it
+        // may be waiting for that one.
+        let is_foreign = |why: &String| why.ends_with(OTHER_CLUSTER);
+        let is_port_foreign = answers
+            .iter()
+            .any(|(_, it)| it.as_ref().is_err_and(is_foreign));
         for (node, answer) in answers {
             if names::is_same_host(node, &self.own) {
                 continue;
@@ -187,6 +197,7 @@ impl OldCluster {
             for member in self.members.iter().filter(|it| it.host() == Some(node)) {
                 match answer {
                     Err(why) => unasked.push((member, (*node, why.as_str()))),
+                    Ok(None) if is_port_foreign => unasked.push((member, (*node, NOT_JOINED))),
                     Ok(_) => replying += usize::from(self.has_quorum(answer).is_some()),
                 }
             }
@@ -258,13 +269,14 @@ impl OldCluster {
     async fn ask(&self, node: &Host) -> Answer {
         let query = async |transport| {
             let (host, port) = (node.clone(), self.client_port);
-            let client = Client::connect(&Address::Network {
+            let mut client = Client::connect(&Address::Network {
                 transport,
                 host,
                 port,
             })
             .await?;
-            query_membership(client, self.database.database()).await
+            let columns = ["cid", "connected", "model"];
+            server_row(&mut client, self.database.database(), &columns).await
         };
         let asking = async {
             if keys::of_port(self.client_port).is_none() {
@@ -276,7 +288,8 @@ impl OldCluster {
             }
         };
         let result = match timeout(REPLY_TIMEOUT, asking).await {
-            Ok(result) => result.map_err(|error| error.to_string()),
+            Ok(Ok(row)) => answer_of(&row, self.id),
+            Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err(format!("no answer within {} s", REPLY_TIMEOUT.as_secs())),
         };
         result.map_err(|why| format!("port {}: {why}", self.client_port))
@@ -309,10 +322,23 @@ impl OldCluster {
         format!(
             "  WARNING: these members will stop serving once they learn of the new cluster:\n{stopping}  \
              Run `ovn-ic-db status` on them before you start this server. They keep serving if they have removed this \
-             node, or run ovsdb-server or a version before 0.4.0. They also do if the guard is enforcing and they are \
-             no longer in this node's NODE_IPS. To let them join the new cluster, move their database files \
-             away.\n{rivals}"
+             node, or run ovsdb-server or a version before 0.4.0. To let them join the new cluster, move their \
+             database files away.\n{rivals}"
         )
+    }
+}
+
+/// Reads a server's row of `_Server`. A server of another installation says nothing about the member of `cluster`, which
+/// may run beside it on other ports.
+fn answer_of(row: &Value, cluster: Uuid) -> Answer {
+    match Membership::of_row(row) {
+        Some(other) if other.cluster != cluster && !replaces(other.cluster, cluster) => {
+            Err(OTHER_CLUSTER.to_owned())
+        }
+        None if row["model"].as_str().is_some_and(|it| it != "clustered") => {
+            Err("a server that is not clustered answers there".to_owned())
+        }
+        membership => Ok(membership),
     }
 }
 

@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use ic_bootstrap::lineage;
 use ic_files::hold_mark;
 use ic_files::inspection::{Recovered, TransactionFacts};
+use ic_files::replaced_members::ReplacedMember;
 use ic_protocol::added_nodes::AddedNodes;
 use ic_settings::NEW_CLUSTER_TIMER;
 use ovsdb::Uuid;
@@ -33,6 +34,8 @@ pub struct RecoveryPlan {
     pub mark: Option<String>,
     /// The IDs of the recovered transactions, oldest first.
     pub transactions: Vec<Uuid>,
+    /// The other members of the cluster that the new one replaces.
+    pub replaced_members: Vec<ReplacedMember>,
 }
 
 impl RecoveryPlan {
@@ -117,6 +120,7 @@ impl RecoveryPlan {
             description,
             mark,
             transactions: file.member.iter().flat_map(transactions).collect(),
+            replaced_members: member.into_iter().flat_map(other_members).collect(),
         })
     }
 }
@@ -126,6 +130,19 @@ impl RecoveryPlan {
 fn start_index(last_index: u64, date: u64) -> u64 {
     let after_gap = last_index.saturating_add(INDEX_GAP);
     after_gap.max(Position::by_clock(date).index)
+}
+
+/// Returns the members of a file's cluster, except for its own.
+fn other_members(member: &Replayed) -> impl Iterator<Item = ReplacedMember> {
+    let identity = &member.header.identity;
+    let addresses = member.servers().into_iter().flat_map(|it| it.values());
+    let others = addresses.filter(|it| **it != identity.local_address);
+    others.filter_map(|address| {
+        Some(ReplacedMember {
+            cluster: identity.cluster_id?,
+            host: Host::of_address(address)?,
+        })
+    })
 }
 
 /// Returns the transaction IDs of a member's snapshot and entries.
