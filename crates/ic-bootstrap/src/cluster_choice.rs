@@ -61,8 +61,8 @@ impl ClusterChoice<'_> {
         if was_member && is_unwanted(&self.members) {
             return Decision::Wait(WaitReason::Removed(self.own.clone()));
         }
-        // Once this node reports that it joins, any leader adds it, even one that has only just started and does not
-        // list it. So a member without a leader must not decide: it may have missed its own removal.
+        // Once this node reports that it joins, a leader adds it if any member lists it, or if the leader has no
+        // list. So a member without a leader must not decide: it may have missed its own removal.
         let invites =
             |it: &KnownMember| it.is_connected && it.has_leader && it.lists_own != Some(false);
         if self.file == LocalFileState::Left && !self.members.iter().any(invites) {

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use ovsdb_net::address::{Host, Transport};
 use ovsdb_raft::entry::{ServerId, Servers};
-use ovsdb_raft::node::JoinConnections;
+use ovsdb_raft::node::{JoinConnections, unlisted_host};
+use ovsdb_raft::status::JoinObstacle;
 use ovsdb_raft::wire::message::AddServerRequest;
 use ovsdb_raft::wire::transport::{
     self, ConnectionId, ListenAddress, LocalMember, PeerConnections,
@@ -23,7 +24,7 @@ use crate::LocalFileState;
 use crate::claim::{StandaloneData, StandaloneServer};
 use crate::decision::{BootstrapEvent, Decision};
 use crate::nodes::{ClusterNodes, MemberAddresses};
-use crate::obstacles::Obstacles;
+use crate::obstacles::{Obstacles, unlisted_text};
 use crate::peer_links::PeerLinks;
 use crate::referrals::Referrals;
 use crate::state_machine::Bootstrap;
@@ -181,8 +182,9 @@ impl Discovery {
         self.dialled = self.others.iter().chain(referred.keys()).cloned().collect();
         let addresses: Vec<String> = known.chain(referred.into_values()).collect();
         self.peers.set_members(&Servers::new(), &addresses);
-        self.obstacles
-            .send_modify(|it| it.0.retain(|node, _| self.dialled.contains(node)));
+        self.obstacles.send_modify(|it| {
+            it.0.retain(|node, why| *why == JoinObstacle::Unlisted || self.dialled.contains(node));
+        });
     }
 
     /// Returns the id that this server asks to be added by.
@@ -306,6 +308,9 @@ impl Discovery {
             return;
         };
         if let Body::AddServerReply(reply) = &message.body {
+            if let Some(host) = message.head.comment.as_deref().and_then(unlisted_host) {
+                self.note_unlisted(host);
+            }
             // Any program can connect to this node, so only the nodes that it has dialled may send it elsewhere.
             if let Some(member) = self.links.dialled_node(*link)
                 && self
@@ -320,10 +325,21 @@ impl Discovery {
         }
     }
 
+    /// Records that the leader refuses this node, and logs it once. The node keeps asking, so that it joins as soon as
+    /// it is allowed to.
+    fn note_unlisted(&self, host: Host) {
+        if self.obstacles.borrow().0.get(&host) != Some(&JoinObstacle::Unlisted) {
+            tracing::warn!(db = &*self.config.db, "cluster: {}", unlisted_text(&host));
+            self.obstacles.send_modify(|it| it.set_unlisted(Some(host)));
+        }
+    }
+
     fn update(&mut self, event: BootstrapEvent) {
         let update = self.bootstrap.handle(event, Instant::now());
         if let Some(decision) = update.decision {
             log(&self.config.db, &decision);
+            // The refusal may be that of a leader that is gone. One that still holds is repeated within a second.
+            self.obstacles.send_modify(|it| it.set_unlisted(None));
             self.steps.push_back(DiscoveryStep::Decided(decision));
         }
         if let Some(report) = update.report {

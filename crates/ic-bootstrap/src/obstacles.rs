@@ -62,6 +62,12 @@ impl Obstacles {
         };
     }
 
+    /// Records the host under which the leader has refused this node, or `None` if that refusal no longer holds.
+    pub(super) fn set_unlisted(&mut self, host: Option<Host>) {
+        self.0.retain(|_, it| *it != JoinObstacle::Unlisted);
+        self.0.extend(host.map(|it| (it, JoinObstacle::Unlisted)));
+    }
+
     /// Returns for whom the node waits and why. `port` is the Raft port.
     pub fn explain(&self, decision: &Decision, port: u16) -> String {
         // Its `NODE_IPS` is out of date, so some of those nodes may be gone.
@@ -73,6 +79,10 @@ impl Obstacles {
             let nodes: Vec<_> = nodes.map(|(node, _)| node.clone()).collect();
             (!nodes.is_empty()).then(|| NodeNames(&nodes).to_string())
         };
+        // Its `NODE_IPS` is not that of the members, so the other nodes in it do not matter.
+        if let Some(host) = with(JoinObstacle::Unlisted) {
+            return unlisted_text(&host);
+        }
         let first = match (with(JoinObstacle::Closing), decision) {
             // The decision mistakes these nodes for ones without a cluster, so its text is omitted.
             (Some(nodes), Decision::Wait(_)) if !decision.needs_person() => {
@@ -95,4 +105,11 @@ impl Obstacles {
             .collect();
         parts.join("; ")
     }
+}
+
+/// Returns why a node that connects from `host` is not added, and the way out.
+pub(super) fn unlisted_text(host: &impl std::fmt::Display) -> String {
+    format!(
+        "no member lists {host} in NODE_IPS; to let this node join, run `ovn-ic-db cluster add {host}` on a member"
+    )
 }

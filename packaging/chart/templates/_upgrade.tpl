@@ -25,7 +25,7 @@ Compares an upgrade with the running Deployment. Fails if the new nodes would co
     {{- end -}}
     {{- /* A member without a pod still counts for the majority. The pod of a removed member is not ready. */ -}}
     {{- if and $dropped (gt $ready (sub (len $members) (len $dropped))) -}}
-      {{- fail (printf "nodes: the cluster would lose its quorum without %s: run `ovn-ic-db cluster remove ADDRESS` first, and wait until the pod there is not ready" (join ", " $dropped)) -}}
+      {{- fail (printf "nodes: the cluster would lose its quorum without %s: run `ovn-ic-db cluster remove ADDRESS` first, and wait until the pod there is not ready; each new node needs `ovn-ic-db cluster add ADDRESS`" (join ", " $dropped)) -}}
     {{- end -}}
     {{- if and (gt (len $wanted) 1) (le (mul 2 $ready) (int $live.spec.replicas)) }}true{{ end -}}
   {{- else if gt (len $wanted) 1 -}}

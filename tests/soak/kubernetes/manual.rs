@@ -149,7 +149,7 @@ fn node_is_replaced_between_a_takeover_and_the_way_back() -> Result<()> {
         release.wait_for_rollout(&THREE)?;
 
         let hosts = [0, 1, 3];
-        release.remove_third_member()?;
+        release.exchange_third_member()?;
         follow(release, "kubernetes.md#replace-a-node")?;
         release.wait_for_rollout(&hosts)?;
         check_variables(release, [Some("5"), None])?;

@@ -94,14 +94,21 @@ impl Release {
         })
     }
 
-    /// Removes the member on host 2 from a cluster of three, and waits until its pod is not ready.
-    pub fn remove_third_member(&self) -> Result<()> {
+    fn run_in_first_pod(&self, line: &str) -> Result<()> {
         let pods = self.pods()?;
         let first = pods.iter().map(Pod).find(|pod| pod.host() == Some(0));
         let first = first.context("no pod on the first host")?;
-        let remove = json!(["ovn-ic-db", "cluster", "remove", "10.77.3.1"]);
-        let output = first.command(&self.plane, &remove)?.output()?;
+        let words = json!(Vec::from_iter(line.split(' ')));
+        let output = first.command(&self.plane, &words)?.output()?;
         ensure!(output.status.success(), "{output:?}");
+        Ok(())
+    }
+
+    /// Removes the member on host 2 from a cluster of three, allows host 3 to join, and waits until the removed pod is
+    /// not ready.
+    pub fn exchange_third_member(&self) -> Result<()> {
+        self.run_in_first_pod("ovn-ic-db cluster remove 10.77.3.1")?;
+        self.run_in_first_pod("ovn-ic-db cluster add 10.77.4.1")?;
         self.wait_for_ready_pods(2)
     }
 

@@ -126,7 +126,7 @@ fn host_is_replaced_only_after_the_removal_of_its_member() -> Result<()> {
         release.check_rejected(&[&nodes(&hosts)], "would lose its quorum without 10.77.3.1")?;
         release.check_rejected(&[&nodes(&[0])], "would lose its quorum")?;
 
-        release.remove_third_member()?;
+        release.exchange_third_member()?;
         release.upgrade(&[&nodes(&hosts)])?;
         release.wait_for_rollout(&hosts)?;
         release.check_replaced_with_quorum(3)?;

@@ -5,6 +5,7 @@
 
 mod awaited_rules;
 mod copies;
+mod joining;
 mod methods;
 mod policy;
 mod refusals;
@@ -62,6 +63,8 @@ pub struct Guard {
     judge: Mutex<Judge>,
     refusals: Mutex<Refusals>,
     log_limit: LogRateLimiter,
+    /// The limit for lines about hosts that may not join, which ask every second.
+    join_log_limit: LogRateLimiter,
 }
 
 impl std::fmt::Debug for Guard {
@@ -106,6 +109,7 @@ impl Guard {
             judge: Mutex::default(),
             refusals: Mutex::default(),
             log_limit: LogRateLimiter::new(),
+            join_log_limit: LogRateLimiter::with(1, joining::LOG_INTERVAL),
         });
         service.set_policy(guard.clone());
         guard

@@ -1,6 +1,7 @@
 //! Implements the server's access checks for the guard.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
@@ -10,6 +11,7 @@ use ic_protocol::membership_query::membership_params;
 use ic_protocol::methods::REPORT;
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::{Amendments, Placeholder, Proposed, Version};
+use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_raft::wire::transport::PeerAdmission;
 use ovsdb_server::policy::{Access, Peer, Policy, PrivateRows, Privilege, Sender};
@@ -26,6 +28,15 @@ impl Guard {
     fn must_await_rules(&self, version: &Version, peer: &Peer) -> bool {
         let rules = self.awaited_rules(version);
         rules.is_some_and(|rules| !grant_of(&rules, peer).is_some_and(|it| it.is_operator))
+    }
+
+    /// Returns whether a client without a certificate would see all rows, or `None` while there are no data, and so no
+    /// rules.
+    pub(crate) fn shows_all_to(&self, address: IpAddr) -> Option<bool> {
+        let database = self.service.upgrade()?.database(self.database)?;
+        let (version, peer) = (&database.committed().version, Peer::new(address, None));
+        let access = self.access(version, &peer);
+        Some(matches!(access, Access::Open | Access::Full))
     }
 
     /// Returns the access that a client has under `enforce`.
@@ -109,6 +120,10 @@ impl PeerAdmission for Guard {
             self.refuse(RefusalKind::Raft, &rules, peer, None);
         }
         rules.mode() == Mode::Report
+    }
+
+    fn admits_member(&self, source: &Host, address: &str) -> bool {
+        self.admit_member(source, address)
     }
 }
 

@@ -51,6 +51,7 @@ pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {
         closing: with(JoinObstacle::Closing),
         untrusted: with(JoinObstacle::Tls),
         standalone: with(JoinObstacle::Standalone),
+        unlisted: with(JoinObstacle::Unlisted).pop(),
     })
 }
 

@@ -78,6 +78,13 @@ impl Members {
                 "Make the node's name resolve to its own address, which must be listed in ",
             );
             text!("{}`NODE_IPS`. The node then continues automatically.", text)
+        } else if let Some(source) = &wait.unlisted {
+            let add = format!("ovn-ic-db cluster add {}", shell_argument(source));
+            let text = text!("If the node should be a member, run {:code}", add);
+            text!(
+                "{} on a member, and it joins automatically. Otherwise stop it.",
+                text
+            )
         } else if let Some(member) = wait.closing.first() {
             let add = format!("ovn-ic-db cluster add {}", shell_argument(host));
             issue.commands.push(Command::new(member, add.clone()));

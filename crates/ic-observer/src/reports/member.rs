@@ -264,6 +264,9 @@ pub struct JoinWait {
     /// The nodes with standalone servers whose data a cluster from this node would replace.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub standalone: Vec<String>,
+    /// The address under which the leader refuses it, as no member lists that. `None` if it is not refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unlisted: Option<String>,
 }
 
 /// What a server knows of the schemas of its databases.

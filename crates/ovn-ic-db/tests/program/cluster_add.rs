@@ -1,4 +1,4 @@
-//! Tests of `cluster add`, with TLS between the members and the guard enforcing.
+//! Tests of `cluster add` and of who may join, mostly with TLS between the members and the guard enforcing.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -192,4 +192,37 @@ fn node_that_waits_to_join_says_for_whom_and_why() -> Result<()> {
     nodes.wait(2, "doctor", 1, "run ovn-ic-db cluster add @2 on a member")?;
     nodes.wait(1, "cluster add @2", 0, "")?;
     nodes.wait(2, "health", 0, "").map(drop)
+}
+
+#[test]
+fn unlisted_node_waits_for_cluster_add_without_the_guard() -> Result<()> {
+    let (_keys, mut nodes) = start(&[1], LONG_TIMER)?;
+    nodes.expect(1, "guard operator --from @2", 0, "")?;
+    nodes.expect(1, "guard off", 0, "")?;
+    // These settings would let it create a cluster if it knew of none.
+    nodes.launch_with(2, "NODE_IPS=@2,@1 LOCAL_IP=@2 LEADER_IP=@2")?;
+    let reason = "no member lists @2 in NODE_IPS";
+    for db in ["nb", "sb"] {
+        let line = nodes.addressed(reason);
+        nodes.node_mut(2).wait_for_log(db, &line)?;
+        ensure!(!nodes.node(2).database(db)?.exists());
+    }
+    let refusal = nodes.addressed("host @2 may not join");
+    nodes.node_mut(1).wait_for_log("nb", &refusal)?;
+    nodes.wait(2, "health", 1, reason)?;
+    nodes.wait_shown(2, "doctor", "run ovn-ic-db cluster add @2 on a member")?;
+    nodes.wait(1, "cluster members", 0, "Quorum: 1 of 1")?;
+    nodes.wait(1, "cluster add @2", 0, "")?;
+    nodes.wait_for_members(&[1, 2])
+}
+
+#[test]
+fn node_that_only_a_follower_lists_joins() -> Result<()> {
+    let (_keys, mut nodes) = start(&[1], LONG_TIMER)?;
+    nodes.expect(1, "guard report", 0, "")?;
+    nodes.expect(1, "cluster add @2", 0, "")?;
+    for number in [2, 3] {
+        nodes.launch_with(number, &format!("NODE_IPS=@1,@2,@3 LOCAL_IP=@{number}"))?;
+    }
+    nodes.wait_for_members(&[1, 2, 3])
 }

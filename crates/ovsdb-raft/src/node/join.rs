@@ -21,6 +21,7 @@ use uuid::Uuid;
 
 use super::event_loop::{ExitReason, RETRY};
 use super::inbound::is_out_of_range;
+use super::members::unlisted_host;
 use super::snapshots::split_request;
 use super::{Events, RunningMember};
 use crate::database_snapshot::DatabaseSnapshot;
@@ -38,6 +39,8 @@ use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 
 /// Maximum number of known addresses of members. Further ones are ignored.
 const MAX_REMOTE_ADDRESSES: usize = 64;
+/// Subject of the issue that a leader refuses this host.
+const UNLISTED_ISSUE: &str = "unlisted";
 
 impl RunningMember {
     /// Repeats the join request until the first snapshot has been received and written to the file.
@@ -191,6 +194,7 @@ impl RunningMember {
         request: InstallSnapshotRequest,
     ) -> Result<bool, ExitReason> {
         debug_assert!(store.snapshot().is_none());
+        self.report.lock().troubles.remove(UNLISTED_ISSUE);
         let term = request.term;
         let (meta, data) = split_request(request);
         let (index, last_term) = (meta.index, meta.term);
@@ -256,11 +260,16 @@ impl RunningMember {
     /// leader's.
     pub(super) fn on_add_server_reply(&self, reply: AddServerReply, comment: Option<&str>) {
         if reply.success {
+            self.report.lock().troubles.remove(UNLISTED_ISSUE);
             return;
         }
         let why = comment.unwrap_or("no reason given");
         tracing::debug!(db = self.db(), "add_server_reply: {why}");
         let mut report = self.report.lock();
+        if let Some(host) = unlisted_host(why) {
+            let text = format!("the cluster does not let {host} join");
+            report.troubles.insert(UNLISTED_ISSUE, text);
+        }
         for address in reply.remote_addresses {
             let is_own = same_address(&address, &self.identity.local_address);
             let is_known = report

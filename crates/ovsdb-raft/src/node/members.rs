@@ -60,6 +60,15 @@ const STATE_FACT: &str = "standing";
 const STATE_JOINING: &str = "joining";
 const STATE_MEMBER: &str = "member";
 
+/// The start of the comment with which a leader refuses a host. The rest is that host.
+const UNLISTED: &str = "host may not join: ";
+
+/// Returns the host that a leader has refused in a reply to a request to join, or `None` for any other comment. Behind
+/// NAT, it is not the joining server's own address.
+pub fn unlisted_host(comment: &str) -> Option<Host> {
+    Host::parse(comment.strip_prefix(UNLISTED)?)
+}
+
 /// A server that is being added to the members.
 #[derive(Debug, Clone)]
 pub(super) struct JoiningServer {
@@ -101,7 +110,16 @@ impl RunningMember {
                 });
                 self.reply_to_joining_server(link, false, addresses(&members), "not serving");
             }
-            AddDecision::Add => self.start_adding(instance, link, from, address),
+            // The connection stays open, as the server would otherwise know of no cluster, and might create a second one.
+            AddDecision::Add => match self.wire.peers.refused_host(link, &address) {
+                Ok(None) => self.start_adding(instance, link, from, address),
+                Ok(Some(host)) => {
+                    let comment = format!("{UNLISTED}{host}");
+                    self.reply_to_joining_server(link, false, addresses(&members), &comment);
+                }
+                // The server repeats its request on its next connection.
+                Err(_) => {}
+            },
         }
     }
 

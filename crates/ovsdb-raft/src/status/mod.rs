@@ -80,6 +80,8 @@ pub enum JoinObstacle {
     Tls,
     /// It runs, or ran, a standalone server that this one waits for.
     Standalone,
+    /// It is the joining server's own host, as the leader sees it, and no member lists it.
+    Unlisted,
     /// Connection attempts fail.
     #[serde(other)]
     Unreachable,

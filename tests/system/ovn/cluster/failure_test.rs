@@ -103,8 +103,8 @@ fn server_joins_despite_leadership_transfer() -> Result<()> {
     };
     under_workload(&options, &Plan::default(), |cluster, _| {
         let scenario = "transfer-leadership-after-starting-to-add";
+        let spare = cluster.allow_node()?;
         transfer(cluster, scenario, |cluster, _| {
-            let spare = cluster.add_node()?;
             cluster.start_as(spare, Kind::OvnIcDb)
         })?;
         cluster.wait_for_servers(4)?;
@@ -219,7 +219,7 @@ fn status_shows_pending_changes() -> Result<()> {
 
         let leader_now = cluster.wait_for_leader(SIDE, |_| true)?;
         ensure!(leader_now == leader, "node {leader_now} is the leader");
-        let spare = cluster.add_node()?;
+        let spare = cluster.allow_node()?;
         for follower in followers {
             cluster.node_mut(follower).freeze()?;
         }

@@ -110,7 +110,7 @@ fn joining_server_reports_frozen_peers() -> Result<()> {
         ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
     };
     run(&options, |cluster| {
-        let spare = cluster.add_node()?;
+        let spare = cluster.allow_node()?;
         for peer in 0..3 {
             cluster.node_mut(peer).freeze()?;
         }

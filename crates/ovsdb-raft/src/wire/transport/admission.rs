@@ -13,6 +13,10 @@ pub trait PeerAdmission: fmt::Debug + Send + Sync {
     /// Returns whether a host may communicate with this member. `is_new` is whether it has just connected; otherwise it
     /// asks to join on an open connection.
     fn admits_server(&self, peer: &Peer, is_new: bool) -> bool;
+
+    /// Returns whether the leader may add a server. `source` is the other end of the connection on which it asks, and
+    /// `address` the one that it would have as a member.
+    fn admits_member(&self, source: &Host, address: &str) -> bool;
 }
 
 impl Shared {

@@ -138,6 +138,19 @@ impl Cluster {
         Ok(number)
     }
 
+    /// Like [`Cluster::add_node`], and also allows the node to join if the cluster runs ovn-ic-db.
+    ///
+    /// # Errors
+    /// If no spare node is left, or the cluster does not store the permission.
+    pub fn allow_node(&mut self) -> Result<usize> {
+        let number = self.add_node()?;
+        if self.nodes[0].kind() == Kind::OvnIcDb {
+            let line = format!("cluster add {}", self.network.address(number));
+            self.wait(0, &line, 0, "may join")?;
+        }
+        Ok(number)
+    }
+
     /// Starts every node, and waits until all are members. The first node creates the cluster.
     ///
     /// # Errors

@@ -179,9 +179,7 @@ fn node_on_an_unlisted_host_joins_only_as_an_operator() -> Result<()> {
             ensure!(servers.len() == 3, "{servers:?}");
         }
         cluster.node_mut(fourth).stop()?;
-        for side in Side::BOTH {
-            set_rule(cluster, side, "operator.fourth", &format!("from={address}"))?;
-        }
+        cluster.wait(0, &format!("cluster add {address}"), 0, "may join")?;
         cluster.start(fourth)?;
         cluster.wait_until_whole()
     })
