@@ -5,7 +5,7 @@
 # By default no other host can connect: the image and the Debian package listen on 127.0.0.1:6649, and the program alone
 # has no HTTP port. So give each node the setting that stands beside its address below, and restart the nodes one at a
 # time. The setting goes into `docker run -e`, or into /etc/default/ovn-ic-db; the Helm chart already has it.
-# The port has no password: let the firewall pass only Prometheus and operators.
+# The metrics need no password, and have the zones' names.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

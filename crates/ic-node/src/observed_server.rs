@@ -7,7 +7,7 @@ use ic_schemas::IcDatabase;
 use ovsdb_net::tls::Tls;
 use ovsdb_server::database_handles::Databases;
 use ovsdb_server::local_members::LocalMembers;
-use ovsdb_server::remotes::ServedPort;
+use ovsdb_server::remotes::{RemoteManager, ServedPort};
 use ovsdb_server::service::Service;
 
 use crate::guard::Guard;
@@ -25,6 +25,8 @@ pub struct ObservedServer {
     pub accepts: Arc<AtomicBool>,
     /// Its client port.
     pub port: Option<Arc<ServedPort>>,
+    /// Its listeners.
+    pub remotes: Arc<RemoteManager>,
     pub tls_check: Arc<TlsCheck>,
     pub guard: Arc<Guard>,
     /// The member that reported that its cluster expects a member at this address. Once this is set, this empty

@@ -7,6 +7,7 @@
 //! open pages never displace scrapes and probes.
 
 mod allowed_hosts;
+mod client;
 mod documents;
 mod metrics;
 mod readiness;
@@ -36,6 +37,7 @@ use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::allowed_hosts::AllowedHosts;
+use self::client::Client;
 use self::documents::CachedPage;
 use self::updates::Updates;
 use crate::observed_server::ObservedServer;
@@ -165,16 +167,18 @@ impl HttpServer {
 
 /// Serves a connection, after the handshake if TLS is on.
 async fn accept(stream: Stream, state: Arc<HttpState>) -> Option<EventConnection> {
+    let client = Client::of(&stream)?;
     let Some(tls) = &state.tls else {
-        return serve_connection(Box::new(stream), state).await;
+        return serve_connection(Box::new(stream), client, state).await;
     };
     let handshake = tokio::time::timeout(HEADER_TIMEOUT, tls.accept_anonymous(stream)).await;
-    serve_connection(Box::new(handshake.ok()?.ok()?), state).await
+    serve_connection(Box::new(handshake.ok()?.ok()?), client, state).await
 }
 
 /// Responds to the request of a connection. Returns the connection if the response is a stream of events.
 async fn serve_connection(
     stream: Box<dyn HttpStream>,
+    client: Client,
     state: Arc<HttpState>,
 ) -> Option<EventConnection> {
     let has_events = Arc::new(Notify::new());
@@ -183,7 +187,7 @@ async fn serve_connection(
         let (state, notify) = (Arc::clone(&state), Arc::clone(&notify));
         async move {
             let (request, _) = request.into_parts();
-            let response = response::respond(&request, &state).await;
+            let response = response::respond(&request, client, &state).await;
             if matches!(response.body(), Either::Right(_)) {
                 notify.notify_one();
             }

@@ -15,6 +15,7 @@ use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
 use prometheus::TEXT_FORMAT;
 
+use super::client::Client;
 use super::documents::{ApiAnswer, ApiRequest, TraceRequest};
 use super::{HttpState, metrics, readiness};
 use crate::view::InterconnectionHandle;
@@ -29,7 +30,7 @@ type EventStream = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> +
 pub type Body = Either<Full<Bytes>, StreamBody<EventStream>>;
 
 /// Returns the response to a request.
-pub async fn respond(request: &Parts, state: &HttpState) -> Response<Body> {
+pub async fn respond(request: &Parts, client: Client, state: &HttpState) -> Response<Body> {
     if request.method != Method::GET && request.method != Method::HEAD {
         let status = StatusCode::METHOD_NOT_ALLOWED;
         let response = text_response(status, PLAIN, "only GET and HEAD are supported\n");
@@ -37,6 +38,8 @@ pub async fn respond(request: &Parts, state: &HttpState) -> Response<Body> {
     }
     let context = &state.context;
     match request.uri.path() {
+        // Prometheus may know a node's address by any name. Only a browser or its tunnel brings one to loopback.
+        "/metrics" if client.uses_loopback() && !has_allowed_host(request, state) => foreign_host(),
         "/metrics" => match metrics::text(context) {
             Ok(text) => text_response(StatusCode::OK, TEXT_FORMAT, text),
             Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
@@ -44,7 +47,7 @@ pub async fn respond(request: &Parts, state: &HttpState) -> Response<Body> {
         "/healthz" => probe_response(readiness::check_liveness(context)),
         "/readyz" => probe_response(readiness::check_readiness(context)),
         path => match &context.interconnection {
-            Some(handle) => respond_to_reader(request, path, state, handle).await,
+            Some(handle) => respond_to_reader(request, client, path, state, handle).await,
             None => not_found(),
         },
     }
@@ -53,6 +56,7 @@ pub async fn respond(request: &Parts, state: &HttpState) -> Response<Body> {
 /// Responds to a request for the status page, `/live` or the API. The client may be a browser.
 async fn respond_to_reader(
     request: &Parts,
+    client: Client,
     path: &str,
     state: &HttpState,
     handle: &InterconnectionHandle,
@@ -62,14 +66,11 @@ async fn respond_to_reader(
     if api.is_none() && path != "/" && path != "/live" {
         return not_found();
     }
-    // A `Host` header that is not valid text becomes empty, and is rejected.
-    let host = request
-        .headers
-        .get(HOST)
-        .map(|host| host.to_str().unwrap_or_default());
-    if !state.hosts.allow(host) {
-        let text = "this host name is not allowed: use the IP address, or add the name to OVN_IC_DB_HTTP_NAMES\n";
-        return text_response(StatusCode::FORBIDDEN, PLAIN, text);
+    if !has_allowed_host(request, state) {
+        return foreign_host();
+    }
+    if let Some((status, why)) = client.refusal(&state.context) {
+        return error_response(status, &why);
     }
     if let Err(why) = handle.check_current() {
         return error_response(StatusCode::SERVICE_UNAVAILABLE, &why);
@@ -99,6 +100,19 @@ async fn respond_to_reader(
             Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error),
         },
     }
+}
+
+fn has_allowed_host(request: &Parts, state: &HttpState) -> bool {
+    // A `Host` header that is not valid text becomes empty, and is rejected.
+    let host = request.headers.get(HOST);
+    state
+        .hosts
+        .allow(host.map(|host| host.to_str().unwrap_or_default()))
+}
+
+fn foreign_host() -> Response<Body> {
+    let why = "this host name is not allowed: use the IP address, or add the name to OVN_IC_DB_HTTP_NAMES";
+    error_response(StatusCode::FORBIDDEN, why)
 }
 
 /// Returns the page, with the trace that the query asks for.

@@ -473,6 +473,7 @@ fn observe(
         members: Arc::clone(&context.members),
         accepts: Arc::clone(&context.accepts),
         port: context.remote_reconciler.remotes().served_port().cloned(),
+        remotes: Arc::clone(context.remote_reconciler.remotes()),
         tls_check: TlsCheck::start(database, settings, context),
         guard,
         expected_by: OnceLock::new(),

@@ -56,7 +56,7 @@ fn probes_and_metrics_are_served() -> Result<()> {
         post.head.to_lowercase().contains("allow: get, head"),
         "{post:?}"
     );
-    let head = say(address, "HEAD /metrics HTTP/1.1\r\nHost: x\r\n\r\n")?;
+    let head = say(address, "HEAD /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     assert!(
         head.head.to_lowercase().contains("connection: close"),
@@ -128,7 +128,13 @@ fn foreign_host_names_are_refused_where_browsers_read() -> Result<()> {
         .set("OVN_IC_DB_HTTP_NAMES", "ic.example.org");
     program.start()?;
     let address = program.http_address()?;
-    for path in ["/", "/live", "/api/v1/interconnection", "/api/v1/events"] {
+    for path in [
+        "/",
+        "/live",
+        "/api/v1/interconnection",
+        "/api/v1/events",
+        "/metrics",
+    ] {
         let foreign = get_from(address, "other.example.org", path)?;
         assert_eq!(foreign.status, 403, "{foreign:?}");
         assert!(foreign.body.contains("OVN_IC_DB_HTTP_NAMES"), "{foreign:?}");
@@ -138,10 +144,7 @@ fn foreign_host_names_are_refused_where_browsers_read() -> Result<()> {
         get_from(address, "other.example.org", "/healthz")?.status,
         200
     );
-    assert_eq!(
-        get_from(address, "other.example.org", "/metrics")?.status,
-        200
-    );
+    assert_eq!(get_from(address, "ic.example.org", "/metrics")?.status, 200);
     Ok(())
 }
 

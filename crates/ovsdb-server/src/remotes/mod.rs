@@ -150,6 +150,13 @@ impl RemoteManager {
         self.served.as_ref()
     }
 
+    /// Returns whether the served port would serve a client without TLS that connects to an address of this host.
+    pub fn serves_plaintext_at(&self, address: std::net::IpAddr) -> bool {
+        let port = self.served.as_ref();
+        self.tcp != TcpAdmission::Both(Plaintext::Refuse)
+            && port.is_some_and(|it| it.serves_plaintext_at(address))
+    }
+
     /// Opens and closes remotes to match `desired`. Must be called inside a tokio runtime. A remote that cannot
     /// be opened is logged once, and tried again on the next call.
     ///

@@ -3,6 +3,7 @@
 mod client_hosts;
 mod cluster_names;
 mod disks;
+mod http_clients;
 mod listeners;
 mod node_file;
 mod nonlocal_bind;

@@ -258,6 +258,16 @@ impl ServedPort {
         address.port() == self.port && (ip.is_unspecified() || self.state.lock().has_address(ip))
     }
 
+    /// Returns whether the port listens at an address, and its rows let it serve clients without TLS there at present.
+    pub(super) fn serves_plaintext_at(&self, address: IpAddr) -> bool {
+        let state = self.state.lock();
+        let endpoint = ClientEndpoint {
+            address,
+            tls: false,
+        };
+        state.has_address(address) && !state.is_paused && state.admits(endpoint)
+    }
+
     pub fn port(&self) -> u16 {
         self.port
     }
