@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -128,7 +128,11 @@ impl FileSystem for Disk {
 
 fn copy(file: &Path, name: &Path) -> io::Result<()> {
     let mut from = File::open(file)?;
-    let mut to = File::create_new(name)?;
+    let mut to = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(owner::mode_of(&from)?)
+        .open(name)?;
     owner::inherit(name);
     let copied = io::copy(&mut from, &mut to).and_then(|_| to.sync_all());
     if copied.is_err() {

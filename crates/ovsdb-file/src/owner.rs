@@ -27,6 +27,11 @@ pub fn create_directory(directory: &Path) -> io::Result<()> {
     }
 }
 
+/// Returns the mode for a copy of a file, so that no more users can read the copy.
+pub(crate) fn mode_of(original: &File) -> io::Result<u32> {
+    Ok(original.metadata()?.mode() & 0o777)
+}
+
 /// Creates an empty file in place of any leftover with that name, and lets it [`inherit`] its owner. The leftover may
 /// be a link, so it is never opened.
 pub fn create_replacing(path: &Path, mode: u32) -> io::Result<File> {

@@ -44,7 +44,7 @@ impl TornRecord {
     fn copy(&self, file: &Path, to: &Path) -> io::Result<()> {
         let mut from = File::open(file)?;
         from.seek(SeekFrom::Start(self.offset))?;
-        let mut copy = crate::owner::create_replacing(to, 0o666)?;
+        let mut copy = crate::owner::create_replacing(to, crate::owner::mode_of(&from)?)?;
         io::copy(&mut from.take(self.length), &mut copy)?;
         copy.sync_all()
     }

@@ -1,5 +1,6 @@
 //! Reading: files that are larger than one read, and records that the caller drops or skips.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use ovsdb_file::{Disk, LogEnd, LogError, Magic, Reader, RecordBuffer};
@@ -167,13 +168,17 @@ fn incomplete_record_is_saved_in_place_of_an_earlier_copy() {
     let torn = file.end().unwrap().torn.unwrap();
     assert_eq!((torn.offset, torn.length), (file.ends[0], 90));
     let copy = file.path.with_extension(format!("db.torn-{}", torn.offset));
-    for _ in 0..2 {
+    for mode in [0o600, 0o400] {
+        std::fs::set_permissions(&file.path, PermissionsExt::from_mode(mode)).unwrap();
         let message = torn.save(&file.path);
         assert_eq!(
             std::fs::read(&copy).unwrap(),
             filler(100)[..90],
             "{message}"
         );
+        let found = std::fs::metadata(&copy).unwrap().permissions().mode();
+        assert_eq!(found & 0o777, mode);
+        std::fs::remove_file(&copy).unwrap();
         std::fs::write(&copy, "an earlier copy").unwrap();
     }
 }
