@@ -11,7 +11,6 @@ mod nodes;
 mod remotes;
 pub mod server_status;
 mod target;
-mod tls_first;
 mod transact;
 mod transaction_outcome;
 pub mod view_query;

@@ -17,6 +17,13 @@ use ovsdb_net::tls::{LoadError, Tls};
 use crate::exit;
 use crate::flags::ServerFlags;
 
+/// The variables that name a command's TLS files.
+const KEY_VARIABLES: [&str; 3] = [
+    "OVN_IC_DB_PRIVATE_KEY",
+    "OVN_IC_DB_CERTIFICATE",
+    "OVN_IC_DB_CA_CERT",
+];
+
 /// The addresses of each database's servers, at least one each.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerAddresses {
@@ -117,7 +124,7 @@ impl ServerAddresses {
     ) -> Result<ServerAddresses, RemotesError> {
         let addresses = self.with_other_nodes(environment)?;
         let addresses = addresses.with_tls_of_rows(flags, environment)?;
-        let addresses = addresses.with_tls_first(flags, environment)?;
+        let addresses = addresses.with_tls_for_keys(flags, environment);
         addresses.load_keys(&flags.keys, environment)?;
         Ok(addresses)
     }
@@ -171,7 +178,7 @@ impl ServerAddresses {
         let mut remotes = ServerAddresses::parse(flags, environment)?;
         if flags.host.is_some() {
             remotes = remotes.with_tls_of_rows(flags, environment)?;
-            remotes = remotes.with_tls_first(flags, environment)?;
+            remotes = remotes.with_tls_for_keys(flags, environment);
         }
         remotes.load_keys(&flags.keys, environment)?;
         Ok(remotes)
@@ -216,6 +223,25 @@ impl ServerAddresses {
             }
         }
         Ok(self)
+    }
+
+    /// Uses TLS for all hosts if the command is given keys, even without `ENABLE_SSL=true`. There is no way back to
+    /// plaintext, as whatever answers there has not proven to be the server.
+    fn with_tls_for_keys(mut self, flags: &ServerFlags, environment: &Environment<'_>) -> Self {
+        let keys = &flags.keys;
+        let named = [&keys.private_key, &keys.certificate, &keys.ca_cert];
+        let is_set = |variable| environment.get(variable).is_some();
+        // Without `--host`, the variables are those of this node's server, which ignores them without `ENABLE_SSL`.
+        let has_variables =
+            flags.host.is_some() && !is_set("ENABLE_SSL") && KEY_VARIABLES.into_iter().any(is_set);
+        if has_variables || named.iter().any(|it| it.is_some()) {
+            for address in self.northbound.iter_mut().chain(&mut self.southbound) {
+                if let Address::Network { transport, .. } = address {
+                    *transport = Transport::Ssl;
+                }
+            }
+        }
+        self
     }
 
     /// Loads the TLS files if an address uses TLS and has none yet.
@@ -363,7 +389,7 @@ mod tests {
         let variables = |name: &str| {
             let value = match name {
                 "OVN_RUNDIR" => "/run/x",
-                "OVN_IC_DB_PRIVATE_KEY" => "/nowhere/key",
+                "OVN_IC_DB_PRIVATE_KEY" if flags.host.is_none() => "/nowhere/key",
                 _ => return None,
             };
             Some(OsString::from(value))
@@ -425,6 +451,26 @@ mod tests {
         let tls = lists("ssl:1.2.3.4:5", "unix:/a").expect_err("no keys");
         assert!(tls.starts_with("TLS: /nowhere/"), "{tls}");
         assert!(lists("unix:", "unix:/a").is_err());
+    }
+
+    #[test]
+    fn key_variables_mean_tls_even_if_their_files_are_unusable() {
+        let flags = ServerFlags {
+            host: Some("10.0.0.1".to_owned()),
+            run_dir: Some("/nowhere".into()),
+            ..ServerFlags::default()
+        };
+        for variable in KEY_VARIABLES {
+            let resolve = |enable_ssl: Option<&str>| {
+                let variables = |name: &str| match name {
+                    "ENABLE_SSL" => enable_ssl.map(OsString::from),
+                    _ => (name == variable).then(|| "/nowhere/file".into()),
+                };
+                ServerAddresses::resolve(&flags, &Environment::new(&variables))
+            };
+            assert!(matches!(resolve(None), Err(RemotesError::Keys(_))));
+            assert!(resolve(Some("false")).is_ok_and(|it| !uses_tls(&it.northbound[0])));
+        }
     }
 
     #[test]

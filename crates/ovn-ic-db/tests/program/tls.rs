@@ -105,7 +105,7 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
 }
 
 #[test]
-fn command_with_keys_tries_tls_first() -> Result<()> {
+fn command_with_keys_uses_only_tls() -> Result<()> {
     let keys = tempfile::tempdir()?;
     let own = keys.path().join("own");
     create_pki(&own)?;
@@ -129,7 +129,10 @@ fn command_with_keys_tries_tls_first() -> Result<()> {
     cli.wait(&trusting("own"), 0, "Northbound")?;
     cli.wait("status", 1, "If the server requires TLS")?;
     remote_cli(&mut with_tls(server()?, &own))?.wait(&trusting("other"), 1, "certificate")?;
-    remote_cli(&mut server()?)?.wait(&trusting("own"), 0, "does not answer with TLS")?;
+    let mut plain = server()?;
+    let cli = remote_cli(&mut plain)?;
+    cli.wait("status", 0, "Northbound")?;
+    cli.wait(&trusting("own"), 1, "TLS")?;
     Ok(())
 }
 

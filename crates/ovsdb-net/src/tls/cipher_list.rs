@@ -58,7 +58,7 @@ pub fn select(list: &str) -> Vec<CipherSuite> {
     let list = list.replace('!', ":!").replace('@', ":@");
     for rule in list.split(is_separator) {
         match rule.split_at_checked(1) {
-            // These set the order and the security level, which have no effect here.
+            // These set the order, which has no effect here, and the security level, which is read separately.
             Some(("+" | "@", _)) => {}
             Some(("!", names)) => forbidden.extend(matching(names)),
             Some(("-", names)) => selected = &selected - &matching(names),

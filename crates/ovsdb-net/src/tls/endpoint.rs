@@ -24,6 +24,7 @@ use crate::tls::error_words::{describe, words};
 use crate::tls::key_set::{Files, KeySet, LoadError, current_time};
 use crate::tls::parameters::TlsParameters;
 use crate::tls::rejection::CertificateRejection;
+use crate::tls::security_level::SecurityLevel;
 use crate::tls::verifier::PeerCheck;
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13, &rustls::version::TLS12];
@@ -236,11 +237,14 @@ impl Tls {
         socket: TcpStream,
         timeout: Duration,
     ) -> Result<server::TlsStream<TcpStream>, HandshakeError> {
-        self.accept_restricted(socket, timeout, &TlsParameters::default())
-            .await
+        // Members accept each other this way. A level that their keys do not meet would end the quorum, and the row
+        // that sets it could then not be corrected.
+        let (restriction, level) = (TlsParameters::default(), SecurityLevel::default());
+        self.handshake(socket, timeout, &restriction, level).await
     }
 
-    /// Does the same with only those protocol versions and ciphers that `restriction` allows too.
+    /// Does the same with only those protocol versions and ciphers that `restriction` allows too. The peer's
+    /// certificates must meet the security level of both lists of ciphers.
     ///
     /// # Errors
     /// Like [`Tls::accept`].
@@ -250,7 +254,19 @@ impl Tls {
         timeout: Duration,
         restriction: &TlsParameters,
     ) -> Result<server::TlsStream<TcpStream>, HandshakeError> {
-        let (config, check) = server_config(&self.current(), restriction).map_err(config_error)?;
+        let level = self.parameters.level.max(restriction.level);
+        self.handshake(socket, timeout, restriction, level).await
+    }
+
+    async fn handshake(
+        &self,
+        socket: TcpStream,
+        timeout: Duration,
+        restriction: &TlsParameters,
+        level: SecurityLevel,
+    ) -> Result<server::TlsStream<TcpStream>, HandshakeError> {
+        let (config, check) =
+            server_config(&self.current(), restriction, level).map_err(config_error)?;
         let caller = Caller::of(&socket);
         let accept = TlsAcceptor::from(Arc::new(config))
             .accept(socket)
@@ -389,11 +405,9 @@ async fn close_rejected(mut socket: TcpStream) {
 fn server_config(
     keys: &KeySet,
     restriction: &TlsParameters,
+    level: SecurityLevel,
 ) -> Result<(ServerConfig, Arc<PeerCheck>), Error> {
-    let check = Arc::new(PeerCheck::new(
-        Arc::clone(&keys.trust),
-        Arc::clone(&keys.hints),
-    ));
+    let check = Arc::new(PeerCheck::new(keys, level));
     let mut provider = (*keys.provider).clone();
     provider.cipher_suites.retain(|it| restriction.allows(it));
     let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
@@ -407,10 +421,7 @@ fn server_config(
 }
 
 fn client_config(keys: &KeySet) -> Result<(ClientConfig, Arc<PeerCheck>), Error> {
-    let check = Arc::new(PeerCheck::new(
-        Arc::clone(&keys.trust),
-        Arc::clone(&keys.hints),
-    ));
+    let check = Arc::new(PeerCheck::new(keys, SecurityLevel::default()));
     let mut config = ClientConfig::builder_with_provider(Arc::clone(&keys.provider))
         .with_protocol_versions(VERSIONS)?
         .dangerous()

@@ -23,6 +23,7 @@ mod peer_chain;
 mod pem_text;
 mod pending_connections;
 mod rejection;
+mod security_level;
 mod shared_tls;
 pub mod socket;
 mod verifier;

@@ -5,6 +5,7 @@ use rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;
 use rustls::{CipherSuite, ProtocolVersion, SignatureAlgorithm, SupportedCipherSuite};
 
 use crate::tls::cipher_list;
+use crate::tls::security_level::SecurityLevel;
 
 /// The warning that a [fallback](TlsParameters::fallback) is in use.
 pub(crate) const FALLBACK_WARNING: &str = "the list of ciphers selects no supported cipher that this server's key can use; using the default ciphers";
@@ -17,6 +18,8 @@ pub struct TlsParameters {
     ciphers: Option<Vec<CipherSuite>>,
     /// The cipher suites of TLS 1.3.
     suites: Option<Vec<CipherSuite>>,
+    /// The level in the list of ciphers, which also applies to TLS 1.3.
+    pub(crate) level: SecurityLevel,
     /// Whether the value of `protocols` is invalid.
     pub has_unknown_protocols: bool,
     /// Warnings about invalid values, which are ignored.
@@ -64,6 +67,7 @@ impl TlsParameters {
         }
         if !ciphers.is_empty() {
             parameters.ciphers = Some(cipher_list::select(ciphers));
+            parameters.level = SecurityLevel::of_list(ciphers);
         }
         if !suites.is_empty() {
             parameters.suites = cipher_suites(suites);
@@ -103,6 +107,7 @@ impl TlsParameters {
             Version::V13 => &self.suites,
         };
         in_range
+            && self.level.allows(suite.suite())
             && list
                 .as_ref()
                 .is_none_or(|list| list.contains(&suite.suite()))
@@ -162,6 +167,7 @@ mod tests {
         let all = allowed("TLSv1.3,TLSv1.2", "HIGH:!aNULL:!MD5", "");
         assert_eq!(all.len(), 9);
         assert_eq!(allowed("TLSv1.2+", "DEFAULT:@SECLEVEL=2", "").len(), 9);
+        assert_eq!(allowed("", "DEFAULT:@SECLEVEL=4", "").len(), 6);
     }
 
     #[test]

@@ -47,6 +47,14 @@ pub enum CertificateRejection {
         "the certificate \"{subject}\" has an unsupported signature algorithm (supported: SHA-256, -384 and -512, and Ed25519; RSA-PSS only with a salt of the digest's length)"
     )]
     UnsupportedAlgorithm { subject: String },
+    /// The certificate does not meet the security level in the list of ciphers.
+    #[error("the certificate \"{subject}\" has a {what} that is too weak for @SECLEVEL={level}")]
+    TooWeak {
+        subject: String,
+        /// The weak part.
+        what: &'static str,
+        level: u8,
+    },
     /// The certificate must not be used for this purpose.
     #[error("the certificate \"{subject}\" must not be used for this purpose: {what}")]
     WrongPurpose {
@@ -126,6 +134,7 @@ impl CertificateRejection {
             CertificateRejection::BadSignature { .. } => CertificateError::BadSignature,
             CertificateRejection::UnsupportedAlgorithm { .. }
             | CertificateRejection::UnsupportedKey { .. }
+            | CertificateRejection::TooWeak { .. }
             | CertificateRejection::WrongPurpose { .. } => CertificateError::InvalidPurpose,
             CertificateRejection::UnsupportedExtension { .. } => {
                 CertificateError::UnhandledCriticalExtension

@@ -12,23 +12,27 @@ use rustls::{
 
 use crate::tls::certificate::Certificate;
 use crate::tls::chain::{MAX_PEER_CERTIFICATES, Purpose, TrustStore};
+use crate::tls::key_set::KeySet;
 use crate::tls::rejection::CertificateRejection;
+use crate::tls::security_level::SecurityLevel;
 
 /// Checks the peer of one connection, and records the reason for a rejection.
 #[derive(Debug)]
 pub(crate) struct PeerCheck {
     trust: Arc<TrustStore>,
     hints: Arc<[DistinguishedName]>,
+    level: SecurityLevel,
     rejection: OnceLock<CertificateRejection>,
     /// The authority that the peer has presented, if it is to be bootstrapped from this peer.
     bootstrapped_authority: OnceLock<Certificate>,
 }
 
 impl PeerCheck {
-    pub(crate) fn new(trust: Arc<TrustStore>, hints: Arc<[DistinguishedName]>) -> PeerCheck {
+    pub(crate) fn new(keys: &KeySet, level: SecurityLevel) -> PeerCheck {
         PeerCheck {
-            trust,
-            hints,
+            trust: Arc::clone(&keys.trust),
+            hints: Arc::clone(&keys.hints),
+            level,
             rejection: OnceLock::new(),
             bootstrapped_authority: OnceLock::new(),
         }
@@ -78,7 +82,9 @@ impl PeerCheck {
             .collect();
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         if !self.trust.authorities().is_empty() {
-            return self.trust.check(&own, &others, now, purpose);
+            return self
+                .trust
+                .check_at_level(&own, &others, now, purpose, self.level);
         }
         match purpose {
             Purpose::Client => Err(CertificateRejection::NotBootstrapped {

@@ -133,3 +133,33 @@ fn list_without_a_cipher_for_the_key_of_the_row_is_ignored() -> Result<()> {
 fn list_without_a_cipher_for_the_key_of_the_settings_is_ignored() -> Result<()> {
     check_fallback(true)
 }
+
+#[test]
+fn security_level_sets_the_minimum_strength_of_client_certificates() -> Result<()> {
+    for has_own_keys in [false, true] {
+        let (mut node, port, _) = with_tls_rows(r#"{"target":"pssl:PORT"}"#)?;
+        let (elliptic, rsa) = (node.path("keys"), node.path("rsa"));
+        create_pki(&elliptic)?;
+        Authority::new(&node.path("ca"))?.issue("rsa")?.put(&rsa)?;
+        let [one, other] = [&elliptic, &rsa].map(|it| it.join("cacert"));
+        let both = std::fs::read_to_string(&one)? + &std::fs::read_to_string(&other)?;
+        std::fs::write(one, &both)?;
+        std::fs::write(other, both)?;
+        if has_own_keys {
+            node = with_tls(node, &elliptic);
+        }
+        node.start()?;
+        for (level, admitted) in [(3, [true, false]), (4, [false, false]), (2, [true, true])] {
+            let list = format!("ssl_ciphers=\"DEFAULT:@SECLEVEL={level}\"");
+            node.ctl("nb", &["set", "SSL", ".", &list])?;
+            wait_for(&list, || {
+                let found = [&elliptic, &rsa]
+                    .map(|keys| ctl_with_tls(&[], keys, "127.0.0.1", port, "ts-list").is_ok());
+                Ok((found == admitted).then_some(()))
+            })?;
+        }
+        node.wait_for_output("has a key that is too weak for @SECLEVEL=3")?;
+        node.stop()?;
+    }
+    Ok(())
+}

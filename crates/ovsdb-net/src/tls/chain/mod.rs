@@ -21,6 +21,7 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 
 use crate::tls::certificate::Certificate;
 use crate::tls::rejection::CertificateRejection;
+use crate::tls::security_level::SecurityLevel;
 
 /// The maximum number of certificates that are parsed per peer, not counting its own. Further ones
 /// are ignored.
@@ -89,9 +90,22 @@ impl TrustStore {
         now: i64,
         purpose: Purpose,
     ) -> Result<(), CertificateRejection> {
+        self.check_at_level(own, others, now, purpose, SecurityLevel::default())
+    }
+
+    /// Does the same, and also checks that the path meets a security level.
+    pub(crate) fn check_at_level(
+        &self,
+        own: &Certificate,
+        others: &[Certificate],
+        now: i64,
+        purpose: Purpose,
+        level: SecurityLevel,
+    ) -> Result<(), CertificateRejection> {
         rules::check_peer(own, now, purpose)?;
         let path = search::path_to_authority(self, own, others, now)?;
         rules::check_issuers(&path.certificates, now, purpose)?;
+        level.check(&path.certificates)?;
         webpki_verdict::verify(path.signed(), self.algorithms, now, purpose)
     }
 }
