@@ -1,6 +1,7 @@
 //! Selects the settings file, and applies its values with a lower precedence than flags and environment variables.
 
 use std::ffi::OsString;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
@@ -10,6 +11,7 @@ use ovsdb_util::text;
 
 use crate::directories::Directories;
 use crate::file::{SettingsFile, Values, store};
+use crate::misspelled::{self, UnknownVariable};
 use crate::startup::Setting;
 use crate::variables::{self, VARIABLES};
 use crate::{Environment, RunFlags, SettingError, Settings};
@@ -40,13 +42,12 @@ pub struct Config {
     pub file: SettingsFile,
 }
 
-/// The file that a server reads, or a warning if it has the node's databases without the node's file.
+/// The file that a server reads.
 #[derive(Debug, Default)]
 pub struct Selection {
     pub config: Option<Config>,
     /// Whether the file is the node's, which nothing has named.
     pub is_implied: bool,
-    pub warning: Option<String>,
 }
 
 /// Calls `read` with an environment that has only these variables.
@@ -73,13 +74,41 @@ pub fn has_databases(directory: &Path) -> bool {
         .any(|it| directory.join(Directories::database_name(*it)).exists())
 }
 
+/// Fails with a message for each misspelled TLS or listen setting in the file and among the variables. `settings` are
+/// those that the server would have.
+pub fn check_spelling(
+    config: Option<&Config>,
+    variables: &[UnknownVariable],
+    settings: &[Setting],
+) -> anyhow::Result<()> {
+    let of_file = config.into_iter().flat_map(|config| {
+        let values = config.file.values().into_iter();
+        values.filter_map(|(name, value)| {
+            let intended = misspelled::restriction_in_file(&name)?;
+            let error = misspelled::error(&name, &value, intended, settings)?;
+            Some(config.at_line((config.file.line_of(&name)?, error)))
+        })
+    });
+    let of_variables = variables.iter().filter_map(|it| it.error(settings));
+    let errors: Vec<_> = of_file.chain(of_variables).take(MAX_MESSAGES).collect();
+    ensure!(errors.is_empty(), "{}", errors.join("\n"));
+    Ok(())
+}
+
+/// Returns whether two paths lead to one directory, which need not exist yet.
+fn is_same_directory(one: &Path, other: &Path) -> bool {
+    let id = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    one == other || id(one).is_some_and(|it| Some(it) == id(other))
+}
+
 impl Config {
-    /// Reads a file, which may have invalid lines. Only that of the package may be missing, as is usual in its directory.
+    /// Reads a file, which may have invalid lines. A missing one is an error, as the defaults admit every client.
     pub fn read(path: &Path) -> anyhow::Result<Config> {
-        let file = match store::read(path)? {
-            Some(file) => file,
-            None if path == Path::new(PACKAGE_FILE) => SettingsFile::default(),
-            None => bail!("{}: the settings file does not exist", text::path(path)),
+        let Some(file) = store::read(path)? else {
+            bail!(
+                "{}: the settings file does not exist; restore it, or create an empty one to select the defaults",
+                text::path(path)
+            );
         };
         Ok(Config {
             path: path.to_owned(),
@@ -98,22 +127,19 @@ impl Config {
 
     /// Reads the file of this machine's node. Returns `None` if none has a setting.
     fn of_node() -> anyhow::Result<Option<Config>> {
-        let paths = if Path::new(PACKAGE_MARKER).exists() {
-            &[PACKAGE_FILE][..]
+        let path = if Path::new(PACKAGE_MARKER).exists() {
+            Some(Path::new(PACKAGE_FILE))
         } else {
-            &[DOCKER_FILE, PACKAGE_FILE]
+            let mut paths = [DOCKER_FILE, PACKAGE_FILE].map(Path::new).into_iter();
+            paths.find(|it| it.symlink_metadata().is_ok())
         };
-        let path = paths
-            .iter()
-            .map(Path::new)
-            .find(|it| it.symlink_metadata().is_ok());
         Ok(path
             .map(Config::read)
             .transpose()?
             .filter(|it| !it.file.is_empty()))
     }
 
-    /// Reads the node's file, unless a setting is given: that may be meant for another server on this machine.
+    /// Reads the node's file for a command, unless a setting is given: that may be meant for another server on this machine.
     pub(crate) fn implied(
         flags: &RunFlags,
         variables: &Environment<'_>,
@@ -129,30 +155,30 @@ impl Config {
         Config::of_node()
     }
 
-    /// Selects the file of a server. Without its settings, a node would serve clients that it must refuse.
+    /// Selects the file of a server. Without its settings, a node would serve clients that it must refuse. So only
+    /// another file, or another directory for the databases, makes a server a different one than the node's.
     pub fn select(flags: &RunFlags, variables: &Environment<'_>) -> anyhow::Result<Selection> {
-        let mut selection = Selection::default();
         if let Some(config) = Config::named(flags, variables)? {
-            selection.config = Some(config);
-        } else if let Some(config) = Config::implied(flags, variables)? {
-            selection.config = Some(config);
-            selection.is_implied = true;
-        } else if let Ok(Some(config)) = Config::of_node() {
-            selection.warning = config.warning_if_missed(flags, variables);
+            return Ok(Selection {
+                config: Some(config),
+                is_implied: false,
+            });
         }
-        Ok(selection)
-    }
-
-    /// Returns a warning if a server has the databases of this file, but lacks some of its settings.
-    fn warning_if_missed(&self, flags: &RunFlags, variables: &Environment<'_>) -> Option<String> {
-        let named = Settings::database_folder(&flags.db_dir, variables).ok()?;
-        let directory = Directories::look_for_databases(named, variables);
-        let mut missed = self.below(flags, variables);
-        missed.retain(|name, value| variables.get(name).unwrap_or_default() != **value);
-        let names = missed.into_keys().collect::<Vec<_>>().join(", ");
-        let path = self.path.display();
-        (!names.is_empty() && Ok(directory) == database_directory(&self.file.values()))
-            .then(|| format!("{path} sets {names}, but is not read, as other settings are given; add --config {path}"))
+        let of_node = Config::of_node();
+        if let Some(named) = Settings::database_folder(&flags.db_dir, variables)? {
+            // A file that cannot be read counts as one with the default directory.
+            let values = of_node.iter().flatten().flat_map(|it| it.file.values());
+            let directory = database_directory(&values.collect())
+                .or_else(|_| database_directory(&Values::new()))?;
+            if !is_same_directory(&named, &directory) {
+                return Ok(Selection::default());
+            }
+        }
+        let config = of_node?;
+        Ok(Selection {
+            is_implied: config.is_some(),
+            config,
+        })
     }
 
     /// Returns the values that apply, as no flag and no variable overrides them.
@@ -193,6 +219,14 @@ impl Config {
         Ok(())
     }
 
+    /// Fails like [`Config::check_syntax`], and also like [`check_spelling`] for a server that has only this file.
+    pub fn check_alone(&self) -> anyhow::Result<()> {
+        self.check_syntax()?;
+        let values = self.file.values();
+        let settings = with_values(&values, |it| Setting::all(&RunFlags::default(), it));
+        check_spelling(Some(self), &[], &settings)
+    }
+
     /// Returns a message for each assignment without effect.
     pub fn warnings(&self) -> Vec<String> {
         self.file
@@ -222,6 +256,30 @@ impl Config {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn misspelled_restriction_is_an_error_unless_it_would_restrict_nothing() {
+        for (text, is_error) in [
+            ("OVN_IC_DB_PLAINTXT=refuse", true),
+            ("enable-tls=true", true),
+            ("LISTEN=10.0.0.1", true),
+            ("OVN_IC_DB_CACERT=/secret", true),
+            ("ENABLE_SSL=false\nENABLE_TLS=true", true),
+            ("OVN_IC_DB_LISTEN=::\nOVN_IC_DB_LISTN=::1", true),
+            ("OVN_IC_DB_LISTEN=::1\nOVN_IC_DB_LISTN=::1", false),
+            ("ENABLE_SSL=True\nUSE_TLS=0", false),
+            ("ENABLE_TLS=", false),
+            ("TS_NUMM=1\nOVN_IC_DB_OF_A_LATER_VERSION=1", false),
+        ] {
+            let config = Config {
+                path: "file".into(),
+                file: SettingsFile::parse(text.as_bytes()),
+            };
+            let error = config.check_alone().err().map(|it| it.to_string());
+            assert_eq!(error.is_some(), is_error, "{text}");
+            assert!(error.is_none_or(|it| it.starts_with("file, line ") && !it.contains("secret")));
+        }
+    }
 
     #[test]
     fn file_is_below_flags_and_variables_but_above_the_preset() {

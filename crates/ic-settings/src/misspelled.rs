@@ -1,9 +1,11 @@
-//! Finds environment variables that are meant as settings, but have no effect.
+//! Finds names in the environment and in the settings file that are meant as settings, but have no effect.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use ovsdb_daemon::settings::is_service_address;
 
+use crate::startup::Setting;
 use crate::variables::VARIABLES;
 
 /// The prefix of our own variables, unlike those of Kube-OVN and `ovn-ctl`.
@@ -19,32 +21,118 @@ const MIN_TYPO_LENGTH: usize = 8;
 /// Maximum length of a name in a file that is compared with the known ones.
 const MAX_NAME_LENGTH: usize = 64;
 
-/// Returns a warning for each unknown variable that starts with `OVN_IC_DB_` or resembles a known one. No warning has a
-/// value, which may be a secret of another program.
-pub fn warnings(set: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<String> {
-    let mut names = Vec::new();
-    for (name, value) in set {
-        let name = name.to_string_lossy().into_owned();
-        if !is_of_service(&name, &value.to_string_lossy()) {
-            names.push(name);
+/// The settings that keep clients out, each with its strictest value if it has one. A server that ignored a misspelling
+/// of one would admit more than the operator has asked for.
+const RESTRICTIONS: [(&str, Option<&str>); 9] = [
+    ("ENABLE_SSL", Some("true")),
+    ("OVN_IC_DB_PRIVATE_KEY", None),
+    ("OVN_IC_DB_CERTIFICATE", None),
+    ("OVN_IC_DB_CA_CERT", None),
+    ("OVN_IC_DB_PLAINTEXT", Some("refuse")),
+    ("OVN_IC_DB_RAFT_TLS", Some("true")),
+    ("OVN_IC_DB_HTTP_TLS", Some("true")),
+    ("OVN_IC_DB_LISTEN", None),
+    ("ENABLE_BIND_LOCAL_IP", Some("true")),
+];
+/// Likely guesses at names, without the prefix, that are neither typos nor synonyms of each word.
+const GUESSES: [(&str, &str); 4] = [
+    ("HTTPS", "OVN_IC_DB_HTTP_TLS"),
+    ("LISTEN_IP", "OVN_IC_DB_LISTEN"),
+    ("ALLOW_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
+    ("REFUSE_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
+];
+
+/// An environment variable that starts with `OVN_IC_DB_` or resembles a known one, and has no effect.
+#[derive(Debug)]
+pub struct UnknownVariable {
+    pub name: String,
+    /// It may be a secret of another program, so no message has it.
+    value: String,
+    intended: Option<&'static str>,
+}
+
+impl UnknownVariable {
+    /// Returns those among the variables of a process, sorted by name.
+    pub fn all(set: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<UnknownVariable> {
+        let text = |it: OsString| it.to_string_lossy().into_owned();
+        let mut set: BTreeMap<_, _> = set.into_iter().map(|(a, b)| (text(a), text(b))).collect();
+        // Pods often have the address of their node under this name.
+        if set.contains_key("NODE_IPS") {
+            set.remove("NODE_IP");
         }
+        let unknown = |(name, value): (String, String)| {
+            let is_known = VARIABLES.iter().any(|variable| variable.name == name);
+            if is_known || NOT_SETTINGS.contains(&name.as_str()) || is_of_service(&name, &value) {
+                return None;
+            }
+            let upper = name.to_ascii_uppercase().replace(['-', '.'], "_");
+            let intended = intended(upper.trim_start_matches('\u{feff}').trim());
+            (intended.is_some() || upper.starts_with(PREFIX)).then_some(UnknownVariable {
+                name,
+                value,
+                intended,
+            })
+        };
+        set.into_iter().filter_map(unknown).collect()
     }
-    names.sort();
-    // Pods often have the address of their node under this name.
-    let has_nodes = names.iter().any(|name| name == "NODE_IPS");
-    names.retain(|name| {
-        let is_known = VARIABLES.iter().any(|variable| variable.name == name);
-        !(is_known || NOT_SETTINGS.contains(&name.as_str()) || has_nodes && name == "NODE_IP")
-    });
-    let warning = |name: &String| {
-        let upper = name.to_ascii_uppercase().replace(['-', '.'], "_");
-        let text = format!("unknown environment variable {name} has no effect");
-        match intended(upper.trim_start_matches('\u{feff}').trim()) {
-            Some(known) => Some(format!("{text}; the setting is named {known}")),
-            None => upper.starts_with(PREFIX).then_some(text),
-        }
+
+    pub fn warning(&self) -> String {
+        let hint = self
+            .intended
+            .map(|it| format!("; the setting is named {it}"));
+        let (name, hint) = (&self.name, hint.unwrap_or_default());
+        format!("unknown environment variable {name} has no effect{hint}")
+    }
+
+    /// Returns whether it has no value, and so would count as unset under any name.
+    pub fn is_empty(&self) -> bool {
+        self.value.trim().is_empty()
+    }
+
+    /// Returns the TLS or listen setting that the variable is meant as, if any.
+    pub fn restriction(&self) -> Option<&'static str> {
+        self.intended.filter(|it| is_restriction(it))
+    }
+
+    /// Returns why a server with these settings must not start, or `None` if the variable only deserves a warning.
+    pub fn error(&self, settings: &[Setting]) -> Option<String> {
+        error(&self.name, &self.value, self.intended?, settings)
+    }
+}
+
+fn is_restriction(known: &str) -> bool {
+    RESTRICTIONS.iter().any(|(name, _)| *name == known)
+}
+
+/// Returns the TLS or listen setting that an unknown name in a settings file is meant as, if any.
+pub fn restriction_in_file(name: &str) -> Option<&'static str> {
+    intended_in_file(name).filter(|it| !crate::variables::has_effect(name) && is_restriction(it))
+}
+
+/// Returns the error for a name that is meant as the setting `intended`. There is none if correcting the name could not
+/// restrict anything: the value is empty, or the setting has that value or its strictest one already.
+pub(crate) fn error(
+    name: &str,
+    value: &str,
+    intended: &str,
+    settings: &[Setting],
+) -> Option<String> {
+    let (_, strictest) = RESTRICTIONS.iter().find(|(it, _)| *it == intended)?;
+    let given = Setting::given(settings).remove(intended);
+    let has = |value: &str| {
+        given
+            .as_ref()
+            .is_some_and(|it| it.eq_ignore_ascii_case(value))
     };
-    names.iter().filter_map(warning).collect()
+    let value = value.trim().trim_matches(['"', '\'']);
+    let is_harmless = value.is_empty() || has(value) || strictest.is_some_and(has);
+    (!is_harmless).then(|| {
+        format!(
+            "{} is not a setting, and the server might admit more clients than it was meant to; the setting is named \
+             {intended}, so correct the name or remove it",
+            ovsdb_util::text::line(name)
+        )
+    })
 }
 
 /// Returns the known variable that a name in a settings file resembles. No other program has variables there, so the
@@ -68,6 +156,10 @@ fn intended(name: &str) -> Option<&'static str> {
     let candidates = all.filter(|known| has_prefix || !known.starts_with(PREFIX));
     let candidates = candidates.map(|known| (known, known.strip_prefix(PREFIX).unwrap_or(known)));
     let own_words = words(name);
+    let mut guesses = GUESSES.iter().filter(|_| has_prefix);
+    if let Some((_, known)) = guesses.find(|(guess, _)| words(guess) == own_words) {
+        return Some(known);
+    }
     let distance = |known: &str| {
         if words(known) == own_words || known.replace('_', "") == name.replace('_', "") {
             return Some(0);
@@ -122,7 +214,8 @@ mod tests {
     fn warnings_for(line: &str) -> Vec<String> {
         let words = line.split_whitespace();
         let pairs = words.map(|word| word.split_once('=').unwrap_or((word, "secret")));
-        warnings(pairs.map(|(name, value)| (name.into(), value.into())))
+        let all = UnknownVariable::all(pairs.map(|(name, value)| (name.into(), value.into())));
+        all.iter().map(UnknownVariable::warning).collect()
     }
 
     fn assert_suggests(name: &str, known: &str) {
@@ -155,7 +248,12 @@ mod tests {
             ("OVN_IC_DB_SB_PORT", "OVN_IC_DB_SB_PROT OVN_IC_SB_PORT"),
             ("OVN_IC_DB_RAFT_TLS", "OVN_IC_DB_RAFT_SSL"),
             ("OVN_IC_DB_CERTIFICATE", "OVN_IC_DB_CERT"),
-            ("OVN_IC_DB_HTTP", "OVN_ICDB_HTTP OVN_IC_DB_HTTPS"),
+            ("OVN_IC_DB_HTTP", "OVN_ICDB_HTTP"),
+            ("OVN_IC_DB_HTTP_TLS", "OVN_IC_DB_HTTPS"),
+            (
+                "OVN_IC_DB_LISTEN",
+                "OVN_IC_DB_LISTEN_ADDRESS OVN_IC_DB_LISTN",
+            ),
             ("OVN_IC_DB_LOG_LEVEL", "OVN_IC_DB_LOGLEVEL"),
         ] {
             for name in names.split(' ') {

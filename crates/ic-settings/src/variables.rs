@@ -39,7 +39,7 @@ macro_rules! variables {
 /// A variable that starts with `OVN_IC_DB_` and is not listed here is probably misspelled, and causes a warning.
 pub const VARIABLES: &[Variable] = variables! {
     file: CONFIG, Some("--config"), "unset",
-        "Settings file of `NAME=VALUE` lines. If no setting is given, the node's own file is used.";
+        "Settings file of `NAME=VALUE` lines. If unset, a server on the node's databases uses the node's own file.";
     clients: "OVN_IC_DB_NB_PORT", Some("--nb-port"), "6645",
         "Northbound client port; 0 selects a free port.";
     clients: "OVN_IC_DB_SB_PORT", Some("--sb-port"), "6646",

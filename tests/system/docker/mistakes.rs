@@ -55,9 +55,12 @@ pub fn cost_nothing(host: &impl NodeHost) -> Result<()> {
         r#"before=$(instance)
         exits 1 NODE_IPS=VALUE ovn-ic-db-node set node_ips=x
         exits 1 'must be a number' ovn-ic-db-node set TS_NUM=many
-        exits 0 'is named ENABLE_SSL' ovn-ic-db-node set ENABLE_TLS=true
+        exits 1 'is named ENABLE_SSL' ovn-ic-db-node set ENABLE_TLS=true
+        exits 0 'is named TS_NUM' ovn-ic-db-node set TS_NUMM=1
         exits 0 ^unchanged ovn-ic-db-node start --if-changed
-        ovn-ic-db-node unset ENABLE_TLS
+        echo ENABLE_TLS=true >>$file
+        exits 1 'is named ENABLE_SSL' ovn-ic-db-node start
+        ovn-ic-db-node unset ENABLE_TLS TS_NUMM
         exits 1 'is not set' ovn-ic-db-node unset ENABLE_TLS
         exits 0 ^unchanged ovn-ic-db-node unset --if-exists ENABLE_TLS
         exits 2 Usage ovn-ic-db-node unset --if-exists

@@ -59,13 +59,22 @@ pub fn save_copy(path: &Path, extension: &str, file: &SettingsFile) -> anyhow::R
     Ok(copy)
 }
 
+/// Returns whether [`edit`] has ever been called for a file, which may be gone since.
+pub fn was_edited(path: &Path) -> bool {
+    lock_path(path).exists()
+}
+
+fn lock_path(path: &Path) -> PathBuf {
+    path.with_added_extension("lock")
+}
+
 fn lock(path: &Path) -> io::Result<File> {
     fs::create_dir_all(parent_dir(path))?;
     let file = OpenOptions::new()
         .append(true)
         .create(true)
         .mode(0o600)
-        .open(path.with_added_extension("lock"))?;
+        .open(lock_path(path))?;
     file.lock()?;
     Ok(file)
 }

@@ -7,13 +7,14 @@ use ic_client::exit;
 use ic_files::local_file::is_clustered;
 use ic_node::{hints, log_rotation, run, zombie_reaper};
 use ic_schemas::IcDatabase;
-use ic_settings::config::{Config, Selection};
+use ic_settings::config::{Config, Selection, check_spelling};
 use ic_settings::directories::Directories;
 use ic_settings::directories::host_data::{Decision, Host, Starter};
 use ic_settings::file::Values;
+use ic_settings::misspelled::UnknownVariable;
 use ic_settings::startup::{Setting, StartupSettings};
 use ic_settings::variables::{self, PROCESS_VARIABLES};
-use ic_settings::{ConsoleOutput, Environment, RunFlags, Settings, misspelled};
+use ic_settings::{ConsoleOutput, Environment, RunFlags, Settings};
 use ovsdb_daemon::logging::{DatabaseName, Logging};
 use ovsdb_daemon::program;
 use ovsdb_daemon::threads::Threads;
@@ -33,17 +34,11 @@ pub fn log_names() -> [DatabaseName; 2] {
 /// Applies the settings file to this process, and returns the values that it contributes.
 fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
     let variables = Environment::of_process();
-    let mut selection = Config::select(flags, &variables)?;
+    let selection = Config::select(flags, &variables)?;
     let Some(config) = &selection.config else {
         return Ok((selection, Values::new()));
     };
     config.check_syntax()?;
-    if selection.is_implied {
-        let path = config.path.display();
-        selection.warning = Some(format!(
-            "no setting is given, so those of this node apply: {path}"
-        ));
-    }
     let applied = config.below(flags, &variables);
     // Libraries read the real environment, some of them before `main`.
     let mut missing = applied.clone();
@@ -65,19 +60,19 @@ fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
 }
 
 pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
-    let (
-        Selection {
-            config, warning, ..
-        },
-        applied,
-    ) = use_file(flags).map_err(exit::invalid)?;
+    let (Selection { config, is_implied }, applied) = use_file(flags).map_err(exit::invalid)?;
     let environment = Environment::of_process();
-    let mut unknown = misspelled::warnings(std::env::vars_os());
-    unknown.extend(
-        warning
-            .into_iter()
-            .chain(config.iter().flat_map(Config::warnings)),
+    let (variables, given) = (
+        UnknownVariable::all(std::env::vars_os()),
+        Setting::all(flags, &environment),
     );
+    check_spelling(config.as_ref(), &variables, &given).map_err(exit::invalid)?;
+    let mut unknown: Vec<_> = variables.iter().map(UnknownVariable::warning).collect();
+    if let Some(config) = &config {
+        let path = config.path.display();
+        unknown.extend(is_implied.then(|| format!("the settings of this node apply: {path}")));
+        unknown.extend(config.warnings());
+    }
     let settings = match Settings::for_this_machine(flags, &environment) {
         Ok(settings) => settings,
         Err(error) => {
@@ -141,7 +136,7 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
             .map(|(name, value)| (name, text::value(&value)))
             .collect(),
         warnings: [environment.warnings(), settings.warnings.clone(), unknown].concat(),
-        settings: Setting::all(flags, &environment),
+        settings: given,
         log_directory: directories.logs.display().to_string(),
     };
     startup.log();

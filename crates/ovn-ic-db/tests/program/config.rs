@@ -35,7 +35,8 @@ fn check_predicts_the_next_start_while_a_server_runs() -> Result<()> {
     let taken = format!("OVN_IC_DB_HTTP={}", taken.local_addr()?);
     let mistakes = [
         ("TS_NUM=3", 0, "TS_NUM: 2 -> 3"),
-        ("PLAINTEXT=refuse", 0, "is named OVN_IC_DB_PLAINTEXT"),
+        ("TS_NUMM=3", 0, "is named TS_NUM"),
+        ("PLAINTEXT=refuse", 2, "is named OVN_IC_DB_PLAINTEXT"),
         ("TS_NUM=three", 2, "line 4: TS_NUM=three"),
         ("TS_NUM: 3", 2, "line 4: not an assignment"),
         ("ENABLE_SSL=true\nOVN_IC_DB_PRIVATE_KEY=lost", 1, "lost"),

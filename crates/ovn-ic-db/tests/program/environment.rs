@@ -78,19 +78,39 @@ fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
 #[test]
 fn misspelled_variables_are_named_without_their_values() -> Result<()> {
     let mut program = Node::new()?
-        .set("ENABLE_TLS", "true")
+        .set("OVN_IC_DB_LOGLEVEL", "debug")
         .set("node_ips", "192.0.2.77");
     program.start()?;
     program.stop()?;
     let log = fs::read_to_string(program.path("log/ovsdb-server-ic-nb.log"))?;
     let nodes = "node_ips has no effect; the setting is named NODE_IPS";
     for said in [program.said(), log] {
-        let tls = "ENABLE_TLS has no effect; the setting is named ENABLE_SSL";
-        ensure!(said.contains(tls) && said.contains(nodes), "{said}");
+        let level = "LOGLEVEL has no effect; the setting is named OVN_IC_DB_LOG_LEVEL";
+        ensure!(said.contains(level) && said.contains(nodes), "{said}");
         ensure!(!said.contains("192.0.2.77"), "{said}");
     }
     let (status, said) = program.set("TS_NUM", "many").run_to_end()?;
     ensure!(status == 2 && said.contains(nodes), "{said}");
+    Ok(())
+}
+
+#[test]
+fn misspelled_tls_or_listen_variable_stops_the_server() -> Result<()> {
+    for (name, intended) in [
+        ("ENABLE_TLS", "ENABLE_SSL"),
+        ("OVN_IC_DB_PLAINTXT", "OVN_IC_DB_PLAINTEXT"),
+        ("ovn_ic_db_listen", "OVN_IC_DB_LISTEN"),
+    ] {
+        let mut program = Node::new()?.set(name, "secret");
+        let words = format!("is named {intended}");
+        program.container_cli().expect("config check", 2, &words)?;
+        let (status, said) = program.run_to_end()?;
+        ensure!(status == 2 && said.contains(&words), "{said}");
+        ensure!(
+            !said.contains("secret") && !program.path("db").exists(),
+            "{said}"
+        );
+    }
     Ok(())
 }
 

@@ -369,3 +369,58 @@ fn installer_keeps_the_clients_of_a_version_with_the_earlier_defaults() -> Resul
     ensure!(kept.contains("OVN_IC_DB_LISTEN=::"), "{kept}");
     Ok(())
 }
+
+#[test]
+fn set_rejects_only_a_misspelled_restriction() -> Result<()> {
+    let node = Node::new()?;
+    let set = |setting: &str, status, words: &str| {
+        let line = format!("node-helper file set {setting} </dev/null");
+        node.cli().expect(&line, status, words)
+    };
+    set(
+        "OVN_IC_DB_PLAINTXT=refuse",
+        1,
+        "is named OVN_IC_DB_PLAINTEXT",
+    )?;
+    ensure!(!node.path("file").exists());
+    set("TS_NUMM=1", 0, "is named TS_NUM")?;
+    std::fs::write(node.path("file"), "ENABLE_TLS=true\n")?;
+    set("TS_NUM=1", 0, "would not start").map(drop)
+}
+
+#[test]
+fn lost_file_of_a_node_that_has_served_is_not_created_again() -> Result<()> {
+    let node = Node::new()?;
+    let helper = |words: &str, status, text: &str| {
+        let line = format!("node-helper file {words} </dev/null");
+        node.cli().expect(&line, status, text)
+    };
+    // A container that was started by hand has served without a file.
+    std::fs::write(node.path("ovn_ic_events.jsonl"), "")?;
+    helper("adopt", 1, "is missing")?;
+    helper("set TS_NUM=1", 0, "")?;
+    helper("adopt", 0, "")?;
+    std::fs::remove_file(node.path("file"))?;
+    for words in ["adopt", "set TS_NUM=1"] {
+        helper(words, 1, "is missing")?;
+        ensure!(!node.path("file").exists());
+    }
+    std::fs::write(node.path("file"), "")?;
+    helper("adopt", 0, "").map(drop)
+}
+
+#[test]
+fn misspelled_variable_of_a_container_needs_a_decision_and_is_not_inherited() -> Result<()> {
+    let node = Node::new()?;
+    let container = json!({
+        "Config": {"Env": ["ENABLE_TLS=true", "MINE=kept"], "Labels": {"org.opencontainers.image.title": "ovn-ic-db"}},
+        "HostConfig": {"NetworkMode": "host"},
+    });
+    std::fs::write(node.path("container"), container.to_string())?;
+    let options = "node-helper file options json-file <container";
+    node.cli().expect(options, 1, "set ENABLE_SSL=VALUE")?;
+    std::fs::write(node.path("file"), "ENABLE_SSL=false\n")?;
+    let said = node.cli().expect(options, 0, "--env=MINE=kept")?;
+    ensure!(!said.contains("ENABLE_TLS"), "{said}");
+    Ok(())
+}

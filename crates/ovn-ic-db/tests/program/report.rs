@@ -47,7 +47,7 @@ fn report_has_the_settings_of_the_running_server() -> Result<()> {
     let mut program = Node::new()?
         .set("OVN_IC_DB_PROBE_INTERVAL", "47")
         .set("OVN_IC_DB_NB_PORT", "1")
-        .set("ENABLE_TLS", "hunter2");
+        .set("OVN_IC_DB_LOGLEVEL", "hunter2");
     program.start()?;
     program.wait_for_log("nb", "starts as process")?;
     let record = json!(["something happened"]);
@@ -57,7 +57,7 @@ fn report_has_the_settings_of_the_running_server() -> Result<()> {
         ("Settings", "OVN_IC_DB_PROBE_INTERVAL variable 47"),
         ("Settings", "OVN_IC_DB_NB_PORT --nb-port 0"),
         ("Settings", "TS_NUM default unset"),
-        ("Settings", "the setting is named ENABLE_SSL"),
+        ("Settings", "the setting is named OVN_IC_DB_LOG_LEVEL"),
     ];
     check(&text, &settings)?;
     let others = [

@@ -292,3 +292,31 @@ fn file_for_the_next_start_fails_no_command() -> Result<()> {
     server.terminate()?;
     shell.expect("report", 0, "settings at startup").map(drop)
 }
+
+#[test]
+fn server_on_the_nodes_databases_reads_its_file_whatever_else_is_given() -> Result<()> {
+    let host = Host::new()?;
+    // The line is invalid, so that the server shows that it reads the file, but does not listen.
+    host.write("OVN_DBDIR=/run/own/db\nTS_NUM=three\n")?;
+    let links = "mkdir /run/own/db && ln -s db /run/own/link";
+    ensure!(host.shell().shell(links)?.0 == 0);
+    let unrelated = host.shell().set("OVN_IC_DB_PROBE_INTERVAL", "30");
+    for command in ["run", "config check"] {
+        for flags in ["", "--db-dir /run/own/db/", "--db-dir /run/own/link"] {
+            unrelated.expect(&format!("{command} {flags}"), 2, "line 2: TS_NUM=three")?;
+        }
+    }
+    let second = "config check --db-dir /run/own/second";
+    unrelated.expect(second, 0, "Settings file: none")?;
+
+    // Not even root can read a directory.
+    let file = host.namespace.path(FILE);
+    fs::remove_file(&file)?;
+    fs::create_dir(&file)?;
+    unrelated.expect("run", 2, "cannot be read")?;
+    unrelated.expect(second, 0, "Settings file: none")?;
+
+    fs::remove_dir(&file)?;
+    let service = host.shell().set("OVN_IC_DB_CONFIG", FILE);
+    service.expect("run", 2, "does not exist").map(drop)
+}

@@ -9,12 +9,13 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use ic_schemas::IcDatabase;
-use ic_settings::config::{Config, PRESET, with_values};
+use ic_settings::config::{Config, PRESET, check_spelling, with_values};
 use ic_settings::directories::Directories;
 use ic_settings::file::Values;
+use ic_settings::misspelled::UnknownVariable;
 use ic_settings::startup::Setting;
 use ic_settings::variables::PROCESS_VARIABLES;
-use ic_settings::{Environment, RunFlags, SettingError, Settings, misspelled};
+use ic_settings::{Environment, RunFlags, SettingError, Settings};
 use ovsdb_daemon::program;
 use ovsdb_util::text;
 
@@ -47,6 +48,8 @@ pub struct Forecast {
 pub struct NextStart<'a> {
     pub flags: &'a RunFlags,
     pub variables: &'a dyn Fn(&str) -> Option<OsString>,
+    /// Those of the variables that are no settings, but look like it.
+    pub unknown: Vec<UnknownVariable>,
     pub config: Option<&'a Config>,
     /// Whether the caller knows of a server that will stop first, even if it does not reply.
     pub replaces_server: bool,
@@ -64,14 +67,11 @@ pub fn main(ConfigCommand::Check(flags): &ConfigCommand) -> ExitCode {
     let start = NextStart {
         flags,
         variables: &|name| std::env::var_os(name),
+        unknown: UnknownVariable::all(std::env::vars_os()),
         config,
         replaces_server: false,
     };
     let mut forecast = start.forecast();
-    forecast.warnings.extend(selection.warning);
-    forecast
-        .warnings
-        .extend(misspelled::warnings(std::env::vars_os()));
     let choices = forecast.narrowing.as_ref().map(Narrowing::choices);
     forecast.warnings.extend(choices);
     forecast.print();
@@ -127,7 +127,6 @@ impl NextStart<'_> {
         let mut applied = Values::new();
         if let Some(config) = self.config {
             config.check_syntax().map_err(|it| it.to_string())?;
-            forecast.warnings = config.warnings();
             applied = config.below(self.flags, &Environment::new(self.variables));
         }
         let lookup = |name: &str| {
@@ -137,6 +136,11 @@ impl NextStart<'_> {
                 .or_else(|| (self.variables)(name))
         };
         let environment = Environment::new(&lookup);
+        let all = Setting::all(self.flags, &environment);
+        check_spelling(self.config, &self.unknown, &all).map_err(|it| it.to_string())?;
+        let of_file = self.config.into_iter().flat_map(Config::warnings);
+        let of_variables = self.unknown.iter().map(UnknownVariable::warning);
+        forecast.warnings.extend(of_file.chain(of_variables));
         let settings = Settings::for_this_machine(self.flags, &environment).map_err(|error| {
             self.config
                 .map_or(error.to_string(), |it| it.locate(&error, &applied))
@@ -155,7 +159,7 @@ impl NextStart<'_> {
         let mut running_settings = None;
         if let Some(running) = running {
             let mut before = given(&running.settings, &running.file_values);
-            let mut after = given(&Setting::all(self.flags, &environment), &applied);
+            let mut after = given(&all, &applied);
             running_settings =
                 with_values(&before, |it| Settings::resolve(&RunFlags::default(), it)).ok();
             if has_earlier_defaults(&running.program) {

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, bail, ensure};
 use ic_settings::config::{CONFIG, PRESET, with_values};
 use ic_settings::file::{SettingsFile, Values};
+use ic_settings::misspelled::UnknownVariable;
 use ic_settings::startup::Setting;
 use ic_settings::{RunFlags, tls_enabled, variables};
 use ovsdb_util::text::{self, shell_word};
@@ -82,6 +83,32 @@ impl Container {
         pairs
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect()
+    }
+
+    /// Returns its variables that are meant as TLS or listen settings. A new container does not inherit them, as its
+    /// server would not start, and nobody could remove them from it.
+    pub fn misspelled_restrictions(&self) -> Vec<UnknownVariable> {
+        let variables = self.variables().into_iter();
+        let mut all = UnknownVariable::all(variables.map(|(a, b)| (a.into(), b.into())));
+        all.retain(|it| it.restriction().is_some() && !it.is_empty());
+        all
+    }
+
+    /// Fails unless the settings say what each of its misspelled variables was meant to.
+    pub fn check_spelling(&self, values: &Values) -> Result<()> {
+        for variable in self.misspelled_restrictions() {
+            if let Some(intended) = variable
+                .restriction()
+                .filter(|it| !values.contains_key(*it))
+            {
+                bail!(
+                    "the container ovn-ic-db has the variable {}, which is not a setting and has had no effect; say \
+                     which value you want with: ovn-ic-db-node set {intended}=VALUE",
+                    text::line(&variable.name)
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether the script of version 0.2.0 has created it, with the variables that the file had then.

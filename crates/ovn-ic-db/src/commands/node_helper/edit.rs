@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use ic_settings::config::{CONFIG, Config, with_values};
+use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::{Values, assignment, store};
 use ic_settings::{RunFlags, SettingError, Settings, http_has_tls, variables};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Sources, hosts};
+use ovsdb_file::parent_dir;
 use ovsdb_util::text;
 
 use super::container::Container;
@@ -38,7 +40,21 @@ pub fn show(mut config: Config, container: Option<&Container>) -> Result<()> {
     Ok(())
 }
 
+/// Fails if a change would put a new file, which restricts nothing, in the place of a container's lost one. That was
+/// beside the databases. An existing container decides this itself, as it may have the settings.
+fn check_not_lost(path: &Path, container: Option<&Container>) -> Result<()> {
+    let has_served = || HostFiles::read(&parent_dir(path)).auxiliary_files().count() > 0;
+    ensure!(
+        container.is_some() || path.symlink_metadata().is_ok() || !has_served(),
+        "{} is missing, although ovn-ic-db has served on this node: restore the file, or run copy-to on another node. \
+         An empty file selects the defaults, which admit every client",
+        path.display()
+    );
+    Ok(())
+}
+
 pub fn adopt(path: &Path, container: Option<&Container>) -> Result<()> {
+    check_not_lost(path, container)?;
     store::edit(path, |file| {
         container.map_or(Ok(()), |it| it.add_settings(path, file, &[]))
     })
@@ -56,6 +72,10 @@ pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> 
         .iter()
         .map(|it| parse_argument(it))
         .collect::<Result<Values>>()?;
+    // A node that has never had a file gets its first one this way, also after a container that was started by hand.
+    if store::was_edited(path) {
+        check_not_lost(path, container)?;
+    }
     let names: Vec<_> = values.keys().map(String::as_str).collect();
     store::edit(path, |file| {
         container.map_or(Ok(()), |it| it.add_settings(path, file, &names))?;
@@ -131,6 +151,9 @@ fn parse_argument(argument: &str) -> Result<(String, String)> {
         !value.contains(['\n', '\r']),
         "the value of {name} has several lines"
     );
+    if let Some(intended) = ic_settings::misspelled::restriction_in_file(name) {
+        bail!("nothing was changed: {name} is not a setting; the setting is named {intended}");
+    }
     ensure!(name != CONFIG, "a settings file cannot name another one");
     Ok((name.to_owned(), value))
 }
@@ -165,7 +188,7 @@ fn check_alone(name: &str, value: &str) -> Result<(), SettingError> {
 fn warn_of_mistakes(config: &Config) {
     let values = config.file.values();
     let checked = config
-        .check_syntax()
+        .check_alone()
         .map_err(|it| it.to_string())
         .and_then(|()| {
             config.warnings().iter().for_each(|it| warn(it));

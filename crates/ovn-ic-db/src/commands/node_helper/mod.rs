@@ -109,6 +109,9 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
                 log_driver,
                 options::old_directory(&directory(path)?),
             )?;
+            if let Some(own) = container.as_ref().filter(|it| it.is_own()) {
+                own.check_spelling(&read(path)?.file.values())?;
+            }
             // The scripts of all versions call this verb before they replace a container, so none skips the check.
             if let Some(old) = container
                 .as_ref()

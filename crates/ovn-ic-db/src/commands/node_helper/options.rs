@@ -208,6 +208,9 @@ fn kept(container: &Container) -> Result<Vec<String>> {
         let mut others = container.variables();
         others
             .retain(|name, _| !variables::has_effect(name) && !["PATH", CONFIG].contains(&&**name));
+        for variable in container.misspelled_restrictions() {
+            others.remove(&variable.name);
+        }
         if container.is_podman() {
             others.retain(|name, _| !["container", "HOME", "HOSTNAME"].contains(&&**name));
         }

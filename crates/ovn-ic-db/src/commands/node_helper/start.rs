@@ -11,6 +11,7 @@ use ic_schemas::IcDatabase;
 use ic_settings::config::{Config, PRESET, with_values};
 use ic_settings::directories::Directories;
 use ic_settings::file::{SettingsFile, Values, store};
+use ic_settings::misspelled::UnknownVariable;
 use ic_settings::{RunFlags, Settings, variables};
 use ovsdb_daemon::program;
 
@@ -57,6 +58,7 @@ pub fn forecast(path: &Path, replaces_server: bool, variables: &[&str]) -> Resul
     let start = NextStart {
         flags: &RunFlags::default(),
         variables: &lookup,
+        unknown: UnknownVariable::all(variables.iter().map(|(a, b)| (a.into(), b.into()))),
         config: Some(&Config::read(path)?),
         replaces_server,
     };

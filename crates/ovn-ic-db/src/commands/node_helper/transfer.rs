@@ -64,7 +64,7 @@ fn can_listen_at(host: &Host) -> bool {
 
 /// Returns the message for the other nodes.
 pub fn send(config: &Config, keys: &Path) -> Result<String> {
-    config.check_syntax()?;
+    config.check_alone()?;
     config.warnings().iter().for_each(|it| warn(it));
     let mut message = Message::of(&config.file);
     let settings =
