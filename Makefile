@@ -220,10 +220,12 @@ kubernetes-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_D
 MACHINE_PROGRAM ?=
 MACHINE_SOURCE ?= .
 
-machine-test: $(if $(MACHINE_PROGRAM),,build) ## the node tool in a virtual machine, with reboots; as root (SCENARIOS: podman, docker, package, units)
+machine-test: $(if $(MACHINE_PROGRAM),,build) $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the node tool in a virtual machine, with reboots; as root (SCENARIOS: podman, docker, package, units)
 	$(SETUP)/install-packages.sh dpkg-dev e2fsprogs openssh-client
 	$(SETUP)/install-qemu.sh
-	tests/machine/run.sh $(or $(MACHINE_PROGRAM),$(TARGET)/debug/ovn-ic-db) $(MACHINE_SOURCE) $(TARGET)/machine $(SCENARIOS)
+	package=$$(DPKG_DEB_COMPRESSOR_TYPE=none \
+		$(EARLIER_SOURCE)/packaging/make-deb.sh "$(abspath $(EARLIER_OVN_IC_DB))" "$(abspath $(EARLIER_SOURCE))") && \
+		EARLIER_PACKAGE="$$package" tests/machine/run.sh $(or $(MACHINE_PROGRAM),$(TARGET)/debug/ovn-ic-db) $(MACHINE_SOURCE) $(TARGET)/machine $(SCENARIOS)
 
 # Further flags of the cross build.
 ARM64_FLAGS ?=

@@ -26,6 +26,10 @@ root=$work/root
 install -D -m 644 "$here/default" "$root/etc/default/ovn-ic-db"
 install -D -m 644 "$here/ovn-ic-db.service" "$root/usr/share/ovn-ic-db/unit"
 install -D -m 644 "$here/deb/lintian-overrides" "$root/usr/share/lintian/overrides/ovn-ic-db-server"
+install -D -m 644 "$here/deb/apt-pin" "$root/usr/share/ovn-ic-db/apt-pin"
+# A link is no conffile, so the pin ends with a removal.
+mkdir -p "$root/etc/apt/preferences.d"
+ln -s /usr/share/ovn-ic-db/apt-pin "$root/etc/apt/preferences.d/ovn-ic-db-server"
 documents=$root/usr/share/doc/ovn-ic-db-server
 install -D -m 644 "$here/deb/copyright" "$documents/copyright"
 # Debian's name for the changelog depends on whether the version has a revision.
@@ -44,7 +48,7 @@ gzip -9n "$documents/$changelog"
 
 control=$root/DEBIAN
 mkdir "$control"
-install -m 755 "$here/deb/config" "$here/deb/postinst" "$here/deb/prerm" "$here/deb/postrm" "$control/"
+install -m 755 "$here/deb/postinst" "$here/deb/prerm" "$here/deb/postrm" "$control/"
 install -m 644 "$here/deb/templates" "$control/"
 (cd "$root" && find etc -type f -printf '/%p\n' | sort) >"$control/conffiles"
 libc=$(objdump -T "$program" | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1)

@@ -11,7 +11,7 @@ open_disk() {
     for directory in /dev /proc /sys; do mount --rbind $directory "$root$directory"; done
     mount -t tmpfs run "$root/run"
     cp "$root"/boot/vmlinuz-* "$WORK/kernel"
-    cp "$PACKAGE" "$root/root/"
+    cp "$PACKAGE" "$EARLIER_PACKAGE" "$root/root/"
     echo 'OVN_CTL_OPTS="--db-ic-nb-create-insecure-remote=yes --db-ic-sb-create-insecure-remote=yes"' \
         >"$root/etc/default/ovn-ic"
     echo 'Dpkg::Use-Pty false;' >"$root/etc/apt/apt.conf.d/no-progress"

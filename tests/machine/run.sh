@@ -3,7 +3,7 @@
 # tests/machine/run.sh PROGRAM SOURCE DIRECTORY [SCENARIO...]
 #
 # The scripts of the source tree SOURCE make the image and the package of PROGRAM. DIRECTORY keeps Debian's disk, and
-# the logs of each scenario's last run.
+# the logs of each scenario's last run. EARLIER_PACKAGE names the package of the last release.
 set -euo pipefail
 if [ $# -lt 3 ] || [ "$(id -u)/$(uname -m)" != 0/x86_64 ]; then
     echo "usage, as root on x86-64: $0 PROGRAM SOURCE DIRECTORY [SCENARIO...]" >&2

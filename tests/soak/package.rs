@@ -13,8 +13,8 @@ use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
 use crate::docker::package::neighbours::shared_machine;
 use crate::docker::package::takeover::{
-    check_old_servers_have, databases_return_to_their_volume, migrate, start_old_servers,
-    takeover_from_debian,
+    FORCE_DEBIANS, check_old_servers_have, databases_stay_on_their_volume, migrate,
+    start_old_servers, takeover_from_debian,
 };
 use crate::docker::package::{TIMER, check_files_are_written, check_served, create_switch};
 
@@ -44,8 +44,8 @@ fn debian_13_replaces_ovn_ic_db() -> Result<()> {
 
 #[test]
 #[ignore = "too slow for make test: make package-test"]
-fn debian_13_returns_the_databases_to_their_volume() -> Result<()> {
-    DebianHost::test("trixie-ovn", databases_return_to_their_volume)
+fn debian_13_keeps_the_databases_on_their_volume() -> Result<()> {
+    DebianHost::test("trixie-ovn", databases_stay_on_their_volume)
 }
 
 #[test]
@@ -55,24 +55,22 @@ fn rebuilt_host_continues_with_the_databases_of_its_volume() -> Result<()> {
         migrate(host)?;
         for switch in ["first", "second"] {
             host.run(&format!("ovn-ic-nbctl ts-add {switch}"))?;
-            host.follow_as("A", "upgrade.md#keep-the-databases-in-varlibovn")?;
             host.apt("purge ovn-ic-db-server ovn-ic-db")?;
-            host.run("rm -r /etc/ovn /etc/systemd/system/ovn-*.service.d")?;
+            host.run("rm -rf /etc/ovn /etc/systemd/system/ovn-*.service.d")?;
             host.apt("install /mnt/0.0.1.deb")?;
             check_served(host)?;
+            host.run("ovn-ic-db-node set | grep -x OVN_IC_DB_LISTEN=0.0.0.0")?;
         }
         host.run("ovn-ic-nbctl list Transit_Switch first second")
             .map(drop)
     })
 }
 
-/// Lets `apt` replace our package without a rollback, as a playbook does, and follows the comment of a drop-in.
+/// Lets `apt` replace our package without a rollback, and follows the comment of a drop-in.
 fn way_back_without_our_tools(host: &DebianHost) -> Result<()> {
     migrate(host)?;
-    let output = host.apt("install /mnt/0.0.2.deb")?;
-    ensure!(!output.contains("playbook"), "{output}");
     host.run("ovn-ic-nbctl ts-add newer")?;
-    host.apt("install ovn-ic-db")?;
+    host.apt(FORCE_DEBIANS)?;
     host.run("test ! -e /usr/sbin/ovn-ic-db-node && ! systemctl start ovn-ic-db")?;
     host.run("systemctl cat ovn-ic-db | sed -n 's/^#   //p' | sh -e")?;
     host.wait_for("ovn-ic-nbctl list Transit_Switch newer")?;
@@ -176,10 +174,108 @@ fn change_to(host: &DebianHost, package: &str, before: &str) -> Result<()> {
     Ok(())
 }
 
-fn upgrade_and_way_back(host: &DebianHost, settings: &str) -> Result<()> {
+fn copy_earlier_package(host: &DebianHost) -> Result<()> {
     let earlier = std::env::var_os("EARLIER_PACKAGE");
     let earlier = earlier.context("EARLIER_PACKAGE must name a package of version 0.0.1")?;
-    host.copy_file(Path::new(&earlier), "/opt/earlier.deb")?;
+    host.copy_file(Path::new(&earlier), "/opt/earlier.deb")
+}
+
+/// Installs each package in turn, and checks that the server keeps the switches that it gets meanwhile.
+fn check_switches_are_kept(host: &DebianHost, prefix: &str) -> Result<()> {
+    for (number, arguments) in [
+        "install /mnt/0.0.2.deb",
+        "install --allow-downgrades /opt/earlier.deb",
+        "install /mnt/0.0.2.deb",
+    ]
+    .iter()
+    .enumerate()
+    {
+        host.run(&format!("ovn-ic-nbctl ts-add {prefix}{number}"))?;
+        host.apt(arguments)?;
+        check_served(host)?;
+    }
+    host.apt("remove ovn-ic-db-server")?;
+    host.apt("install /mnt/0.0.2.deb")?;
+    check_served(host)?;
+    host.run(&format!(
+        "ovn-ic-nbctl list Transit_Switch {prefix}{{0,1,2}}"
+    ))
+    .map(drop)
+}
+
+/// Migrates a host whose `/var/lib/ovn` is a volume in the way of version 0.10.0, which copied the databases.
+fn migrate_to_default_directory(host: &DebianHost) -> Result<()> {
+    copy_earlier_package(host)?;
+    host.run("mkdir -p /var/lib/ovn && mount -t tmpfs volume /var/lib/ovn")?;
+    start_old_servers(host)?;
+    host.run("systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb}")?;
+    host.run("mkdir -p /etc/ovn && cp -p /var/lib/ovn/*.db /etc/ovn/")?;
+    host.apt("install /opt/earlier.deb")?;
+    host.run("ovn-ic-db-node start").map(drop)
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn migrated_host_keeps_its_directory_until_the_operator_moves_it() -> Result<()> {
+    DebianHost::test("bookworm-ovn", |host| {
+        migrate_to_default_directory(host)?;
+        check_switches_are_kept(host, "copied")?;
+        host.run("! grep copied /var/lib/ovn/ovn_ic_nb_db.db")?;
+        host.run("ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn && ! ovn-ic-db-node start")?;
+        host.run("ovn-ic-db-node unset OVN_DBDIR")?;
+        host.run("! ovn-ic-db restore --to /var/lib/ovn /etc/ovn")?;
+
+        let doctor = "{ ovn-ic-db doctor || true; }";
+        let advice = host.wait_for(&format!("{doctor} | grep -A20 'outdated databases'"))?;
+        for command in commands("upgrade.md#keep-the-databases-in-varlibovn")? {
+            let words = |text: &str| String::from_iter(text.replace('\\', "").split_whitespace());
+            ensure!(words(&advice).contains(&words(&command)), "{advice}");
+            host.run(&command)?;
+        }
+        host.run("ovn-ic-nbctl list Transit_Switch copied2 && ! ls /etc/ovn/ovn_ic_*")?;
+        check_switches_are_kept(host, "moved")?;
+        host.run(&format!("! {doctor} | grep outdated")).map(drop)
+    })
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn migrated_host_is_served_in_place_after_a_rollback() -> Result<()> {
+    DebianHost::test("bookworm-ovn", |host| {
+        migrate_to_default_directory(host)?;
+        host.apt("install /mnt/0.0.2.deb")?;
+        host.run("ovn-ic-nbctl ts-add newer")?;
+        host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+        host.run("ovn-ic-nbctl ts-add later")?;
+        host.apt("install /mnt/0.0.2.deb")?;
+        check_served(host)?;
+        host.run("ovn-ic-nbctl list Transit_Switch newer later && ! ls /etc/ovn/ovn_ic_*")
+            .map(drop)
+    })
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn own_directory_of_the_old_service_is_served_in_place() -> Result<()> {
+    DebianHost::test("bookworm-ovn", |host| {
+        start_old_servers(host)?;
+        host.run(
+            "ovn-ic-sbctl del-connection && systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb}",
+        )?;
+        host.run("mv /var/lib/ovn /srv/ic && echo OVN_DBDIR=/srv/ic >>/etc/default/ovn-ic")?;
+        let output = host.apt("install /mnt/0.0.1.deb")?;
+        ensure!(output.contains("had no TCP port"), "{output}");
+        host.run("! systemctl start ovn-ic-db && ! ls /etc/ovn/ovn_ic_*")?;
+        host.run("ovn-ic-db-node set OVN_IC_DB_LISTEN=0.0.0.0 && ovn-ic-db-node start")?;
+        check_served(host)?;
+        host.run("ovn-ic-nbctl ts-add newer")?;
+        host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+        check_old_servers_have(host, "newer")
+    })
+}
+
+fn upgrade_and_way_back(host: &DebianHost, settings: &str) -> Result<()> {
+    copy_earlier_package(host)?;
     host.apt("install /opt/earlier.deb")?;
     host.run(&format!(
         "printf '%s\\n' OVN_IC_DB_QUIET=false {settings} >> /etc/default/ovn-ic-db"

@@ -1,7 +1,6 @@
 //! Selects the settings file, and applies its values with a lower precedence than flags and environment variables.
 
 use std::ffi::OsString;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
@@ -9,7 +8,7 @@ use ic_schemas::IcDatabase;
 use ovsdb_daemon::settings::Sources;
 use ovsdb_util::text;
 
-use crate::directories::Directories;
+use crate::directories::{Directories, is_same_directory};
 use crate::file::{SettingsFile, Values, store};
 use crate::misspelled::{self, UnknownVariable};
 use crate::startup::Setting;
@@ -21,11 +20,12 @@ pub const CONFIG: &str = "OVN_IC_DB_CONFIG";
 /// The variable that the image and the service set, with its value. It counts as a default, so a file overrides it.
 pub const PRESET: (&str, &str) = ("OVN_IC_DB_HTTP", "127.0.0.1:6649");
 
-const DOCKER_FILE: &str = "/etc/ovn/ovn-ic-db.env";
+/// The settings file of the container.
+pub const DOCKER_FILE: &str = "/etc/ovn/ovn-ic-db.env";
 /// The settings file of the service.
 pub const PACKAGE_FILE: &str = "/etc/default/ovn-ic-db";
 /// A file that exists on a host only while the package is installed. Its settings outlast a removal.
-const PACKAGE_MARKER: &str = "/usr/lib/sysusers.d/ovn-ic-db.conf";
+pub(crate) const PACKAGE_MARKER: &str = "/usr/lib/sysusers.d/ovn-ic-db.conf";
 /// Settings that an operator adds to watch a node's server, and that do not make it another server.
 const OUTPUT_SETTINGS: [&str; 3] = [
     "OVN_IC_DB_LOG_LEVEL",
@@ -95,12 +95,6 @@ pub fn check_spelling(
     Ok(())
 }
 
-/// Returns whether two paths lead to one directory, which need not exist yet.
-fn is_same_directory(one: &Path, other: &Path) -> bool {
-    let id = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
-    one == other || id(one).is_some_and(|it| Some(it) == id(other))
-}
-
 impl Config {
     /// Reads a file, which may have invalid lines. A missing one is an error, as the defaults admit every client.
     pub fn read(path: &Path) -> anyhow::Result<Config> {
@@ -126,7 +120,7 @@ impl Config {
     }
 
     /// Reads the file of this machine's node. Returns `None` if none has a setting.
-    fn of_node() -> anyhow::Result<Option<Config>> {
+    pub(crate) fn of_node() -> anyhow::Result<Option<Config>> {
         let path = if Path::new(PACKAGE_MARKER).exists() {
             Some(Path::new(PACKAGE_FILE))
         } else {

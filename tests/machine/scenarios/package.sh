@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# From our container to our package, through a power cut, and back to Debian's package.
+# From our container to our package, through a power cut, and back to Debian's package. From there to our package,
+# first directly and then by way of the last release.
 . tests/machine/common.sh
 
 # Adds keys to the database nb or sb until the power is cut, and prints those that the server has acknowledged.
@@ -50,4 +51,27 @@ expect_no_drop_ins
 expect_server ovsdb-server
 
 reboot_guest
+expect_server ovsdb-server
+
+enter apt-get install --yes "./${PACKAGE##*/}"
+expect_said 'The databases stay in /var/lib/ovn'
+expect_refusal 'no installation candidate' apt-get install --yes ovn-ic-db
+expect_server ovn-ic-db
+enter apt-get install --yes --allow-downgrades "./${EARLIER_PACKAGE##*/}"
+reboot_guest
+expect_server ovn-ic-db
+enter ovn-ic-db-node start "./${PACKAGE##*/}"
+enter ovn-ic-db-node roll-back
+follow_advice
+expect_server ovsdb-server
+
+enter dpkg --purge ovn-ic-db-server
+enter apt-get install --yes "./${EARLIER_PACKAGE##*/}"
+expect_server ovn-ic-db
+enter ovn-ic-db-node start "./${PACKAGE##*/}"
+reboot_guest
+expect_server ovn-ic-db
+enter ovn-ic-db-node roll-back
+follow_advice
+expect_no_drop_ins
 expect_server ovsdb-server

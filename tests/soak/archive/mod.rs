@@ -122,6 +122,8 @@ fn installation_is_undone_and_leaves_packages_alone() -> Result<()> {
         host.run(&format!("{UNINSTALL} && ! pidof ovn-ic-db"))?;
         // The drop-ins of Debian's units stay as long as the databases do.
         host.run("ls /etc/systemd/system/ovn-ovsdb-server-ic-nb.service.d/zz-ovn-ic-db.conf")?;
+        // So do the settings, which no installation may replace once they are lost.
+        host.run("mv /etc/default/ovn-ic-db /opt/settings")?;
         let after = host.run(&format!("{LIST_FILES} ! -name zz-ovn-ic-db.conf"))?;
         ensure!(before == after, "{before}\nbecame\n{after}");
 
@@ -132,7 +134,8 @@ fn installation_is_undone_and_leaves_packages_alone() -> Result<()> {
         host.run(
             "grep weekly /etc/logrotate.d/ovn-ic-db && ! grep -r ignoreduplicates /etc/logrotate.d",
         )?;
-        host.run("ovn-ic-db-node start")?;
+        host.run("! ovn-ic-db-node start && test ! -e /etc/default/ovn-ic-db")?;
+        host.run("mv /opt/settings /etc/default/ovn-ic-db && ovn-ic-db-node start")?;
         check_served(host)?;
 
         host.apt("install /mnt/0.0.1.deb")?;

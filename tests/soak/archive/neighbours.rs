@@ -27,7 +27,7 @@ fn follow_advice(host: &DebianHost, command: &str, cause: &str) -> Result<()> {
     host.run(remedy.context(output.clone())?).map(drop)
 }
 
-/// Starts the old servers with these options, installs the archive, and copies their databases.
+/// Starts the old servers with these options, installs the archive, and stops them.
 fn replace_rpm_servers(host: &DebianHost, options: &str) -> Result<()> {
     host.copy_file(
         &repository().join("tests/soak/archive/rpm-host.sh"),
@@ -40,8 +40,9 @@ fn replace_rpm_servers(host: &DebianHost, options: &str) -> Result<()> {
     host.run(&format!(
         "{INSTALL} && ovn-ic-nbctl ts-list && ! systemctl is-enabled ovn-ic-db"
     ))?;
-    host.run("systemctl stop ovn-ic-db && ! ovn-ic-nbctl ts-list")?;
-    follow_advice(host, START, "/etc/ovn has no databases")
+    follow_advice(host, START, "is in use by process")?;
+    host.run("! ovn-ic-nbctl ts-list && ! systemctl start ovn-ic-db && systemctl stop ovn-ic-db")
+        .map(drop)
 }
 
 /// Checks that the local `ovn-ic` gets a new switch through the Unix sockets.

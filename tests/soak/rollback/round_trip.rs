@@ -1,6 +1,6 @@
 //! The way back on a bad day: after the production checklist and a crash. A second migration follows.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use test_harness::container::debian_host::DebianHost;
 use test_harness::container::old::wait_until_served;
 use test_harness::manual::{Old, Site};
@@ -143,14 +143,6 @@ fn old_container_starts_after_crashes_of_a_single_node() -> Result<()> {
     zones.check_ports()
 }
 
-/// Checks that a start is refused, and starts the server after the command that the refusal prints.
-fn start_after_the_advised_copy(host: &DebianHost) -> Result<()> {
-    let said = host.run("! systemctl is-enabled ovn-ic-db && ! ovn-ic-db-node start")?;
-    let copy = said.split('`').find(|it| it.starts_with("cp "));
-    host.run(copy.context(said.clone())?)?;
-    host.run("ovn-ic-db-node start").map(drop)
-}
-
 /// Imitates a reboot of a host with Debian's servers. After a real one, Docker could give the host another address.
 fn restart_enabled_units(host: &DebianHost) -> Result<()> {
     host.wait_for("ovn-ic-nbctl show && ovn-ic-sbctl show")?;
@@ -163,14 +155,12 @@ fn restart_enabled_units(host: &DebianHost) -> Result<()> {
 /// Runs the round trip with a standalone service.
 fn service(host: &DebianHost, install: &str) -> Result<()> {
     let mut zones = old_packages(&[host])?;
-    if !host.run(install)?.contains("copied to /etc/ovn") {
-        start_after_the_advised_copy(host)?;
-    }
+    host.run(install)?;
     zones.wait_for_conversion()?;
     // The rules stay, as a server that has crashed cannot turn them off.
     enforce_guard(host, "--from $(ip route show default | cut -d ' ' -f 3)")?;
     zones.add_switch_with_ports("newer")?;
-    host.run("mkdir /etc/ovn/aside-1 && ovn-ic-db pki /etc/ovn/tls && ovn-ic-db-node set OVN_IC_DB_QUIET=false")?;
+    host.run("mkdir /var/lib/ovn/aside-1 && ovn-ic-db pki /etc/ovn/tls && ovn-ic-db-node set OVN_IC_DB_QUIET=false")?;
 
     host.script(
         r"cd /run/systemd/system; mkdir ovn-ic-db.service.d
@@ -180,7 +170,7 @@ fn service(host: &DebianHost, install: &str) -> Result<()> {
     host.wait_for(
         "systemctl is-failed ovn-ic-db && rm -r /run/systemd/system/ovn-ic-db.service.d",
     )?;
-    host.run(TEAR_FILES)?;
+    host.run(&TEAR_FILES.replace("/etc", "/var/lib"))?;
     let said = host.run("ovn-ic-db-node roll-back && ! ovn-ic-db health --alive")?;
     ensure!(said.contains("the guard is enforcing"), "{said}");
     // A repetition prints only the remaining commands.
@@ -194,7 +184,6 @@ fn service(host: &DebianHost, install: &str) -> Result<()> {
     zones.add_switch_with_ports("later")?;
 
     host.run(install)?;
-    start_after_the_advised_copy(host)?;
     host.run("ovn-ic-db-node set | grep OVN_IC_DB_QUIET=false")?;
     host.wait_for("ovn-ic-db guard | grep 'is enforcing'")?;
     zones.check_ports()
@@ -210,7 +199,7 @@ fn package_keeps_all_ports() -> Result<()> {
 #[test]
 #[ignore = "too slow for make test: make migration-test"]
 fn archive_keeps_all_ports() -> Result<()> {
-    let install = format!("{APT} remove ovn-ic-db && {INSTALL}");
+    let install = format!("{APT} remove ovn-ic-db && {INSTALL} && ovn-ic-db-node start");
     with_archive(|host| service(host, &install))
 }
 

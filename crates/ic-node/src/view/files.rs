@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ic_observer::observer::Observer;
 use ic_observer::remembered::SavedState;
+use ic_settings::directories::standard_directories::has_left_volume;
 use ic_view::view::Timestamp;
 
 use super::background::Background;
@@ -25,6 +26,9 @@ pub struct Files {
     /// The free bytes as they were last measured, and the next measurement.
     free: Option<u64>,
     next_free: Background<Option<u64>>,
+    /// The last result of [`has_left_volume`], and the next one.
+    has_left_volume: bool,
+    next_volume: Background<bool>,
 }
 
 impl Files {
@@ -39,6 +43,8 @@ impl Files {
             has_logged_hang: false,
             free: None,
             next_free: Background::new(disk_free(directory)),
+            has_left_volume: false,
+            next_volume: Background::new(false),
         }
     }
 
@@ -92,6 +98,17 @@ impl Files {
                 .start(move |free| *free = disk_free(&directory));
         }
         self.free.filter(|_| self.next_free.busy_for() < HANG_TIME)
+    }
+
+    /// Returns whether an earlier call has found outdated databases on another file system.
+    pub fn has_left_volume(&mut self) -> bool {
+        if let Some(result) = self.next_volume.idle() {
+            self.has_left_volume = *result;
+            let directory = self.directory.clone();
+            self.next_volume
+                .start(move |it| *it = has_left_volume(&directory));
+        }
+        self.has_left_volume
     }
 }
 

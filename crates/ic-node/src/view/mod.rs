@@ -406,6 +406,7 @@ impl Driver {
         let loopback = own.and_then(|own| own_name::loopback_address(&own, self.aliases.hosts()));
         report.loopback_address = loopback.map(|ip| ip.to_string());
         report.disk_free = disk_free;
+        report.has_left_volume = self.files.has_left_volume();
         report.guard = self.guards.report(&report);
         report.schemas = Some(self.schemas.report());
         report.nodes = self.nodes.iter().cloned().collect();

@@ -1,8 +1,9 @@
-//! Database files that another program has deleted or replaced, or whose directory cannot be synced.
+//! Database files that another program has deleted or replaced, that a migration has left behind, or whose directory
+//! cannot be synced.
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Member, Severity, Timestamp};
+use ic_view::view::{Command, FindingKind, Member, Severity, Timestamp};
 
 use super::Members;
 use super::commands::with_path;
@@ -65,3 +66,34 @@ pub(super) fn unsynced(members: &Members, now: Timestamp, member: &Member) -> Op
     issue.commands = commands.into();
     Some(issue)
 }
+
+/// Returns an issue if a rebuild of a member's host would bring back the databases from the day of its migration.
+pub(super) fn outdated_volume(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
+    let host = &member.host;
+    let report = members.fresh(now, host).filter(|it| it.has_left_volume)?;
+    let what = text!(
+        "/var/lib/ovn on {:address} is another file system, and has outdated databases",
+        host
+    );
+    let remedy = Text::from(
+        "Move the current databases back from /etc/ovn, on one node at a time. If they are to stay there, move the \
+         outdated files away.",
+    );
+    let (kind, severity) = (FindingKind::OutdatedVolume, Severity::Warning);
+    let mut issue = issue(kind, severity, "volume", host, what, remedy);
+    issue.effect = Text::from(
+        "A host that is rebuilt around that file system serves those, and the zones delete all newer transit switches.",
+    );
+    if report.uses_node_script {
+        issue.commands = MOVE_BACK.map(|it| Command::new(host, it.to_owned())).into();
+    }
+    Some(issue)
+}
+
+/// After a failed copy, the last command starts the server with its present files.
+const MOVE_BACK: [&str; 3] = [
+    "ovn-ic-db-node stop",
+    "cp --backup=numbered -p /etc/ovn/ovn_ic_* /var/lib/ovn/ && sync && ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn && \
+     mv /etc/ovn/ovn_ic_* $(mktemp -d /etc/ovn/moved-XXXX)",
+    "ovn-ic-db-node start",
+];

@@ -98,6 +98,9 @@ pub struct MemberReport {
     pub ovsdb_cluster_id: Option<String>,
     /// The directory of its databases. Empty if it is unknown.
     pub directory: String,
+    /// Whether that is `/etc/ovn`, while `/var/lib/ovn` is another file system and has outdated databases.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_left_volume: bool,
     /// The file of its certificate. Empty if it has none, or if that is unknown.
     pub certificate_file: String,
     /// Open files and their limit.

@@ -478,6 +478,7 @@ impl Scene {
             is_disk_stalled: server.is_disk_stalled,
             displacement: server.displacement.clone(),
             restorations: server.restorations,
+            has_left_volume: server.faults.contains("outdated-volume"),
             certificate_end: server.certificate_end,
             sync: Some(1.6),
             slow_syncs: server

@@ -1,11 +1,13 @@
 //! The directories for databases, sockets and logs, and the names of the files in them.
 
 pub mod host_data;
+pub mod standard_directories;
 
 use std::env;
 use std::fmt;
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use ic_schemas::IcDatabase;
@@ -238,6 +240,12 @@ impl Directories {
     pub fn log(&self, database: IcDatabase) -> PathBuf {
         self.logs.join(Directories::log_name(database))
     }
+}
+
+/// Returns whether two paths lead to one directory, which need not exist yet. Blocks.
+pub(crate) fn is_same_directory(one: &Path, other: impl AsRef<Path>) -> bool {
+    let id = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    one == other.as_ref() || id(one).is_some_and(|it| Some(it) == id(other.as_ref()))
 }
 
 fn look_for(purpose: &Purpose, named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {

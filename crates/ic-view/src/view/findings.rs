@@ -371,6 +371,11 @@ finding_kinds! {
     ///
     /// Fix: Move the databases to a local file system, or let the server's user read the directory. Then restart it.
     DirectoryUnsynced,
+    /// Nodes: The databases are in `/etc/ovn`, while `/var/lib/ovn` is another file system and has outdated ones. A host
+    /// that is rebuilt around that file system would serve those.
+    ///
+    /// Fix: [Move the databases back](../upgrade.md#keep-the-databases-in-varlibovn), or move the outdated files away.
+    OutdatedVolume,
     /// Nodes: A server's clients have used up their [quota of open files](limits.md#open-files) for 15 s, so new ones wait.
     ///
     /// Fix: Stop the client that leaks connections, or raise the limit of open files and restart the server.

@@ -119,6 +119,26 @@ fn files_of_a_member_refuse_another_address_and_another_cluster() -> Result<()> 
 }
 
 #[test]
+fn only_a_blank_receiver_takes_the_directory_of_the_sender() -> Result<()> {
+    let node = Node::new()?;
+    let script = r#"
+        set -ex
+        helper() { ovn-ic-db node-helper "$@" </dev/null; }
+        gets() {
+            echo OVN_DBDIR=own >b
+            helper a send tls | ovn-ic-db node-helper b receive tls 127.0.0.2
+            grep -x OVN_DBDIR=$1 b
+        }
+        helper a set NODE_IPS=127.0.0.1,127.0.0.2 LOCAL_IP=127.0.0.1 OVN_DBDIR=sent
+        gets sent
+        mkdir -p own/aside-1; gets own
+        rm -r own; mkdir sent; touch sent/ovn_ic_nb_db.db; gets own"#;
+    let (status, said) = Cli::new().at(node.folder()).shell(script)?;
+    ensure!(status == 0, "{said}");
+    Ok(())
+}
+
+#[test]
 fn receiver_takes_only_a_whole_message_with_usable_keys() -> Result<()> {
     let mut node = Node::started()?;
     node.stop()?;

@@ -12,7 +12,7 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
         output.contains("systemctl enable --now ovn-ic-db"),
         "{output}"
     );
-    for text in ["Drop-ins", "playbook", "volume"] {
+    for text in ["Drop-ins", "warning"] {
         ensure!(!output.contains(text), "{output}");
     }
     host.run(
@@ -75,9 +75,18 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     host.run("test -e /var/log/ovn/ovsdb-server-ic-nb.log.1")?;
     host.wait_for("grep 'opened log file' /var/log/ovn/ovsdb-server-ic-nb.log")?;
 
+    // The defaults could admit clients that the lost settings have shut out.
+    host.run("mv /etc/default/ovn-ic-db /opt/settings && systemctl stop ovn-ic-db")?;
+    let output = host.apt("install --reinstall /mnt/0.0.2.deb")?;
+    ensure!(output.contains("is missing"), "{output}");
+    host.run("! ovn-ic-db-node start && ! ovn-ic-db-node set TS_NUM=1")?;
+    host.run("test ! -e /etc/default/ovn-ic-db && ! systemctl is-active ovn-ic-db")?;
+    host.run("mv /opt/settings /etc/default/ovn-ic-db && ovn-ic-db-node start")?;
+
     host.run("sed -i 's/rotate 8/rotate 52/' /etc/logrotate.d/ic-db")?;
     host.apt("remove ovn-ic-db-server")?;
     host.run(&format!("! systemctl is-active ovn-ic-db {TIMER}"))?;
+    host.run("! ls /etc/apt/preferences.d/ovn*")?;
     host.run("! logrotate --debug /etc/logrotate.conf 2>&1 | grep ovsdb-server-ic")?;
     host.apt("install /mnt/0.0.2.deb")?;
     check_served(host)?;

@@ -49,9 +49,10 @@ pub fn check_files_are_written(host: &DebianHost) -> Result<()> {
     host.run("ovn-ic-db check /var/backups/ovn-ic-db/*day/ovn_ic_{nb,sb}_db.db")?;
 
     // The server replaces a file that it cannot use.
-    host.run(": > /etc/ovn/ovn_ic_zones.json")?;
+    let zones = "$(. /etc/default/ovn-ic-db && echo ${OVN_DBDIR-/etc/ovn})/ovn_ic_zones.json";
+    host.run(&format!(": > {zones}"))?;
     host.run("systemctl restart ovn-ic-db")?;
-    host.wait_for("test -s /etc/ovn/ovn_ic_zones.json")?;
+    host.wait_for(&format!("test -s {zones}"))?;
     check_served(host)?;
     host.run("ovn-ic-nbctl ts-list")?;
     host.run("ovn-appctl -t /var/run/ovn/ovn_ic_nb_db.ctl version")?;

@@ -80,6 +80,10 @@ fn check_confinement(host: &DebianHost) -> Result<()> {
 fn keys_that_only_root_can_read(host: &DebianHost) -> Result<()> {
     host.run("umask 077 && ovn-ic-db pki /etc/ovn/tls")?;
     host.run("sed -Ei 's,^#(ENABLE_SSL=|.*=/etc/ovn/tls/),\\1,' /etc/default/ovn-ic-db")?;
+    host.run("cp /etc/ovn/tls/key /root && ovn-ic-db-node set OVN_IC_DB_PRIVATE_KEY=/root/key")?;
+    let output = host.run("! ovn-ic-db-node start && systemctl is-active ovn-ic-db")?;
+    ensure!(output.contains("the service cannot read /root"), "{output}");
+    host.run("ovn-ic-db-node set OVN_IC_DB_PRIVATE_KEY=/etc/ovn/tls/key")?;
     host.run("systemctl restart ovn-ic-db && systemctl start ovn-ic-db-backup")?;
     // The tool gives up on a TLS handshake after a second.
     host.wait_for(
@@ -111,10 +115,10 @@ fn obstacles_to_the_start(host: &DebianHost) -> Result<()> {
 
 /// Moves the databases to the directory of `ovn-central`, as the manual says.
 fn other_database_directory(host: &DebianHost) -> Result<()> {
-    host.run("systemctl stop ovn-ic-db && mv /etc/ovn/*.db /var/lib/ovn")?;
-    host.run("echo OVN_DBDIR=/var/lib/ovn >> /etc/default/ovn-ic-db")?;
-    add_drop_in(host, "test", "ReadWritePaths=/var/lib/ovn")?;
-    host.run("systemctl start ovn-ic-db && ovn-ic-db compact")?;
+    host.run("systemctl stop ovn-ic-db && mv /etc/ovn/ovn_ic_* /var/lib/ovn")?;
+    add_drop_in(host, "test", "")?;
+    host.run("ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn")?;
+    host.run("ovn-ic-db-node start && ovn-ic-db compact")?;
     host.run("test ! -e /etc/ovn/ovn_ic_nb_db.db")?;
     check_served(host)?;
 

@@ -1,7 +1,8 @@
 //! The change from Debian's package `ovn-ic-db`, and back.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use test_harness::container::debian_host::DebianHost;
+use test_harness::manual::steps;
 
 use crate::docker::package::{SWITCH, check_served};
 
@@ -33,62 +34,71 @@ pub fn check_old_servers_have(host: &DebianHost, newer: &str) -> Result<()> {
     .map(drop)
 }
 
+/// The arguments with which `apt` installs Debian's package despite our pin.
+pub const FORCE_DEBIANS: &str =
+    "install ovn-ic-db=$(apt-cache madison ovn-ic-db | awk '{print $3; exit}')";
+
 pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
     host.wait_for(&format!("ovn-ic-nbctl ts-add {SWITCH}"))?;
     host.wait_for("ovn-ic-sbctl init")?;
-    let before = host.run("sha256sum /var/lib/ovn/*.db")?;
+    let before = host.run("cat /var/lib/ovn/*.db | sha256sum")?;
 
     let output = host.apt("install /mnt/0.0.1.deb")?;
-    ensure!(output.contains("copied to /etc/ovn"), "{output}");
-    ensure!(output.matches("playbook").count() == 1, "{output}");
     // The old servers had only Unix sockets.
     ensure!(output.contains("had no TCP port"), "{output}");
     ensure!(!output.contains("enable --now"), "{output}");
     host.run("! systemctl is-active ovn-ic-db && ! systemctl is-enabled ovn-ic-db && ! ovn-ic-db-node start")?;
+    check_systemctl_starts_nothing(host)?;
     let decision = "ovn-ic-db-node set OVN_IC_DB_LISTEN=::";
     ensure!(output.contains(decision), "{output}");
     host.run(&format!("{decision} && ovn-ic-db-node start"))?;
-    host.run("! ovn-ic-nbctl ts-list | grep -F '(ts)'")?;
+    host.run("! ovn-ic-nbctl ts-list | grep -F '(ts)' && ! ls /etc/ovn/ovn_ic_*")?;
     check_served(host)?;
-    ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
+    ensure!(host.run("cat /var/backups/ovn-before-*/*.db | sha256sum")? == before);
     // Both packages rotate logs in the same directory.
     host.run("logrotate --force /etc/logrotate.conf")?;
     // Removing the last settings of the old package does not disable the service.
     host.apt("purge ovn-ic-db")?;
     host.run("systemctl is-enabled ovn-ic-db")?;
+    ensure!(host.apt("install ovn-ic-db").is_err());
     check_served(host)?;
 
     host.run("ovn-ic-nbctl ts-add newer")?;
-    // Without a rollback, Debian's units would serve the files from before that switch.
-    host.apt("install ovn-ic-db")?;
+    // Without a rollback, Debian's units would convert the files back unchecked.
+    host.apt(FORCE_DEBIANS)?;
     host.run("! systemctl start ovn-ic-db && ! systemctl start ovn-ovsdb-server-ic-nb && ! pidof ovsdb-server")?;
-    ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
-    let output = host.apt("install /mnt/0.0.1.deb")?;
-    ensure!(output.contains("playbook"), "{output}");
+    host.apt("install /mnt/0.0.1.deb")?;
     check_served(host)?;
     host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
     host.run("systemctl is-enabled ovn-ic-db")?;
     host.run("! test -e /usr/bin/ovn-ic-db")?;
-    let switches = host.wait_for("ovn-ic-nbctl ts-list")?;
-    ensure!(
-        switches.contains(SWITCH) && switches.contains("newer"),
-        "{switches}"
-    );
-    host.run("test ! -e /etc/logrotate.d/ic-db")?;
+    host.wait_for(&format!("ovn-ic-nbctl list Transit_Switch {SWITCH} newer"))?;
+    host.run("test ! -e /etc/logrotate.d/ic-db && ! ls -d /etc/systemd/system/ovn-*.d")?;
 
-    // Another rollback may leave the files in place. This package does not choose between the two databases.
-    host.run("cp -p /var/backups/ovn-*/ovn_ic_?b_db.db /etc/ovn/")?;
-    host.run("ovn-ic-nbctl ts-add later")?;
+    // The directory that the first migration has set must not let a refused one through.
+    host.run("ovn-ic-nbctl ts-add later && sed -i /^OVN_IC_DB_LISTEN/d /etc/default/ovn-ic-db")?;
+    host.apt("install /mnt/0.0.1.deb")?;
+    check_systemctl_starts_nothing(host)?;
+    host.apt(FORCE_DEBIANS)?;
+    host.run("systemctl enable --now ovn-ic-db")?;
+
+    // Another rollback may leave files in /etc/ovn. This package does not choose between the two databases.
+    host.run("cp -p /var/backups/ovn-before-*/ovn_ic_?b_db.db /etc/ovn/")?;
     let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(output.contains("may be newer than those"), "{output}");
     host.run("! systemctl is-active ovn-ic-db && ! systemctl is-enabled ovn-ic-db")?;
-    host.apt("install ovn-ic-db")?;
-    host.run("! find /etc/systemd -name zz-ovn-ic-db.conf | grep .")?;
+    host.apt(FORCE_DEBIANS)?;
+    host.run("! find /etc/systemd -name 'zz-*.conf' | grep .")?;
     host.apt("purge ovn-ic-db-server")?;
-    host.run("systemctl is-enabled ovn-ic-db")?;
+    host.run("systemctl enable --now ovn-ic-db")?;
     host.wait_for("ovn-ic-nbctl ts-list | grep later")?;
     Ok(())
+}
+
+fn check_systemctl_starts_nothing(host: &DebianHost) -> Result<()> {
+    host.run("! systemctl start ovn-ic-db && systemctl stop ovn-ic-db && ! ls /etc/ovn/ovn_ic_*")
+        .map(drop)
 }
 
 /// The keys are where `ovs-pki` keeps them, and only root can read them.
@@ -118,13 +128,26 @@ fn takeover_with_tls_only(host: &DebianHost) -> Result<()> {
     check_served(host)
 }
 
-/// Moves the databases back to the directory of the old servers, and then rolls back from there.
-pub fn databases_return_to_their_volume(host: &DebianHost) -> Result<()> {
-    let output = migrate(host)?;
-    ensure!(output.contains("persistent volume"), "{output}");
-    host.run("ovn-ic-nbctl ts-add newer")?;
-    host.follow_as("A", "upgrade.md#keep-the-databases-in-varlibovn")?;
-    host.run("ovn-ic-nbctl ts-add later && ovn-ic-db compact")?;
+/// Follows the manual on a host whose databases are served in place, and then rolls back.
+pub fn databases_stay_on_their_volume(host: &DebianHost) -> Result<()> {
+    start_old_servers(host)?;
+    host.run("ovn-ic-nbctl set-connection ptcp:6645:$(hostname -i)")?;
+    host.run("ovn-ic-sbctl set-connection ptcp:6646:$(hostname -i)")?;
+    host.apt("install /mnt/0.0.1.deb")?;
+    check_served(host)?;
+    host.run("ovn-ic-db-node set | grep -x OVN_IC_DB_LISTEN=127.0.0.1")?;
+    host.run("ovn-ic-nbctl ts-add newer && ovn-ic-db compact")?;
+
+    let backup = "/var/backups/ovn-ic-db/manual";
+    host.run(&format!(
+        "ovn-ic-db backup {backup} && ovn-ic-db-node set-aside"
+    ))?;
+    let output = host.run(&format!("! ovn-ic-db restore --to /etc/ovn {backup}"))?;
+    ensure!(output.contains("use --to /var/lib/ovn"), "{output}");
+    let steps = steps("lost-majority.md#all-nodes-are-lost")?;
+    let restore = steps.iter().find(|it| it.command.contains("restore --to"));
+    host.run(&restore.context("no restore")?.command)?;
+    host.run("ovn-ic-db-node start && ovn-ic-nbctl ts-add later")?;
     host.reboot()?;
     check_served(host)?;
     host.run("ovn-ic-nbctl list Transit_Switch newer later && ! ls /etc/ovn/ovn_ic_*")?;
@@ -133,8 +156,8 @@ pub fn databases_return_to_their_volume(host: &DebianHost) -> Result<()> {
 }
 
 #[test]
-fn debian_12_returns_the_databases_to_their_volume() -> Result<()> {
-    DebianHost::test("bookworm-ovn", databases_return_to_their_volume)
+fn debian_12_keeps_the_databases_on_their_volume() -> Result<()> {
+    DebianHost::test("bookworm-ovn", databases_stay_on_their_volume)
 }
 
 #[test]

@@ -7,7 +7,7 @@ use ic_schemas::IcDatabase;
 use jiff::Timestamp;
 use ovsdb_util::text::shell_word;
 
-use super::{Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFile};
+use super::{Contents, DISTRIBUTION_DIRECTORY, HostFile};
 use crate::directories::Directories;
 
 /// Where the printed command puts the files that are not to be used.
@@ -19,6 +19,8 @@ pub struct Conflict {
     pub(super) directory: PathBuf,
     pub(super) has_directory: bool,
     pub(super) is_cluster: bool,
+    /// Whether `ovn-ic-db-node start` takes the other files where they are.
+    pub(super) can_serve_in_place: bool,
     pub(super) contents: Contents,
     /// The directory's databases, or else its auxiliary files.
     pub(super) own: Vec<HostFile>,
@@ -66,18 +68,6 @@ fn suggested_database(file: &HostFile) -> Option<IcDatabase> {
 }
 
 impl Conflict {
-    /// Returns whether this is the first start on a host whose databases are those of a distribution's package.
-    pub fn is_first_move_from_distribution(&self) -> bool {
-        let is_packaged = |(_, file): &(IcDatabase, &HostFile)| {
-            file.database().is_some() && file.directory() == Path::new(DISTRIBUTION_DIRECTORY)
-        };
-        let sources = self.sources();
-        self.contents == Contents::Nothing
-            && self.directory == Path::new(DEFAULT_DIRECTORY)
-            && !sources.is_empty()
-            && sources.iter().all(is_packaged)
-    }
-
     /// Returns the files to copy. They come from one directory. A file with the usual name is preferred to a newer one,
     /// which is likely a copy.
     fn sources(&self) -> Vec<(IcDatabase, &HostFile)> {
@@ -142,11 +132,15 @@ impl fmt::Display for Conflict {
             "Zones delete each transit switch that the server lacks, with its ports.\n{}",
             comparison_advice(self.others.iter().chain(own_databases))
         )?;
-        if self.is_cluster {
+        if self.is_cluster && !self.can_serve_in_place {
             out.write_str("Do not copy the files if the other nodes have a quorum.\n")?;
         }
         out.write_str("To continue with the other files, stop the old servers and this one, ")?;
         match self.copy_command() {
+            _ if self.can_serve_in_place => writeln!(
+                out,
+                "and run this command, which serves {DISTRIBUTION_DIRECTORY} with the old addresses and keys:"
+            ),
             Some(command) => writeln!(out, "and run:\n  `{command}`"),
             None => {
                 let [nb, sb] = IcDatabase::BOTH.map(Directories::database_name);

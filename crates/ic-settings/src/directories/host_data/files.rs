@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result};
 use ic_schemas::IcDatabase;
 
-use super::OTHER_DIRECTORIES;
+use super::{Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, OTHER_DIRECTORIES};
 use crate::directories::Directories;
 
 /// An entry of a directory. For a symbolic link, all but the path describe its target.
@@ -30,6 +30,8 @@ pub struct HostFiles {
     /// Whether that directory exists.
     pub has_directory: bool,
     all: Vec<HostFile>,
+    /// The entries of the default directory if the server has that of the distributions. Otherwise none.
+    pub(super) of_default_directory: Vec<HostFile>,
 }
 
 /// Patterns for the entries which show that this server has used a directory. `ovn-ctl` creates none of them.
@@ -96,6 +98,7 @@ impl HostFiles {
             directory: directory.to_owned(),
             has_directory: true,
             all: Vec::new(),
+            of_default_directory: Vec::new(),
         };
         files.add(all);
         files
@@ -104,8 +107,10 @@ impl HostFiles {
     /// Lists the directories. One that cannot be read counts as empty. Blocks.
     pub fn read(directory: &Path) -> HostFiles {
         let directories = OTHER_DIRECTORIES.map(Path::new).into_iter();
+        let default = Path::new(DEFAULT_DIRECTORY);
         let entries = directories
             .chain([directory])
+            .chain((directory == Path::new(DISTRIBUTION_DIRECTORY)).then_some(default))
             .flat_map(|it| fs::read_dir(it).into_iter().flatten().flatten());
         let all = entries.filter_map(|it| HostFile::read(it.path()));
         HostFiles {
@@ -124,7 +129,15 @@ impl HostFiles {
     }
 
     fn add(&mut self, files: Vec<HostFile>) {
-        self.all.extend(files);
+        for file in files {
+            let is_apart = self.directory == Path::new(DISTRIBUTION_DIRECTORY)
+                && file.directory() == Path::new(DEFAULT_DIRECTORY);
+            if is_apart {
+                self.of_default_directory.push(file);
+            } else {
+                self.all.push(file);
+            }
+        }
         self.all.sort_by(|a, b| a.path.cmp(&b.path));
         self.all.dedup_by(|a, b| a.path == b.path);
     }
@@ -145,6 +158,24 @@ impl HostFiles {
 
     pub fn auxiliary_files(&self) -> impl Iterator<Item = &HostFile> {
         self.own().filter(|it| is_auxiliary(&it.name()))
+    }
+
+    pub fn contents(&self) -> Contents {
+        let has_databases = self.own_databases().next().is_some();
+        match (has_databases, self.auxiliary_files().next()) {
+            (false, None) => Contents::Nothing,
+            (false, Some(_)) => Contents::OnlyAuxiliary,
+            (true, None) => Contents::NewDatabases,
+            (true, Some(_)) => Contents::UsedDatabases,
+        }
+    }
+
+    /// Returns whether the server's directory is unused, and the host's newest database is that of a distribution's
+    /// package.
+    pub fn has_only_distributions_databases(&self) -> bool {
+        let newest = self.other_databases().max_by_key(|it| it.modified);
+        self.contents() == Contents::Nothing
+            && newest.is_some_and(|it| it.directory() == Path::new(DISTRIBUTION_DIRECTORY))
     }
 
     /// Returns the databases with the usual names outside the server's directory.

@@ -14,6 +14,7 @@ use ic_schemas::IcDatabase;
 
 pub use self::conflict::{Conflict, comparison_advice, describe, move_command};
 pub use self::files::{AUXILIARY_PATTERNS, HostFile, HostFiles, is_auxiliary};
+use super::is_same_directory;
 use crate::Settings;
 
 /// The default directory of this server.
@@ -79,17 +80,10 @@ impl Host {
         }
     }
 
-    pub fn contents(&self) -> Contents {
-        let has_databases = self.files.own_databases().next().is_some();
-        match (has_databases, self.files.auxiliary_files().next()) {
-            (false, None) => Contents::Nothing,
-            (false, Some(_)) => Contents::OnlyAuxiliary,
-            (true, None) => Contents::NewDatabases,
-            (true, Some(_)) => Contents::UsedDatabases,
-        }
-    }
-
     pub fn decide(&self, starter: Starter) -> Decision {
+        if let Some(conflict) = self.conflict_with_default() {
+            return Decision::Refuse(conflict);
+        }
         let Some(conflict) = self.conflict() else {
             return Decision::Start;
         };
@@ -115,10 +109,37 @@ impl Host {
         self.is_chosen && !is_same_directory(&self.files.directory, DEFAULT_DIRECTORY)
     }
 
+    /// Returns the server's later databases in the default directory, if a setting selects those that a migration has
+    /// left behind in the distribution's.
+    fn conflict_with_default(&self) -> Option<Conflict> {
+        let files = &self.files;
+        let later = &files.of_default_directory;
+        let own = Vec::from_iter(files.own_databases().cloned());
+        let newest = own.iter().map(|it| it.modified).max();
+        let others = later.iter().filter(|it| it.database().is_some());
+        let others = Vec::from_iter(others.cloned());
+        (files.contents() == Contents::NewDatabases
+            && later.iter().any(|it| is_auxiliary(&it.name()))
+            && others.iter().any(|it| Some(it.modified) > newest))
+        .then(|| self.conflict_of(own, others))
+    }
+
+    fn conflict_of(&self, own: Vec<HostFile>, others: Vec<HostFile>) -> Conflict {
+        Conflict {
+            directory: self.files.directory.clone(),
+            has_directory: self.files.has_directory,
+            is_cluster: self.is_cluster,
+            can_serve_in_place: !self.is_chosen && self.files.has_only_distributions_databases(),
+            contents: self.files.contents(),
+            own,
+            others,
+        }
+    }
+
     /// Returns the files that may have later data than the directory, or `None` if there are none.
     fn conflict(&self) -> Option<Conflict> {
         let files = &self.files;
-        let contents = self.contents();
+        let contents = files.contents();
         // Another directory may be that of a second pair of servers. But if it is empty, a rollback may have cleared it.
         if self.is_apart() && contents != Contents::Nothing {
             return None;
@@ -154,21 +175,8 @@ impl Host {
             .filter(has_one_that_counts)
             .cloned()
             .collect();
-        (!others.is_empty()).then(|| Conflict {
-            directory: files.directory.clone(),
-            has_directory: files.has_directory,
-            is_cluster: self.is_cluster,
-            contents,
-            own: own.into_iter().cloned().collect(),
-            others,
-        })
+        (!others.is_empty()).then(|| self.conflict_of(own.into_iter().cloned().collect(), others))
     }
-}
-
-/// Returns whether two paths are equal, or lead to one directory. Blocks.
-pub fn is_same_directory(one: &Path, other: impl AsRef<Path>) -> bool {
-    let other: &Path = other.as_ref();
-    one == other || matches!((one.canonicalize(), other.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
 
 #[cfg(test)]

@@ -89,6 +89,15 @@ fn files_decide_who_may_start_the_server() {
         ("chosen=/srv srv/zones@1 lib/nb@2", START),
         ("chosen=/srv srv/nb@1 lib/nb@2", START),
         ("chosen=/var/lib/ovn lib/nb@1 local/nb@2", START),
+        // The files that a migration has left behind never replace those that the server has used since.
+        ("chosen=/var/lib/ovn lib/nb@1 etc/nb@2 etc/zones@1", REFUSE),
+        ("chosen=/var/lib/ovn lib/nb@2 etc/nb@2 etc/zones@3", START),
+        ("chosen=/var/lib/ovn lib/nb@1 etc/nb@2", START),
+        (
+            "chosen=/var/lib/ovn lib/nb@1 lib/zones@1 etc/nb@2 etc/zones@2",
+            START,
+        ),
+        ("chosen=/var/lib/ovn etc/nb@2 etc/zones@2", START),
     ] {
         let decide = |starter| match host(words).decide(starter) {
             Decision::Start => "start",
@@ -101,7 +110,7 @@ fn files_decide_who_may_start_the_server() {
 }
 
 #[test]
-fn only_the_plain_databases_of_a_package_are_copied_by_its_replacement() {
+fn only_the_plain_databases_of_a_package_are_served_in_place() {
     for (words, expected) in [
         ("lib/nb@1 lib/sb@1", true),
         ("lib/nb@2 lib/ovn_ic_nb_copy.db@3 local/nb@1", true),
@@ -109,10 +118,12 @@ fn only_the_plain_databases_of_a_package_are_copied_by_its_replacement() {
         ("lib/ovn_ic_nb.db@1", false),
         ("lib/ovn_ic.db@1", false),
         ("chosen=/srv lib/nb@1", false),
+        ("chosen=/etc/ovn lib/nb@1", false),
         ("lib/nb@2 etc/zones@1", false),
     ] {
-        let actual = conflict(words).is_first_move_from_distribution();
-        assert_eq!(actual, expected, "{words}");
+        let text = conflict(words).to_string();
+        assert_eq!(text.contains("serves /var/lib/ovn"), expected, "{words}");
+        assert!(!expected || !text.contains("`cp"), "{text}");
     }
 }
 

@@ -11,6 +11,7 @@ use ic_settings::directories::host_data::{Contents, Decision, Host, HostFiles, S
 use ic_settings::file::Values;
 use ovsdb_daemon::program;
 
+use super::service::in_place::OldFiles;
 use super::{SCRIPT, edit, read, start, warn};
 use crate::lock_file;
 
@@ -30,8 +31,8 @@ fn is_served(directory: &Path) -> bool {
 ///
 /// - `serve`: nothing needs to be done.
 /// - `take-over`: the databases are those of other servers, whose options are to be taken over.
-/// - `ask`: the server starts empty, which the operator should confirm.
-/// - `copy`: only for the caller `first-install`, which may copy the databases of the package that it replaces.
+/// - `in-place`: the same, if the databases are in the old service's directory. Only an installer gets this.
+/// - `ask`: the operator should confirm the start, as the server is empty or replaces our container.
 pub fn next_step(
     path: &Path,
     caller: &str,
@@ -46,6 +47,15 @@ pub fn next_step(
     } else {
         Starter::Installer
     };
+    if let Some(old) = OldFiles::find(path, variables)? {
+        old.prepare(path)?;
+        return Ok(match starter {
+            Starter::Operator => "take-over",
+            // The settings of our container may admit fewer clients than those of the old servers.
+            _ if old.were_served_by_container() => "ask",
+            _ => "in-place",
+        });
+    }
     let values = start::server_values(&config, variables)?;
     let files = files(&values, listing)?;
     let host = Host {
@@ -56,16 +66,11 @@ pub fn next_step(
         files,
     };
     match host.decide(starter) {
-        Decision::Refuse(it)
-            if caller == "first-install" && it.is_first_move_from_distribution() =>
-        {
-            return Ok("copy");
-        }
         Decision::Refuse(conflict) => bail!("{conflict}"),
         Decision::Warn(conflict) => warn(&conflict.to_string()),
         Decision::Start => {}
     }
-    Ok(match host.contents() {
+    Ok(match host.files.contents() {
         Contents::NewDatabases => "take-over",
         Contents::Nothing if starter == Starter::Operator && !host.is_cluster => {
             let notice = format!(

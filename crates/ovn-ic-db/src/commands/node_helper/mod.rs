@@ -54,9 +54,20 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     };
     let path = Path::new(path);
     let container = || Container::parse(&input()?);
+    // These verbs would create the file, or act on the defaults.
+    if let [
+        "settings" | "adopt" | "data" | "migrate" | "sandbox" | "unset" | "directory",
+        ..,
+    ]
+    | ["set", _, ..]
+    | ["old-units", "block", ..] = words
+    {
+        service::lost_settings::check(path)?;
+    }
     match words {
         // This tells the script of version 0.6.0 that the helper has all its verbs.
         [] => Ok(()),
+        ["settings", ..] => Ok(()),
         ["check", state, variables @ ..] => {
             return start::check(path, *state == "running", variables);
         }
@@ -94,6 +105,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         }
         ["old-units", "unblock"] => reply(&[old_units::unblock()]),
         ["unit"] => service::unit::check_not_hidden(),
+        ["sandbox", variables @ ..] => service::sandbox::adapt(path, variables),
         ["selinux", variables @ ..] => service::selinux::adapt(path, variables),
         ["access", variables @ ..] => service::access::check(path, variables),
         ["set"] => edit::show(read(path)?, container()?.as_ref()),

@@ -80,6 +80,7 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
         None => {}
     }
     super::unmounted_keys::explain(path, &mut forecast);
+    super::service::sandbox::check(path, variables, &mut forecast);
     let choices = forecast.narrowing.as_ref().map(|it| it.choices());
     forecast.errors.extend(choices);
     forecast.print();

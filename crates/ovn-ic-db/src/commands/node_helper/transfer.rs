@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use ic_settings::config::{Config, database_directory};
+use ic_settings::config::{Config, database_directory, has_databases};
+use ic_settings::directories::host_data::{Contents, HostFiles};
 use ic_settings::file::{SettingsFile, Values, store};
 use ic_settings::variables;
 use ovsdb_daemon::program;
@@ -176,8 +177,10 @@ impl Destination<'_> {
 
         running::resolve_names(localize::hosts_in(sent, "OVN_IC_DB_LISTEN").iter());
         let mut values = localize::translate(sent, present, (&from, &own), can_listen_at);
-        if !files.is_empty() && database_directory(&values)? != directory {
-            // The node would start without its databases.
+        let sent_directory = database_directory(&values)?;
+        let is_in_use = HostFiles::read(&directory).contents() != Contents::Nothing;
+        if sent_directory != directory && (is_in_use || has_databases(&sent_directory)) {
+            // The node would leave its own directory, or serve files that are outdated or wait for a take-over.
             for name in ["OVN_IC_DB_DB_DIR", "OVN_DBDIR"] {
                 values.remove(name);
                 values.extend(present.get(name).map(|it| (name.to_owned(), it.clone())));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use ic_settings::config::{PACKAGE_FILE, database_directory};
+use ic_settings::file::Values;
 use ovsdb_file::resolve;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text;
@@ -18,7 +19,7 @@ const MARKS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 /// The mount points that the engines add by themselves.
 const OF_ENGINE: &str =
     "/dev /etc/hostname /etc/hosts /etc/resolv.conf /proc /run/.containerenv /run/secrets /sys";
-const VARIABLES: &str = "OVN_IC_DB_PRIVATE_KEY, OVN_IC_DB_CERTIFICATE and OVN_IC_DB_CA_CERT";
+pub const VARIABLES: &str = "OVN_IC_DB_PRIVATE_KEY, OVN_IC_DB_CERTIFICATE and OVN_IC_DB_CA_CERT";
 
 /// Replaces the errors about such files, or warns of them if the server would start nevertheless. Blocks.
 pub fn explain(path: &Path, forecast: &mut Forecast) {
@@ -27,21 +28,20 @@ pub fn explain(path: &Path, forecast: &mut Forecast) {
     }
     if let (Ok(table), Some((files, are_of_rows))) = (
         std::fs::read_to_string("/proc/self/mountinfo"),
-        key_files(path),
+        read(path).ok().and_then(|it| key_files(&it.file.values())),
     ) {
         add_explanation(&files, are_of_rows, &mount_points(&table), forecast);
     }
 }
 
 /// Returns the files that the server needs for TLS, and whether the rows name them.
-fn key_files(path: &Path) -> Option<(Vec<PathBuf>, bool)> {
-    let values = read(path).ok()?.file.values();
-    if let Some(tls) = edit::resolve(&values).ok()?.tls {
+pub fn key_files(values: &Values) -> Option<(Vec<PathBuf>, bool)> {
+    if let Some(tls) = edit::resolve(values).ok()?.tls {
         let files = tls.files;
         return Some((vec![files.key, files.certificate, files.authorities], false));
     }
     let mut files = Vec::new();
-    for file in ExistingFile::all(&database_directory(&values).ok()?) {
+    for file in ExistingFile::all(&database_directory(values).ok()?) {
         let (Some(version), Some(config)) = (file.version(), file.tls_rows()) else {
             continue;
         };

@@ -6,6 +6,7 @@ use anyhow::{Context, bail};
 use ic_files::backup::write::OverwritePolicy;
 use ic_files::inspection::inspect;
 use ic_schemas::IcDatabase;
+use ic_settings::directories::standard_directories;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 
@@ -17,6 +18,12 @@ use crate::commands::preview::Preview;
 
 /// Writes new database files in the directory `to`.
 pub fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> anyhow::Result<()> {
+    if let Some(used) = standard_directories::used_instead_of(to) {
+        bail!(
+            "this node keeps its databases in {used}, so it would not serve those in {}: use --to {used}; nothing was changed",
+            to.display()
+        );
+    }
     for backup in backups {
         let path = backup_path(to, backup.database);
         let exists = path.try_exists();

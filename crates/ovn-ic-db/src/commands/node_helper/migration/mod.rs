@@ -49,6 +49,7 @@ use self::options::Options;
 use self::settings::Migration;
 pub use self::sources::SCRIPT as OLD_SETTINGS_SCRIPT;
 use super::container::Container;
+use super::service::in_place::OldFiles;
 use super::{read, start, warn};
 use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
@@ -62,15 +63,17 @@ pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
     let own = input
         .lines()
         .take_while(|it| sources::header(it).is_none() && !it.starts_with('['));
-    let present = present_values(path, &Vec::from_iter(own))?;
-    let files = old_files(&database_directory(&present)?);
-    if files.is_empty() {
-        return Ok(());
+    let own = Vec::from_iter(own);
+    let (present, in_place) = (present_values(path, &own)?, OldFiles::find(path, &own)?);
+    let directory = database_directory(&present)?;
+    let files = old_files(in_place.as_ref().map_or(&directory, |it| &it.directory));
+    if !files.is_empty() {
+        let (servers, options) = (old_servers(&files), Options::parse(&input));
+        let machine = ThisMachine::default();
+        let migration = Migration::of(&servers, &options, &present, &machine);
+        apply(path, migration, None, &mut std::io::stdout())?;
     }
-    let (servers, options) = (old_servers(&files), Options::parse(&input));
-    let machine = ThisMachine::default();
-    let migration = Migration::of(&servers, &options, &present, &machine);
-    apply(path, migration, None, &mut std::io::stdout())
+    in_place.map_or(Ok(()), |it| it.serve(path, &own))
 }
 
 /// Takes over from a container that runs another program. Prints nothing to the standard output.

@@ -20,7 +20,7 @@ use super::access::{
     Access, Keys, ListenAddress, Listener, Machine, OldServer, listen_value, widest,
 };
 use super::options::Options;
-use super::virtual_addresses::{may_move, without_those_of_rows};
+use super::virtual_addresses::{has_rows, may_move, without_those_of_rows};
 
 pub const LISTEN: &str = "OVN_IC_DB_LISTEN";
 pub const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
@@ -336,7 +336,7 @@ impl<'a> Migration<'a> {
                 None => self.reproducing_addresses(policy),
             };
             let Some(addresses) = addresses else { continue };
-            let value = listen_value(&addresses);
+            let mut value = listen_value(&addresses);
             let is_default = match script {
                 Some(script) => addresses.iter().all(|it| it.is_same(&script.default)),
                 None => value == "::",
@@ -344,8 +344,13 @@ impl<'a> Migration<'a> {
             // Without the setting, the rows would shut out clients that an option or the script has admitted.
             if !is_default || value == "::" && self.do_rows_limit_addresses() {
                 if chosen.is_none() && addresses.iter().any(|it| may_move(it, &self.old)) {
-                    self.unconfirmed = addresses;
-                    return;
+                    // Kube-OVN's script has the socket whenever a row's address is on another host.
+                    if script.is_some() || !addresses.iter().all(|it| has_rows(it, &self.old)) {
+                        self.unconfirmed = addresses;
+                        return;
+                    }
+                    // The rows open their addresses, and this host's own processes could reach those anyway.
+                    value = "127.0.0.1".to_owned();
                 }
                 self.set(LISTEN, &value);
             }

@@ -62,7 +62,9 @@ impl Node {
              {recreate}.\nOtherwise {BY_HAND}"
         );
         let usual = Path::new(DISTRIBUTION_DIRECTORY);
-        if let Some(directory) = self.old_directory.as_ref().filter(|it| *it != usual) {
+        if let Some(directory) = self.old_directory.as_ref().filter(|it| *it != usual)
+            && (services.installation == Installation::Container || !self.is_in_place())
+        {
             bail!(
                 "the old service sets OVN_DBDIR to {}, but this command copies only to {DISTRIBUTION_DIRECTORY}: {BY_HAND}",
                 shell_word(directory)
@@ -84,6 +86,7 @@ impl Node {
         ensure!(
             services.is_debian
                 || services.installation == Installation::Package
+                || self.old_directory.is_some() && self.is_in_place()
                 || self.has_had_service(),
             "{DISTRIBUTION_DIRECTORY} has neither a northbound database nor its lock file, so the old service may use \
              another directory.\n{recreate}.\nOtherwise {BY_HAND}"

@@ -177,6 +177,14 @@ pub fn distribution_path(database: IcDatabase) -> PathBuf {
 }
 
 impl Node {
+    /// Returns whether our server uses the directory of the old service.
+    pub fn is_in_place(&self) -> bool {
+        let old = self.old_directory.as_deref();
+        let is_container = self.services.installation == Installation::Container;
+        let old = old.filter(|_| !is_container);
+        self.files.directory == old.unwrap_or(Path::new(DISTRIBUTION_DIRECTORY))
+    }
+
     /// Returns the file that a copy of one of our databases replaces, or `None` if there is none.
     pub fn replaced_by(&self, own: &HostFile) -> Option<&HostFile> {
         self.files.get(&distribution_path(own.database()?))

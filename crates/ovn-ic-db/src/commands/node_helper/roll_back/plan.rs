@@ -188,10 +188,12 @@ impl Node {
         self.check_for_service()?;
         // Links may make a file the same for both servers. It then needs no copy, and must stay where it is.
         let is_same = |own: &&HostFile| self.replaced_by(own).is_some_and(|it| it.id == own.id);
-        let (shared, copies): (Vec<&HostFile>, Vec<&HostFile>) =
-            self.files.own_databases().partition(is_same);
-        let is_shared =
-            !shared.is_empty() || self.files.directory == Path::new(DISTRIBUTION_DIRECTORY);
+        let is_in_place = self.is_in_place();
+        let (shared, copies): (Vec<&HostFile>, Vec<&HostFile>) = self
+            .files
+            .own_databases()
+            .partition(|it| is_in_place || is_same(it));
+        let is_shared = is_in_place || !shared.is_empty();
         let is_old_running = services.is_locked && !(is_shared && services.is_running);
         self.check_copies(&copies, is_old_running)?;
 
@@ -248,6 +250,7 @@ impl Node {
         let is_installed = is_archive && self.services.old_service.is_some();
         let commands = [
             is_archive.then_some("/usr/share/ovn-ic-db/uninstall"),
+            (!is_archive).then_some("rm -f /etc/apt/preferences.d/ovn-ic-db-server"),
             (!is_installed).then_some("apt-get install --yes ovn-ic-db"),
             // Debian's package does not enable a service that it remembers as disabled.
             Some("systemctl enable --now ovn-ic-db"),

@@ -10,21 +10,20 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ic_settings::directories::host_data::is_auxiliary;
+use ic_settings::config::database_directory;
+use ic_settings::directories::host_data::{DISTRIBUTION_DIRECTORY, is_auxiliary};
 use ic_settings::file::store;
 use ovsdb_file::parent_dir;
 use ovsdb_util::text::shell_word;
 
-use super::{UNIT, access, entries, output_of};
-use crate::commands::node_helper::{self, NAME, SCRIPT};
+use super::{DIRECTORIES, UNIT, access, entries, output_of, run};
+use crate::commands::node_helper::{self, NAME, SCRIPT, start};
 
 /// The name sorts after those of other drop-ins, so that none of them grants the capability again.
 const DROP_IN: &str = "/etc/systemd/system/ovn-ic-db.service.d/zz-selinux.conf";
 /// The settings of OVN's RPM units.
 const OVN_SETTINGS: &str = "/etc/sysconfig/ovn";
 const OWN_USER: &str = "ovn-ic-db";
-/// The directories that the unit creates as root.
-const DIRECTORIES: [&str; 3] = ["/etc/ovn", "/run/ovn", "/var/log/ovn"];
 /// Selects the server's files for `find`. An `ovn-ctl` that runs as root gives them to root at each start.
 const OWN_FILES: &str = "( -name *ovn_ic_* -o -name ovsdb-server-ic-* ) -links 1";
 
@@ -39,19 +38,24 @@ pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
     let (user, group) = account()?;
     // The check must see the directories as the unit will leave them.
     let owner = format!("{user}:{group}");
+    let mut directories = Vec::from(DIRECTORIES);
+    let values = start::server_values(&node_helper::read(path)?, variables)?;
+    if database_directory(&values)? == Path::new(DISTRIBUTION_DIRECTORY) {
+        directories.push(DISTRIBUTION_DIRECTORY);
+    }
     run(Command::new("mkdir")
         .args(["--parents", "--mode=755"])
-        .args(DIRECTORIES))?;
+        .args(&directories))?;
     run(Command::new("chown")
         .args(["--from=0", &owner])
-        .args(DIRECTORIES))?;
+        .args(&directories))?;
     check_access(path, variables, &user, &group)?;
     let text = format!(
         "# Written by ovn-ic-db-node for SELinux. Never grant a capability without the unit's InaccessiblePaths.\n\
          [Service]\nUser={user}\nGroup={group}\nCapabilityBoundingSet=\nAmbientCapabilities=\nInaccessiblePaths=\n\
          ExecStartPre=+chown --from=0 {owner} {directories}\n\
          ExecStartPre=-+find -H {directories} -maxdepth 1 {OWN_FILES} -exec chown -h --from=0 {owner} {{}} +\n",
-        directories = DIRECTORIES.join(" ")
+        directories = directories.join(" ")
     );
     if present.as_deref() != Some(text.as_bytes()) {
         fs::create_dir_all(parent_dir(drop_in))?;
@@ -150,18 +154,5 @@ fn check_access(path: &Path, variables: &[&str], user: &str, group: &str) -> Res
             directories.join(" ")
         );
     }
-    Ok(())
-}
-
-/// Runs a command, and fails with its message.
-fn run(command: &mut Command) -> Result<()> {
-    let output = command.output();
-    let output =
-        output.with_context(|| format!("cannot run {}", command.get_program().display()))?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr).trim()
-    );
     Ok(())
 }

@@ -1,0 +1,154 @@
+//! Lets the service continue with the databases of the old servers in their own directory.
+//!
+//! `OVN_DBDIR` names that directory only once the take-over has succeeded. Until then the server refuses to start beside
+//! those files, so that `systemctl` cannot skip the take-over.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, bail, ensure};
+use ic_schemas::IcDatabase;
+use ic_settings::Settings;
+use ic_settings::config::{DOCKER_FILE, PACKAGE_FILE, with_values};
+use ic_settings::directories::Directories;
+use ic_settings::directories::host_data::{
+    Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles,
+};
+use ic_settings::file::store;
+use ovsdb_daemon::program;
+use ovsdb_file::Holder;
+use ovsdb_util::text::{self, shell_word};
+
+use super::{output_of, run, sandbox};
+use crate::commands::node_helper::migration::OLD_SETTINGS_SCRIPT;
+use crate::commands::node_helper::migration::options::{FILE, Options};
+use crate::commands::node_helper::{create_dated_directory, read, start, warn};
+use crate::lock_file;
+
+const SETTING: &str = "OVN_DBDIR";
+const BACKUPS: &str = "/var/backups";
+
+/// The databases of the old servers, which wait for the take-over.
+pub struct OldFiles {
+    pub directory: PathBuf,
+    files: Vec<(IcDatabase, PathBuf)>,
+}
+
+impl OldFiles {
+    /// Returns `None` if there are none, or if the service has data or a directory of its own.
+    pub fn find(path: &Path, variables: &[&str]) -> Result<Option<OldFiles>> {
+        let default = HostFiles::read(Path::new(DEFAULT_DIRECTORY));
+        if path != Path::new(PACKAGE_FILE) || default.contents() != Contents::Nothing {
+            return Ok(None);
+        }
+        let mut config = read(path)?;
+        let earlier = config.file.values().remove(SETTING).map(PathBuf::from);
+        config.file.unset(SETTING);
+        let values = start::server_values(&config, variables)?;
+        if with_values(&values, |it| Settings::database_folder(&None, it))?.is_some()
+            || earlier.as_ref().is_some_and(|it| !is_given_back(it))
+        {
+            return Ok(None);
+        }
+        let options = output_of("sh", &["-c", OLD_SETTINGS_SCRIPT]);
+        let options = Options::parse(&options.context("the old units cannot be read")?);
+        let directory = options.directory.clone();
+        let directory = directory.unwrap_or(DISTRIBUTION_DIRECTORY.into());
+        let mut files = Vec::from(IcDatabase::BOTH.map(|it| {
+            let usual = Directories::database_name(it);
+            (it, directory.join(options.get(it, FILE).unwrap_or(&usual)))
+        }));
+        files.retain(|(_, file)| file.is_absolute() && file.exists());
+        let old = OldFiles { directory, files };
+        // The server's refusal leaves the choice between two sets of databases to the operator.
+        let has_rivals = old.is_seen_by_server() && !default.has_only_distributions_databases();
+        let is_other = earlier.is_some_and(|it| it != old.directory);
+        Ok((!old.files.is_empty() && !has_rivals && !is_other).then_some(old))
+    }
+
+    /// Returns whether the server knows where to look for these files.
+    pub fn is_seen_by_server(&self) -> bool {
+        self.directory == Path::new(DISTRIBUTION_DIRECTORY) && self.have_usual_names()
+    }
+
+    pub fn were_served_by_container(&self) -> bool {
+        Path::new(DOCKER_FILE).exists()
+            && HostFiles::read(&self.directory).contents() == Contents::UsedDatabases
+    }
+
+    fn have_usual_names(&self) -> bool {
+        let usual = |it| self.directory.join(Directories::database_name(it));
+        self.files.iter().all(|(it, file)| *file == usual(*it))
+    }
+
+    /// Fails with the way out unless the service can take these files. Removes the setting of an earlier migration.
+    pub fn prepare(&self, path: &Path) -> Result<()> {
+        store::edit(path, |file| {
+            file.unset(SETTING);
+            Ok(())
+        })?;
+        for (_, file) in &self.files {
+            if let Ok(Some(holder)) = lock_file::holder(file) {
+                bail!(
+                    "{} is in use by {holder}. Stop the old servers, usually with `systemctl stop ovn-ic-db`, and run \
+                     `ovn-ic-db-node start`",
+                    text::path(file)
+                );
+            }
+        }
+        let copies = self.files.iter().map(|(database, file)| {
+            let name = Directories::database_name(*database);
+            format!("cp -p {} {DEFAULT_DIRECTORY}/{name}", shell_word(file))
+        });
+        ensure!(
+            self.have_usual_names(),
+            "the options of the old servers name files that this one cannot serve in place. Copy them with `{}`, and \
+             run `ovn-ic-db-node start`",
+            Vec::from_iter(copies).join(" && ")
+        );
+        Ok(())
+    }
+
+    /// Makes these files the service's databases.
+    pub fn serve(&self, path: &Path, variables: &[&str]) -> Result<()> {
+        let directory = text::path(&self.directory);
+        match self.copy() {
+            Ok(copy) => {
+                let copy = copy.display();
+                program::print(&format!(
+                    "The databases stay in {directory}, and {copy} has a copy of them.\n"
+                ));
+            }
+            // The old servers have stopped, and a conversion keeps the earlier file too.
+            Err(error) => warn(&format!("{BACKUPS} has no copy of the databases: {error}")),
+        }
+        store::edit(path, |file| {
+            file.set(SETTING, &self.directory.to_string_lossy());
+            Ok(())
+        })?;
+        sandbox::adapt(path, variables)
+    }
+
+    /// Copies the files to a new directory, which gets its name only when it is complete.
+    fn copy(&self) -> Result<PathBuf> {
+        fs::create_dir_all(BACKUPS)?;
+        let hidden = create_dated_directory(Path::new(BACKUPS), ".ovn-before")?;
+        let files = self.files.iter().map(|it| &it.1);
+        run(Command::new("cp").arg("-p").args(files).arg(&hidden))
+            .and_then(|()| run(Command::new("sync").arg("--file-system").arg(&hidden)))
+            .inspect_err(|_| drop(fs::remove_dir_all(&hidden)))?;
+        let copy = PathBuf::from(hidden.to_string_lossy().replace("/.", "/"));
+        fs::rename(hidden, &copy)?;
+        Ok(copy)
+    }
+}
+
+/// Returns whether a rollback has left the databases in a directory to the old servers.
+fn is_given_back(directory: &Path) -> bool {
+    let file = directory.join(Directories::database_name(IcDatabase::Southbound));
+    // The operator may have deleted the auxiliary files of a server that runs.
+    let is_ours = matches!(lock_file::holder(&file), Ok(Some(Holder::Process(id)))
+        if fs::read_link(format!("/proc/{id}/exe")).is_ok_and(|it| it.to_string_lossy().contains("bin/ovn-ic-db")));
+    HostFiles::read(directory).contents() == Contents::NewDatabases && !is_ours
+}

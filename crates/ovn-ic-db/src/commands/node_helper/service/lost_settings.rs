@@ -1,0 +1,36 @@
+//! Keeps the tools from replacing a lost settings file, as the defaults admit all clients.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use ic_settings::config::PACKAGE_FILE;
+use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, HostFiles};
+use ic_settings::file::store;
+
+use super::{DROP_INS, entries, unit};
+
+/// Fails if `path` is the service's file, and is missing on a node that has served.
+///
+/// The file named the directory, so this looks in all that the service may write to. A rebuilt host has lost the
+/// drop-ins too, so the auxiliary files on its volume do not count, and it repeats the take-over.
+pub fn check(path: &Path) -> Result<()> {
+    if path != Path::new(PACKAGE_FILE) || store::read_bytes(path)?.is_some() {
+        return Ok(());
+    }
+    let drop_ins = entries(Path::new(DROP_INS)).into_iter();
+    let lists = drop_ins
+        .filter_map(|it| fs::read_to_string(it).ok())
+        .flat_map(|it| unit::values(&it, "ReadWritePaths="));
+    let has_served = lists
+        .flat_map(|it| shlex::split(&it.replace("%%", "%")).unwrap_or_default())
+        .chain([DEFAULT_DIRECTORY.to_owned()])
+        .map(|it| HostFiles::read(Path::new(it.trim_start_matches(['-', '+']))))
+        .any(|it| it.auxiliary_files().next().is_some());
+    ensure!(
+        !has_served,
+        "{PACKAGE_FILE} is missing, and this node has served before: restore the file, or run copy-to on another node. \
+         While the server runs, \"ovn-ic-db report\" shows its settings. An empty file selects the defaults"
+    );
+    Ok(())
+}
