@@ -170,22 +170,3 @@ fn lines(commands: impl IntoIterator<Item = String>) -> String {
 fn names<'a>(servers: &[&'a Server<'a>]) -> String {
     Vec::from_iter(servers.iter().map(|it| it.name())).join(" and ")
 }
-
-trait Shim {
-    fn contents(&self) -> Contents;
-    fn has_only_distributions_databases(&self) -> bool;
-}
-impl Shim for HostFiles {
-    fn contents(&self) -> Contents {
-        match (self.own_databases().next(), self.auxiliary_files().next()) {
-            (None, None) => Contents::Nothing,
-            (None, _) => Contents::OnlyAuxiliary,
-            (_, None) => Contents::NewDatabases,
-            _ => Contents::UsedDatabases,
-        }
-    }
-    fn has_only_distributions_databases(&self) -> bool {
-        self.contents() == Contents::Nothing
-            && ic_settings::config::has_databases(Path::new(DISTRIBUTION_DIRECTORY))
-    }
-}
