@@ -93,6 +93,11 @@ pub(super) fn learn_from_file(known: &mut KnownTransactions, file: &StartFile<'_
         file.mark.clone_into(&mut known.mark);
         known.is_new = !file.mark.is_empty();
     }
+    // The file's newer transactions have deleted these, just before a crash or while another release served it.
+    let former = std::mem::take(&mut known.switches);
+    let gone = former.difference(file.switches).filter(|_| is_continued);
+    add_switches(&mut known.deleted_switches, gone.cloned());
+    add_switches(&mut known.switches, file.switches.iter().cloned());
     learn(known, file.ids.iter().copied());
     last.is_some() || is_older
 }

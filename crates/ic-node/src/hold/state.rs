@@ -203,7 +203,11 @@ impl HoldState {
         let before = self.reported.replace(version.clone());
         let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
         let (mut has_any, mut has_new) = (hold_mark::is_of_backup(version), before.is_none());
-        let mut deleted = BTreeSet::new();
+        // The server can delete switches before its first report, as for a lower `TS_NUM`.
+        let mut deleted = match before {
+            Some(_) => BTreeSet::new(),
+            None => self.known.switches.clone(),
+        };
         for id in SWITCH_TABLES.into_iter().filter_map(|it| schema.find(it)) {
             let column = schema.table(id).find("name");
             let is_of_client = |row: &Arc<Row>| {
