@@ -278,6 +278,10 @@ async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result
     let members = local.all(flags.local.only).await?;
     local.resolve(&flags.host, &members).await;
     for (database, status) in members {
+        // A member that has left still has its last list of members, so a leader must answer instead.
+        if flags.if_exists && status.state == MemberState::Left {
+            continue;
+        }
         let Ok(member) = find_member_to_remove(&status, &flags.host) else {
             continue;
         };
