@@ -1,4 +1,4 @@
-//! Lets the service continue with the databases of the old servers in their own directory.
+//! Lets the service or the container continue with the databases of the old servers in their own directory.
 //!
 //! `OVN_DBDIR` names that directory only once the take-over has succeeded. Until then the server refuses to start beside
 //! those files, so that `systemctl` cannot skip the take-over.
@@ -36,10 +36,13 @@ pub struct OldFiles {
 }
 
 impl OldFiles {
-    /// Returns `None` if there are none, or if the service has data or a directory of its own.
+    /// Returns `None` if there are none, or if the node has data or a directory of its own.
     pub fn find(path: &Path, variables: &[&str]) -> Result<Option<OldFiles>> {
         let default = HostFiles::read(Path::new(DEFAULT_DIRECTORY));
-        if path != Path::new(PACKAGE_FILE) || default.contents() != Contents::Nothing {
+        let is_container = path == Path::new(DOCKER_FILE);
+        if !is_container && path != Path::new(PACKAGE_FILE)
+            || default.contents() != Contents::Nothing
+        {
             return Ok(None);
         }
         let mut config = read(path)?;
@@ -52,6 +55,8 @@ impl OldFiles {
             return Ok(None);
         }
         let options = output_of("sh", &["-c", OLD_SETTINGS_SCRIPT]);
+        // The helper of a container may run in an image without a shell, where there are no units either.
+        let options = options.or(is_container.then(String::new));
         let options = Options::parse(&options.context("the old units cannot be read")?);
         let directory = options.directory.clone();
         let directory = directory.unwrap_or(DISTRIBUTION_DIRECTORY.into());
@@ -82,7 +87,7 @@ impl OldFiles {
         self.files.iter().all(|(it, file)| *file == usual(*it))
     }
 
-    /// Fails with the way out unless the service can take these files. Removes the setting of an earlier migration.
+    /// Fails with the way out unless the server can take these files. Removes the setting of an earlier migration.
     pub fn prepare(&self, path: &Path) -> Result<()> {
         store::edit(path, |file| {
             file.unset(SETTING);
@@ -102,7 +107,8 @@ impl OldFiles {
             format!("cp -p {} {DEFAULT_DIRECTORY}/{name}", shell_word(file))
         });
         ensure!(
-            self.have_usual_names(),
+            // The container mounts no further directory.
+            self.is_seen_by_server() || self.have_usual_names() && path == Path::new(PACKAGE_FILE),
             "the options of the old servers name files that this one cannot serve in place. Copy them with `{}`, and \
              run `ovn-ic-db-node start`",
             Vec::from_iter(copies).join(" && ")
@@ -110,7 +116,7 @@ impl OldFiles {
         Ok(())
     }
 
-    /// Makes these files the service's databases.
+    /// Makes these files the server's databases.
     pub fn serve(&self, path: &Path, variables: &[&str]) -> Result<()> {
         let directory = text::path(&self.directory);
         match self.copy() {
@@ -127,7 +133,10 @@ impl OldFiles {
             file.set(SETTING, &self.directory.to_string_lossy());
             Ok(())
         })?;
-        sandbox::adapt(path, variables)
+        if path == Path::new(PACKAGE_FILE) {
+            sandbox::adapt(path, variables)?;
+        }
+        Ok(())
     }
 
     /// Copies the files to a new directory, which gets its name only when it is complete.
