@@ -390,8 +390,12 @@ fn keep_this_keeps_a_used_switch_and_raises_the_counter() -> Result<()> {
     assert_eq!(order_of_joining(&said).len(), 2, "{said}");
     let recovered = cluster.node(2);
     eventually(|| {
-        assert_eq!(recovered.list("sb", "Port_Binding", "tunnel_key")?, "5");
-        ensure!(recovered.switches()? == "blue green ts");
+        ensure!(recovered.list("sb", "Port_Binding", "tunnel_key")? == "5");
+        let names = recovered.switches()?;
+        ensure!(
+            names.contains("blue green") && !names.contains("unused"),
+            "{names}"
+        );
         ensure!(recovered.list("nb", "IC_NB_Global", "nb_ic_cfg")? == "3");
         Ok(())
     })

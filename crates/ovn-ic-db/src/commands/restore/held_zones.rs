@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ic_client::view_query::ViewQuery;
+use ic_observer::hold::issue::listings;
 use ic_view::view::View;
 use ovsdb_engine::Version;
 use tokio::time::{Instant, sleep};
@@ -20,11 +21,15 @@ use crate::commands::preview::{awaited_switches, listed};
 const VIEW_DELAY: Duration = Duration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-const SILENT_ADVICE: &str = "Such a zone keeps its ports, but gets no updates, and does not show its transit switches \
-    here. List them in the zone with `ovn-nbctl --bare --columns=name find Logical_Switch \
-    'other_config:interconn-ts!=\"\"'`, and its transit routers with `ovn-nbctl --bare --columns=name find \
-    Logical_Router 'options:interconn-tr!=\"\"'`. Add those that are missing with `ts-add` or `tr-add`, and then run \
-    `ovn-ic-db zone release`.";
+/// Returns what follows for a held zone of OVN 26.03 or later, and the way out.
+fn silent_advice() -> String {
+    let [switches, routers] = listings().map(|it| it.line);
+    format!(
+        "Such a zone keeps its ports, but gets no updates, and does not show its transit switches here. List them with \
+         `{switches}`, and its transit routers with `{routers}`. Add those that are missing with `ts-add` or `tr-add`, \
+         and then run `ovn-ic-db zone release`."
+    )
+}
 
 /// What the server says of its hold.
 #[derive(Debug, Default)]
@@ -75,7 +80,10 @@ impl HeldZones {
         };
         let hosts = listed(&self.silent_hosts).join(", ");
         self.has_silent_hosts().then(|| {
-            format!("the ovn-ic at {hosts} runs OVN 26.03 or later, and {outcome}. {SILENT_ADVICE}")
+            format!(
+                "the ovn-ic at {hosts} runs OVN 26.03 or later, and {outcome}. {}",
+                silent_advice()
+            )
         })
     }
 }
@@ -112,6 +120,7 @@ pub fn note_for_file(backup: &BackupFile) -> String {
         None => "that ran before the restore",
     };
     format!(
-        "  The server holds back each ovn-ic of OVN 26.03 or later {condition}, and `ovn-ic-db doctor` names it. {SILENT_ADVICE}\n"
+        "  The server holds back each ovn-ic of OVN 26.03 or later {condition}, and `ovn-ic-db doctor` names it. {}\n",
+        silent_advice()
     )
 }

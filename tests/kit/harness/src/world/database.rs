@@ -157,7 +157,9 @@ impl Database {
                 // A new northbound database removes its mark by itself.
                 let ids = row.get_mut("external_ids").and_then(|it| it.get_mut(1));
                 if let Some(pairs) = ids.and_then(Value::as_array_mut) {
-                    pairs.retain(|pair| pair[0] != "ovn-ic-db-created-empty");
+                    pairs.retain(|pair| {
+                        pair[0] != "ovn-ic-db-created-empty" && pair[0] != "ovn-ic-db-restored"
+                    });
                 }
                 lines.push(format!("{table} {}", Value::Object(row)));
             }
