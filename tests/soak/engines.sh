@@ -145,7 +145,7 @@ old_containers_scenario() {
     ovn-ic-db-node start
     nbctl list Transit_Switch first
     has_policy ic no
-    says 'neither a container' sh -c '! ovn-ic-db-node roll-back'
+    says 'create it again' sh -c '! ovn-ic-db-node roll-back'
     clear_host
 
     # It has our directory.

@@ -37,8 +37,17 @@ expect_server ovsdb-server
 reboot_guest
 expect_server ovsdb-server
 
+# Version 0.10.0 has asked for a copy, whose outdated originals must not win at a boot.
+enter systemctl stop ovn-ic-db
+enter 'ovn-ic-db-node unset OVN_DBDIR && cp -p /var/lib/ovn/ovn_ic_?b_db.db /etc/ovn/ && ovn-ic-db-node start'
+expect_server ovn-ic-db
+reboot_guest
+expect_server ovn-ic-db
+enter ovn-ic-db-node roll-back
+expect_server ovsdb-server
+
 # An automatic restart skips the assertion. Only the helper itself writes the drop-ins while the old servers run.
-enter 'touch /var/lib/ovn/ovn_ic_events.jsonl && ovn-ic-db node-helper /etc/ovn/ovn-ic-db.env old-units block container | sh'
+enter 'touch /etc/ovn/ovn_ic_events.jsonl && ovn-ic-db node-helper /etc/ovn/ovn-ic-db.env old-units block container | sh'
 enter systemctl kill --signal=KILL ovn-ovsdb-server-ic-{nb,sb}
 for unit in ovn-ovsdb-server-ic-{nb,sb}; do
     eventually guest "journalctl --boot --unit=$unit | grep exec-condition"

@@ -80,7 +80,7 @@ fn rollback_is_refused_while_a_loss_is_known() -> Result<()> {
     node.start()?;
     node.cli()
         .wait("zone release --yes", 0, "All zones are served")?;
-    roll_back(&node, 0, "confirm")?;
+    eventually(|| roll_back(&node, 0, "confirm"))?;
 
     // With an incomplete last record, or without the file, the next start would hold the zones.
     node.stop()?;

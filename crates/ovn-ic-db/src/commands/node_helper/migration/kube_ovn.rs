@@ -181,7 +181,8 @@ impl OldContainer {
         machine: &dyn Machine,
     ) -> Vec<ListenAddress> {
         // Since then, the container may have been created again in order to restrict it.
-        let is_outdated = self.is_derived_from_other && !selected.is_wildcard();
+        let is_outdated = self.is_derived_from_other
+            && (!selected.is_wildcard() || self.derived.as_deref() == Some("::"));
         let value = self.derived.as_deref().filter(|_| !is_outdated);
         let hosts = list_items(value.unwrap_or_default()).filter_map(Host::parse);
         hosts.map(|it| ListenAddress::new(it, machine)).collect()
@@ -257,12 +258,8 @@ impl Script {
             return derived;
         }
         self.is_assumed = true;
-        let next = if self.is_default_chosen {
-            &self.default
-        } else {
-            selected
-        };
-        if next.host == all_addresses()
+        if selected.host == all_addresses()
+            && !self.is_default_chosen
             && !variables.contains_key(LISTEN)
             && !has_ipv6_address(variables)
         {

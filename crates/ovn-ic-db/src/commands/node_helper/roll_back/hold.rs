@@ -27,6 +27,8 @@ use crate::preflight::files::ExistingFile;
 
 /// Time for held zones to show their switches. Then the hold has ended, or has found a loss, or counts as one.
 const EVIDENCE_TIME: Duration = Duration::from_secs(15);
+/// Time for which a loss must last, as the view follows a `ts-add` or a release with a delay.
+const VIEW_DELAY: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn version(files: &[ExistingFile], database: IcDatabase) -> Option<&Version> {
@@ -56,7 +58,7 @@ pub fn find_loss(files: &[ExistingFile], directory: &Path, settings: &Values) ->
         if !is_known && !views.iter().any(has_held_zones) {
             return None;
         }
-        if is_known || start.elapsed() >= EVIDENCE_TIME {
+        if start.elapsed() >= if is_known { VIEW_DELAY } else { EVIDENCE_TIME } {
             return Some(Loss {
                 switches,
                 is_served: true,
