@@ -33,6 +33,9 @@ fn wait_until_all_may_stop(site: &Site) -> Result<()> {
 #[test]
 fn playbook_runs_twice_starts_stopped_nodes_and_stops_without_a_quorum() -> Result<()> {
     let site = three_nodes()?;
+    // The stand-in for `docker` gives members this timer, which would look like a change at every run.
+    let timer = "ovn-ic-db-node set OVN_IC_DB_ELECTION_TIMER=10000";
+    run_on(&site, "ABC", timer)?;
     for expected in ["ABC", ""] {
         wait_until_all_may_stop(&site)?;
         check_changes(&site, "ABC", expected)?;
