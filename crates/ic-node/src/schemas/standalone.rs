@@ -217,7 +217,7 @@ impl DelayedConversion {
         }
         if self.pending.is_empty() {
             tracing::warn!(
-                "a backup server on {replica} has connected too late to prevent the conversion; it cannot replicate a \
+                "a backup server on {replica} has connected too late to prevent a conversion; it cannot replicate a \
                  database whose schema is newer than its own, so check its `ovsdb-server/sync-status`"
             );
         }

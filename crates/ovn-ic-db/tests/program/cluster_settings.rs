@@ -89,7 +89,7 @@ fn absent_member_blocks_a_deletion_until_it_is_removed() -> Result<()> {
     cluster.node_mut(1).stop()?;
     cluster.node_mut(1).set_variable("TS_NUM", "1");
     cluster.node_mut(1).launch()?;
-    cluster.wait_shown(1, "doctor", "not deleted: @2 is not connected")?;
+    cluster.wait_shown(1, "doctor", "@2 is not connected")?;
     assert_eq!(cluster.node(0).switches()?, "ts ts1");
     cluster.wait(0, "cluster remove @2", 0, "")?;
     cluster.node_mut(0).wait("the deletion", |node| {

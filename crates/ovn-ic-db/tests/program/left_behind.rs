@@ -77,7 +77,7 @@ fn old_majority_stops_for_a_recovered_cluster_and_remembers_that() -> Result<()>
 #[test]
 fn guard_tells_unlisted_old_members_of_the_recovery_and_nothing_else() -> Result<()> {
     let (_keys, mut cluster) = start_guarded(&[0, 1, 2], None)?;
-    cluster.wait_shown(0, "guard", "enforce")?;
+    cluster.wait_shown(0, "guard", "is enforcing")?;
     (0..3).for_each(|node| cluster.node_mut(node).kill9());
     // The second recovery knows no other member, but must not forget those of the first.
     for _ in 0..2 {

@@ -163,7 +163,7 @@ fn default_replaces_older_schemas_and_latest() -> Result<()> {
 #[test]
 fn replica_of_one_database_keeps_both_schemas_until_the_next_start() -> Result<()> {
     const KEPT: &str = "as a backup server on";
-    const TOO_LATE: &str = "too late to prevent the conversion";
+    const TOO_LATE: &str = "too late to prevent a conversion";
     let connect_as_replica =
         |program: &Node| program.client("sb")?.call("get_server_id", json!([]));
     let mut program = Node::new()?.set(SETTING, "25.03");
@@ -185,7 +185,10 @@ fn replica_of_one_database_keeps_both_schemas_until_the_next_start() -> Result<(
     program.add_switch("green")?;
     program.skip_conversion_delay()?;
     wait_for_schemas(&mut program, LATEST)?;
-    assert_eq!(backups(&program)?.len(), 2);
+    let copies = backups(&program)?;
+    for name in ["nb_db.db.backup1.2.0-", "sb_db.db.backup1.3.0-"] {
+        ensure!(copies.iter().any(|it| it.contains(name)), "{copies:?}");
+    }
     connect_as_replica(&program)?;
     program.wait_for_output(TOO_LATE)?;
     program.kill9();

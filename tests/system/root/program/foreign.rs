@@ -129,9 +129,10 @@ fn directory_that_cannot_be_synced_is_a_finding() -> Result<()> {
     let mut program = of_root()?;
     let directory = program.path("db");
     give_all(&directory)?;
-    // A directory is opened for reading to be synced.
-    fs::set_permissions(&directory, fs::Permissions::from_mode(0o300))?;
     program.start()?;
+    // A directory is opened for reading to be synced, as after a compaction.
+    fs::set_permissions(&directory, fs::Permissions::from_mode(0o300))?;
+    program.control("nb", &["ovsdb-server/compact"])?;
     program.cli().wait_shown("doctor", FINDING)?;
     program.cli().wait("health", 0, "healthy")?;
     program.stop()?;
