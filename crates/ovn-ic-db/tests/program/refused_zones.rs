@@ -22,6 +22,12 @@ use crate::cluster_commands::LONG_TIMER;
 const REFUSAL: &str = "warning: the next start would refuse";
 
 #[test]
+fn node_tool_looks_for_the_words_of_the_warning() {
+    let script = include_str!("../../../../packaging/ovn-ic-db-node");
+    assert!(script.contains(&format!("*'{REFUSAL} '*) objection=yes")));
+}
+
+#[test]
 fn plaintext_zone_at_another_member_is_named() -> Result<()> {
     let directory = tempfile::tempdir()?;
     create_pki(directory.path())?;
