@@ -15,6 +15,7 @@ use ic_protocol::membership_query;
 use ovsdb::{Schema, Uuid};
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client};
+use ovsdb_net::tls::HandshakeError;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -36,6 +37,17 @@ const RESTART_GRACE: Duration = Duration::from_secs(1);
 /// The hint for a server that closes a connection without a reply, as the guard does.
 pub(super) const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member without --host, or from an \
     operator's host. On a member, \"ovn-ic-db guard reader --from ADDRESS\" lets this host read.";
+
+/// The hint for a server that does not take part in a TLS handshake.
+pub(super) const LACKS_TLS: &str = "Keys and ENABLE_SSL=true make a command use only TLS. If the server has no TLS, \
+    omit them, or give tcp: addresses with --nb and --sb.";
+
+/// Returns whether the text of a failure says that a server has not taken part in a TLS handshake.
+pub(super) fn may_lack_tls(failure: &str) -> bool {
+    [HandshakeError::NotTls, HandshakeError::Closed]
+        .iter()
+        .any(|it| failure.contains(&it.to_string()))
+}
 
 /// Returns the likely reasons why servers have closed their connections without a reply. `locked_out` is the
 /// advice about the guard.
@@ -200,7 +212,9 @@ impl ServerConnection {
             if all_unreachable && start.elapsed() >= RESTART_GRACE.min(limit) {
                 anyhow::bail!("{database}: no server reachable{failures}");
             }
-            if all_closed {
+            if may_lack_tls(&failures) {
+                failures += &format!("\n{LACKS_TLS}");
+            } else if all_closed {
                 failures += &format!("\n{}", closing_hint(remotes, LOCKED_OUT));
             }
             if Instant::now() + RETRY_INTERVAL < deadline {

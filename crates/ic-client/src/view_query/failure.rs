@@ -9,7 +9,7 @@ use ic_files::repair::describe_failed_start;
 use ic_terminal::plain;
 use ovsdb_net::address::Address;
 
-use crate::leader::{LOCKED_OUT, closing_hint};
+use crate::leader::{LACKS_TLS, LOCKED_OUT, closing_hint, may_lack_tls};
 
 /// The advice if no server runs on this machine.
 const START_HINT: &str = "To start the server, run \"ovn-ic-db-node start\".";
@@ -124,7 +124,9 @@ impl NoReply {
         if failures.iter().any(is_stopped_here) {
             write!(out, " {START_HINT}")?;
         }
-        if !closed.is_empty() {
+        if failures.iter().any(|it| may_lack_tls(&it.why)) {
+            write!(out, " {LACKS_TLS}")?;
+        } else if !closed.is_empty() {
             write!(out, " {}", closing_hint(closed, locked_out))?;
         }
         Ok(())

@@ -132,7 +132,7 @@ fn command_with_keys_uses_only_tls() -> Result<()> {
     let mut plain = server()?;
     let cli = remote_cli(&mut plain)?;
     cli.wait("status", 0, "Northbound")?;
-    cli.wait(&trusting("own"), 1, "TLS")?;
+    cli.wait(&trusting("own"), 1, "use only TLS")?;
     Ok(())
 }
 
