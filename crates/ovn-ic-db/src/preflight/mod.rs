@@ -86,6 +86,8 @@ pub fn check(
     };
     on_loopback.extend(own_address::on_loopback(settings));
     listen_hosts::check(settings, files, predecessor, &mut found);
-    found.errors.extend(ports::check(settings, predecessor));
+    found
+        .errors
+        .extend(ports::check(settings, files, predecessor));
     found
 }

@@ -5,9 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
 use ovsdb_net::names;
+use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text::os_error_text;
 
 use super::Predecessor;
+use super::files::ExistingFile;
 
 /// Returns the sockets that a server listens on, each with the variable that sets its port.
 fn sockets(settings: &Settings) -> Vec<(String, SocketAddr)> {
@@ -46,7 +48,17 @@ fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
 }
 
 /// Returns an error for each socket that the server could not listen on.
-pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>) -> Vec<String> {
+pub(super) fn check(
+    settings: &Settings,
+    files: &[ExistingFile],
+    predecessor: Predecessor<'_>,
+) -> Vec<String> {
+    let rows = Vec::from_iter(files.iter().filter_map(ExistingFile::tls_rows));
+    let targets = rows.iter().flat_map(|it| it.targets());
+    let of_rows = Vec::from_iter(targets.filter_map(NetworkTarget::parse).filter_map(|it| {
+        let ip = it.host?.ip().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        Some(SocketAddr::new(ip, it.port?))
+    }));
     let may_become_free = |name: &str, socket| match predecessor {
         Predecessor::None => false,
         Predecessor::Unknown => true,
@@ -56,7 +68,12 @@ pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>) -> Vec<St
         {
             true
         }
-        Predecessor::Known(running) => sockets(running).iter().any(|(_, it)| overlap(*it, socket)),
+        // The running server also has the sockets of its rows `Connection`.
+        Predecessor::Known(running) => {
+            let of_settings = sockets(running).into_iter().map(|(_, it)| it);
+            let mut all = of_settings.chain(of_rows.iter().copied());
+            all.any(|it| overlap(it, socket))
+        }
     };
     let all = sockets(settings);
     let error = |(name, socket): &(String, SocketAddr)| {
