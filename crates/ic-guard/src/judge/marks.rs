@@ -130,6 +130,9 @@ impl RouteTables {
     fn read_proposed(self, before: &Version, hops: &WithheldHops, row: &Row) -> (Uuid, Route) {
         let (zone, mut route) = self.read(before, hops, row);
         let old = before.row(self.routes, &route.id);
+        if old.is_some_and(|old| std::ptr::eq(&**old, row)) {
+            return (zone, route);
+        }
         route.is_published =
             old.map(|old| self.read(before, hops, old))
                 .is_some_and(|(old_zone, old)| {

@@ -70,7 +70,8 @@ impl RulesCache {
             return Arc::clone(rules);
         }
         let texts = pairs.iter().filter_map(|(k, v)| k.as_str().zip(v.as_str()));
-        let parsed = Rules::parse(texts);
+        let latest = self.recent.first().map_or(&self.none, |it| &it.1);
+        let parsed = latest.reparse(texts);
         // The map also changes for other keys. Reuse the `Arc` of equal rules, so that they compare by pointer.
         let known = self
             .recent

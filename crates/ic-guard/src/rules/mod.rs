@@ -15,6 +15,7 @@ mod words;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::OnceLock;
 
 use ic_addresses::unquoted;
 use ipnet::IpNet;
@@ -159,8 +160,9 @@ pub struct Rules {
     broken: Vec<BrokenRule>,
     by_certificate: HashMap<String, Grant>,
     by_network: NetworkMap<Grant>,
-    prefix_owners: NetworkOwners,
-    host_owners: NetworkOwners,
+    /// Built on first use, like `host_owners`, as most copies of the rules are only compared.
+    prefix_owners: OnceLock<NetworkOwners>,
+    host_owners: OnceLock<NetworkOwners>,
     uses_certificates: bool,
 }
 
@@ -178,6 +180,14 @@ impl Rules {
     /// Parsing fails closed, so an unknown mode counts as `enforce`. The readable part of a broken rule still has an
     /// effect: its hosts do not fall back to a wider rule, and its prefixes do not become free for others.
     pub fn parse<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Rules {
+        Rules::default().reparse(pairs)
+    }
+
+    /// Reads other rules like [`Rules::parse`], and saves the work for the zones whose rules are the same as here.
+    pub fn reparse<K: AsRef<str>, V: AsRef<str>>(
+        &self,
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Rules {
         let stored: BTreeMap<String, String> = pairs
             .into_iter()
             .filter(|(key, _)| key.as_ref().starts_with(KEY_PREFIX))
@@ -185,31 +195,19 @@ impl Rules {
             .collect();
         let mut rules = Rules::default();
         for (key, value) in &stored {
-            if let Err(error) = rules.add(key, value) {
+            let zone = key.strip_prefix(stored::ZONE_PREFIX);
+            let same = zone.filter(|_| self.stored.get(key) == Some(value));
+            let known = same.and_then(|zone| self.zones.get(zone));
+            if let Err(error) = rules.add(key, value, known) {
                 let (key, value) = (key.clone(), value.clone());
                 rules.broken.push(BrokenRule { key, value, error });
             }
         }
         rules.stored = stored;
         rules.add_former_names();
-        rules.index_zones();
+        let mut zones = rules.zones.values();
+        rules.uses_certificates = zones.any(|it| !it.hosts.certificates.is_empty());
         rules
-    }
-
-    fn index_zones(&mut self) {
-        let broken = self.broken.iter();
-        let broken = Vec::from_iter(broken.filter_map(|it| Some((it.zone()?, it.readable_part()))));
-        let valid = self.zones.iter().map(|(zone, rule)| (zone.as_str(), rule));
-        let all = valid
-            .clone()
-            .chain(broken.iter().map(|(zone, rule)| (*zone, rule)));
-        self.prefix_owners =
-            NetworkOwners::new(all.map(|(zone, rule)| (zone, rule.owned_prefixes())));
-        self.uses_certificates = valid
-            .clone()
-            .any(|(_, rule)| !rule.hosts.certificates.is_empty());
-        self.host_owners =
-            NetworkOwners::new(valid.map(|(zone, rule)| (zone, rule.hosts.from.iter().copied())));
     }
 
     /// Gives the clients of renamed zones the rights of their former names, unless such a name has a rule again.
@@ -233,14 +231,15 @@ impl Rules {
         }
     }
 
-    fn add(&mut self, key: &str, value: &str) -> Result<(), String> {
+    fn add(&mut self, key: &str, value: &str, known: Option<&ZoneRule>) -> Result<(), String> {
         if key == MODE_KEY {
             let mode = Mode::parse(value);
             self.mode = mode.unwrap_or(Mode::Enforce);
             let error = || format!("\"{value}\" is not off, report or enforce");
             return mode.map(drop).ok_or_else(error);
         }
-        let (rule, error) = stored::parse_value(value);
+        let (rule, error) =
+            known.map_or_else(|| stored::parse_value(value), |it| (it.clone(), None));
         if let Some(zone) = key.strip_prefix(stored::ZONE_PREFIX) {
             self.grant(&rule.hosts, |grant| {
                 grant.zones.extend(error.is_none().then(|| zone.to_owned()));
@@ -355,12 +354,24 @@ impl Rules {
 
     /// Returns the prefixes that the zones own, also by broken rules.
     pub fn prefix_owners(&self) -> &NetworkOwners {
-        &self.prefix_owners
+        self.prefix_owners.get_or_init(|| {
+            let broken = self.broken.iter();
+            let broken =
+                Vec::from_iter(broken.filter_map(|it| Some((it.zone()?, it.readable_part()))));
+            let valid = self.zones.iter().map(|(zone, rule)| (zone.as_str(), rule));
+            let all = valid.chain(broken.iter().map(|(zone, rule)| (*zone, rule)));
+            NetworkOwners::new(all.map(|(zone, rule)| (zone, rule.owned_prefixes())))
+        })
     }
 
     /// Returns the networks that the zones with valid rules connect from.
     pub fn host_owners(&self) -> &NetworkOwners {
-        &self.host_owners
+        self.host_owners.get_or_init(|| {
+            let zones = self.zones.iter();
+            NetworkOwners::new(
+                zones.map(|(zone, rule)| (zone.as_str(), rule.hosts.from.iter().copied())),
+            )
+        })
     }
 
     /// Returns whether any zone is identified by a certificate.
@@ -370,7 +381,7 @@ impl Rules {
 
     /// Returns whether a zone may advertise a prefix, apart from its limit. A zone without a rule may not.
     pub fn may_advertise(&self, zone: &str, prefix: IpNet) -> bool {
-        let (owners, zone) = (&self.prefix_owners, self.present_name(zone));
+        let (owners, zone) = (self.prefix_owners(), self.present_name(zone));
         match self.zones.get(zone) {
             None => false,
             Some(rule) if rule.prefixes.is_empty() => owners.containing(prefix).next().is_none(),

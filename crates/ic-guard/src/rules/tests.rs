@@ -44,6 +44,19 @@ fn stored_rules_are_read_and_written_unchanged() {
 }
 
 #[test]
+fn reparsing_takes_over_only_unchanged_rules() {
+    let (a, b, c) = ("guard.zone.a", "guard.zone.b", "guard.zone.c");
+    let (same, broken) = ((a, "from=::1 prefixes=10.1.0.0/16"), (c, "from=::3 word"));
+    let old = Rules::parse([same, (b, "from=::2 prefixes=10.2.0.0/16"), broken]);
+    assert!(old.may_advertise("b", net("10.2.0.0/16")));
+    let pairs = [same, (b, "from=::2 prefixes=10.3.0.0/16"), broken];
+    let (new, fresh) = (old.reparse(pairs), Rules::parse(pairs));
+    assert_eq!((new.zones(), new.broken()), (fresh.zones(), fresh.broken()));
+    assert_eq!(identity(&new, "::1", None), "a");
+    assert!(!new.may_advertise("b", net("10.2.0.0/16")));
+}
+
+#[test]
 fn certificate_comes_before_the_longest_network() {
     let rules = Rules::parse([
         ("guard.operator.x", "from=10.0.0.0/8"),

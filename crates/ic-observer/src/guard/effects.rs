@@ -39,11 +39,24 @@ struct Offer<'a> {
     links: BTreeMap<RowId, &'a Row>,
 }
 
+fn zones(rows: &Rows) -> BTreeMap<RowId, &str> {
+    let zones = rows.iter().filter_map(|(id, row)| match &**row {
+        Row::Zone { name } => Some((*id, name.as_str())),
+        _ => None,
+    });
+    zones.collect()
+}
+
 fn offers(rows: &Rows) -> BTreeMap<&str, Offer<'_>> {
+    offers_of(rows, &zones(rows))
+}
+
+/// Returns the offers of some zones.
+fn offers_of<'a>(rows: &'a Rows, zones: &BTreeMap<RowId, &'a str>) -> BTreeMap<&'a str, Offer<'a>> {
     let mut offers: BTreeMap<&str, Offer> = BTreeMap::new();
     for (id, row) in rows {
         let row: &Row = row;
-        let Some(Row::Zone { name }) = rows.get(&row.zone().unwrap_or(*id)).map(Arc::as_ref) else {
+        let Some(&name) = zones.get(&row.zone().unwrap_or(*id)) else {
             continue;
         };
         let offer = offers.entry(name).or_default();
@@ -79,13 +92,29 @@ fn prefixes<'a>(networks: impl IntoIterator<Item = &'a Network>) -> impl Iterato
 
 /// Returns the effects of replacing `before` with `after`. Both must already carry the guard's marks.
 pub fn effects(before: &Rows, after: &Rows) -> Effects {
-    let (old, new, none) = (offers(before), offers(after), Offer::default());
-    let mut effects = Effects::default();
+    let removed = before.keys().filter(|id| !after.contains_key(id));
+    let written = after.iter().filter(|(id, row)| before.get(id) != Some(row));
+    let changed = Vec::from_iter(removed.chain(written.map(|(id, _)| id)).copied());
+    // Only the zones with changed rows are compared.
+    let states = [before, after].map(|rows| (rows, zones(rows)));
+    let mut affected: BTreeSet<&str> = BTreeSet::new();
+    for (rows, zones) in &states {
+        let owners = changed
+            .iter()
+            .filter_map(|id| Some(rows.get(id)?.zone().unwrap_or(*id)));
+        affected.extend(owners.filter_map(|id| zones.get(&id).copied()));
+    }
+    let [old, new] = states.clone().map(|(rows, mut zones)| {
+        zones.retain(|_, name| affected.contains(*name));
+        offers_of(rows, &zones)
+    });
+    let (mut effects, none) = (Effects::default(), Offer::default());
     // The subnets to which a path may be lost, each with its zone.
     let mut at_risk: BTreeSet<(&str, IpNet)> = BTreeSet::new();
     let subnets = LazyCell::new(|| {
+        let all = offers(after);
         NetworkOwners::new(
-            new.iter()
+            all.iter()
                 .map(|(zone, it)| (*zone, prefixes(&it.published))),
         )
     });
@@ -132,14 +161,13 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
         }
     }
     if !at_risk.is_empty() {
-        let sources: Vec<_> = old
-            .keys()
-            .copied()
-            .filter(|it| new.contains_key(it))
-            .collect();
+        let [former, present] = states
+            .each_ref()
+            .map(|(_, zones)| BTreeSet::from_iter(zones.values().copied()));
+        let sources = Vec::from_iter(former.intersection(&present).copied());
         effects
             .harms
-            .extend(lost_paths(before, after, &sources, &at_risk));
+            .extend(lost_paths(before, after, &changed, &sources, &at_risk));
     }
     effects
 }
@@ -167,6 +195,7 @@ pub fn published_from_backup(backup: &Rows, before: &Rows, after: &Rows) -> Vec<
 fn lost_paths(
     before: &Rows,
     after: &Rows,
+    changed: &[RowId],
     sources: &[&str],
     targets: &BTreeSet<(&str, IpNet)>,
 ) -> Vec<String> {
@@ -186,10 +215,11 @@ fn lost_paths(
     }
 
     // Changing the analysis costs less time and memory than making a second one.
-    let removed = before.keys().filter(|id| !after.contains_key(id));
-    let changed = after.iter().filter(|(id, row)| before.get(id) != Some(row));
-    analysis.apply(removed.map(|id| (*id, None)));
-    analysis.apply(changed.map(|(id, row)| (*id, Some(Row::clone(row)))));
+    analysis.apply(
+        changed
+            .iter()
+            .map(|id| (*id, after.get(id).map(|it| Row::clone(it)))),
+    );
     analysis.forget_deleted_routes();
     let mut lost: BTreeMap<(&str, Vec<&str>), Vec<IpNet>> = BTreeMap::new();
     let mut untraced = targets.len();

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
 use ic_guard::rules::{
-    Hosts, Mode, Rules, ZoneRule, is_default_route, renewable_name, summarize_routes, without_id,
-    zone_key,
+    Hosts, Mode, NetworkOwners, Rules, ZoneRule, is_default_route, renewable_name,
+    summarize_routes, without_id, zone_key,
 };
 use ic_view::format::sentence_list;
 use ic_view::view::{View, Zone};
@@ -119,15 +119,17 @@ fn note_overlaps(suggestions: &mut [Suggestion], present: &Rules) {
         let key = suggestion.zone.as_deref().map(zone_key);
         stored.extend(key.map(|key| (key, suggestion.rule.to_value())));
     }
-    let rules = Rules::parse(stored);
+    let rules = present.reparse(stored);
+    // The commands run one by one, so another zone's lone /0 may not be narrowed yet.
+    let lone = present.zones().iter();
+    let lone = NetworkOwners::new(lone.map(|(zone, rule)| (zone.as_str(), rule.lone_defaults())));
     for suggestion in suggestions {
         let Some(zone) = &suggestion.zone else {
             continue;
         };
-        let overlapping = |rules| overlapping_zones(rules, zone, &suggestion.rule);
-        let others = overlapping(&rules);
-        // The commands run one by one, so another zone's lone /0 may not be narrowed yet.
-        suggestion.needs_force = !others.is_empty() || !overlapping(present).is_empty();
+        let others = overlapping_zones(rules.prefix_owners(), zone, &suggestion.rule);
+        suggestion.needs_force =
+            !others.is_empty() || !overlapping_zones(&lone, zone, &suggestion.rule).is_empty();
         if !others.is_empty() {
             let others = sentence_list(&Vec::from_iter(others));
             suggestion.notes.push(format!(
@@ -138,10 +140,14 @@ fn note_overlaps(suggestions: &mut [Suggestion], present: &Rules) {
 }
 
 /// Returns the first other zones whose prefixes overlap those of a rule.
-fn overlapping_zones<'a>(rules: &'a Rules, zone: &str, rule: &ZoneRule) -> BTreeSet<&'a str> {
+fn overlapping_zones<'a>(
+    owners: &'a NetworkOwners,
+    zone: &str,
+    rule: &ZoneRule,
+) -> BTreeSet<&'a str> {
     let prefixes = rule.owned_prefixes();
     let mut others = BTreeSet::new();
-    for (owner, _) in prefixes.flat_map(|it| rules.prefix_owners().overlapping(zone, it)) {
+    for (owner, _) in prefixes.flat_map(|it| owners.overlapping(zone, it)) {
         others.insert(owner);
         if others.len() == MAX_NAMED {
             break;

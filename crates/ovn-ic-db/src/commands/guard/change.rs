@@ -70,7 +70,7 @@ impl<'a> Change<'a> {
                 .push(format!("no zone {} is registered yet", short_name(&name)));
         }
         if let Ok(stored) = edit::set_zone(rules, &name, flags) {
-            let new = Rules::parse(stored);
+            let new = rules.reparse(stored);
             let bypassed = bypassed_certificate(&new, &name);
             self.notes
                 .extend(bypassed.or_else(|| edit::kept_addresses(&new, &name, flags)));
@@ -137,7 +137,7 @@ impl<'a> Change<'a> {
         edit: impl Fn(&RulesCopy) -> anyhow::Result<StoredRules>,
     ) -> anyhow::Result<ExitCode> {
         let (query, old) = (self.query, southbound.rules.clone());
-        let new = Rules::parse(edit(&southbound).map_err(|it| it.context("not changed"))?);
+        let new = old.reparse(edit(&southbound).map_err(|it| it.context("not changed"))?);
         check_all_know(query, &old, &new).await?;
         let preview = self.preview(&mut southbound, &new).await?;
         if self.flags.dry_run {
@@ -186,7 +186,7 @@ impl<'a> Change<'a> {
         let (query, old) = (self.query, southbound.rules.clone());
         let begins = new.mode() == Mode::Enforce && old.mode() != Mode::Enforce;
         if begins {
-            check_members(query, self.force).await?;
+            check_members(query, &old, self.force).await?;
         }
         let mut preview = Preview::of_rules(&old, new);
         if old != *new && old.mode().max(new.mode()) == Mode::Enforce {
@@ -279,9 +279,11 @@ async fn check_all_know(query: &ViewQuery, old: &Rules, new: &Rules) -> anyhow::
         .into_iter()
         .filter(|_| !new.later_keys().is_empty())
     {
-        while let Err(error) =
-            check_known(&RulesCopy::read(query, database).await?.access, old, new)
-        {
+        while let Err(error) = check_known(
+            &RulesCopy::read_like(query, database, old).await?.access,
+            old,
+            new,
+        ) {
             if Instant::now() >= deadline {
                 return Err(error);
             }
@@ -292,13 +294,13 @@ async fn check_all_know(query: &ViewQuery, old: &Rules, new: &Rules) -> anyhow::
 }
 
 /// Checks that all members of both clusters will enforce the rules, and will still reach each other.
-async fn check_members(query: &ViewQuery, force: bool) -> anyhow::Result<()> {
+async fn check_members(query: &ViewQuery, rules: &Rules, force: bool) -> anyhow::Result<()> {
     let deadline = Instant::now() + ANNOUNCEMENT_TIMEOUT;
     for database in IcDatabase::BOTH {
-        let mut access = RulesCopy::read(query, database).await?.access;
+        let mut access = RulesCopy::read_like(query, database, rules).await?.access;
         while !access.members_without_guard.is_empty() && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
-            access = RulesCopy::read(query, database).await?.access;
+            access = RulesCopy::read_like(query, database, rules).await?.access;
         }
         let members = access.members_without_guard.iter();
         let members: Vec<String> = members.map(|address| client_host(address)).collect();

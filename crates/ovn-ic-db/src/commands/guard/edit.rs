@@ -45,11 +45,10 @@ pub fn zone_name(
 
 /// Checks that no two zones' prefixes overlap, unless `accepted` has both. With `zone`, checks only its prefixes.
 fn check_overlaps(
-    stored: &StoredRules,
+    rules: &Rules,
     zone: Option<&str>,
     accepted: &NetworkOwners,
 ) -> anyhow::Result<()> {
-    let rules = Rules::parse(stored);
     let zones = rules.zones().iter();
     for (name, rule) in zones.filter(|(name, _)| zone.is_none_or(|it| it == *name)) {
         for own in rule.owned_prefixes().filter(|it| !accepted.has(name, *it)) {
@@ -99,7 +98,7 @@ pub fn set_zone(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> anyhow::Re
     let mut stored = rules.stored().clone();
     stored.insert(zone_key(zone), rule.to_value());
     if !flags.force {
-        check_overlaps(&stored, Some(zone), accepted)?;
+        check_overlaps(&rules.reparse(&stored), Some(zone), accepted)?;
     }
     Ok(stored)
 }
@@ -276,7 +275,7 @@ pub fn replace_all(
         _ => {}
     }
     if !force {
-        check_overlaps(&stored, None, rules.prefix_owners())?;
+        check_overlaps(&rules.reparse(&stored), None, rules.prefix_owners())?;
     }
     Ok(stored)
 }

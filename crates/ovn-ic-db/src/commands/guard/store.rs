@@ -33,6 +33,15 @@ pub struct RulesCopy {
 impl RulesCopy {
     /// Reads the rules from a server that has a leader.
     pub async fn read(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<RulesCopy> {
+        RulesCopy::read_like(query, database, &Rules::default()).await
+    }
+
+    /// Reads the rules like [`RulesCopy::read`], and parses only those that differ from `known`.
+    pub async fn read_like(
+        query: &ViewQuery,
+        database: IcDatabase,
+        known: &Rules,
+    ) -> anyhow::Result<RulesCopy> {
         let mut ids =
             GlobalExternalIds::read(query.servers.of(database), database, query.limit).await?;
         let server = &mut ids.server;
@@ -48,7 +57,7 @@ impl RulesCopy {
             zones.sort();
         }
         Ok(RulesCopy {
-            rules: Rules::parse(ids.pairs()),
+            rules: known.reparse(ids.pairs()),
             ids,
             access,
             zones,
@@ -60,7 +69,8 @@ impl RulesCopy {
     /// gets the northbound ones first, so that no command replaces the only copy.
     pub async fn read_both(query: &ViewQuery) -> anyhow::Result<(RulesCopy, RulesCopy)> {
         let mut southbound = RulesCopy::read(query, IcDatabase::Southbound).await?;
-        let northbound = RulesCopy::read(query, IcDatabase::Northbound).await?;
+        let northbound =
+            RulesCopy::read_like(query, IcDatabase::Northbound, &southbound.rules).await?;
         let was_emptied = southbound.ids.get(EMPTIED_KEY).is_some();
         if southbound.rules.stored().is_empty()
             && !was_emptied
@@ -87,7 +97,7 @@ impl RulesCopy {
 
     async fn refresh(&mut self) -> anyhow::Result<()> {
         self.ids.refresh().await?;
-        self.rules = Rules::parse(self.ids.pairs());
+        self.rules = self.rules.reparse(self.ids.pairs());
         Ok(())
     }
 
@@ -120,7 +130,7 @@ pub async fn change(
 ) -> anyhow::Result<StoredChange> {
     for _ in 0..GlobalExternalIds::MAX_ATTEMPTS {
         let old = southbound.rules.clone();
-        let new = Rules::parse(edit(southbound).context("not changed")?);
+        let new = old.reparse(edit(southbound).context("not changed")?);
         if southbound.write(&new).await? {
             let copied = copy_to_northbound(query, southbound, &new).await;
             let former = copied.context(
@@ -148,7 +158,7 @@ async fn copy_to_northbound(
     written: &Rules,
 ) -> anyhow::Result<Rules> {
     for _ in 0..GlobalExternalIds::MAX_ATTEMPTS {
-        let mut northbound = RulesCopy::read(query, IcDatabase::Northbound).await?;
+        let mut northbound = RulesCopy::read_like(query, IcDatabase::Northbound, written).await?;
         // Read in this order, the rules of a concurrent command are either copied here or make this write fail. The
         // southbound connection is closed if the change has cut off this command.
         let wanted = match southbound.refresh().await {
