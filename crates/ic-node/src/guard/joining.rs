@@ -1,4 +1,4 @@
-//! Decides which hosts the leader adds to its cluster, whatever the guard's mode.
+//! Decides which hosts the leader adds to its cluster while the guard does not enforce.
 //!
 //! This keeps out a stray node, such as a test machine with a copy of the settings, which would count toward the quorum
 //! from then on. Connections are left alone, so that members behind NAT reconnect, and removed nodes learn their state.
@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ic_bootstrap::NodeReport;
+use ic_guard::rules::Mode;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 
@@ -33,10 +34,14 @@ fn may_join(source: &Host, address: &str, is_listed: impl Fn(IpAddr) -> bool) ->
 impl Guard {
     /// Returns whether a server may become a member, and logs a refusal. Without `NODE_IPS`, any server may.
     pub(super) fn admit_member(&self, source: &Host, address: &str) -> bool {
+        // An enforcing guard has checked the request before it got here, and also knows the operators' certificates.
+        if self.nodes.is_empty() || self.rules().mode() == Mode::Enforce {
+            return true;
+        }
         let of_others = self.listed_by_other_members();
         let is_listed =
             |ip| self.is_node(ip) || of_others.iter().any(|it| names::has_address(it, ip));
-        let is_admitted = self.nodes.is_empty() || may_join(source, address, is_listed);
+        let is_admitted = may_join(source, address, is_listed);
         if !is_admitted && self.join_log_limit.allow().is_some() {
             tracing::warn!(
                 db = self.database,

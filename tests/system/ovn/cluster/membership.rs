@@ -74,7 +74,10 @@ fn join(cluster: &mut Cluster, node: usize, size: usize) -> Result<()> {
 #[test]
 fn members_change_while_clients_write() -> Result<()> {
     with_workload(1, |cluster, workload| {
-        let fourth = cluster.allow_node()?;
+        let fourth = cluster.add_node()?;
+        // A node can join once any member has it in `NODE_IPS`.
+        cluster.node_mut(1).stop()?;
+        join(cluster, 1, 3)?;
         join(cluster, fourth, 4)?;
         if Kind::under_test()? == Kind::OvnIcDb {
             // `NODE_IPS` of the other nodes has three addresses.

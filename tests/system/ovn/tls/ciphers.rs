@@ -149,7 +149,7 @@ fn security_level_sets_the_minimum_strength_of_client_certificates() -> Result<(
             node = with_tls(node, &elliptic);
         }
         node.start()?;
-        for (level, admitted) in [(3, [true, false]), (4, [false, false]), (2, [true, true])] {
+        for (level, admitted) in [(3, [true, false]), (5, [false, false]), (2, [true, true])] {
             let list = format!("ssl_ciphers=\"DEFAULT:@SECLEVEL={level}\"");
             node.ctl("nb", &["set", "SSL", ".", &list])?;
             wait_for(&list, || {

@@ -179,7 +179,9 @@ fn node_on_an_unlisted_host_joins_only_as_an_operator() -> Result<()> {
             ensure!(servers.len() == 3, "{servers:?}");
         }
         cluster.node_mut(fourth).stop()?;
-        cluster.wait(0, &format!("cluster add {address}"), 0, "may join")?;
+        for side in Side::BOTH {
+            set_rule(cluster, side, "operator.fourth", &format!("from={address}"))?;
+        }
         cluster.start(fourth)?;
         cluster.wait_until_whole()
     })
