@@ -131,7 +131,7 @@ fn only_a_release_ends_the_hold_of_a_silent_zone() -> Result<()> {
     kill_and_start(&mut node)?;
     skip_minutes(&node)?;
     ensure!(silent(&node, ZERO)?.is_none() && resume(&node, ZERO)?.is_none());
-    node.cli().wait("doctor", 2, "26.03")?;
+    node.cli().wait("doctor", 1, "26.03")?;
     node.cli().wait("zone release", 0, "All zones are served")?;
     skip_minutes(&node)?;
     ensure!(silent(&node, FOREIGN)?.is_some() && silent(&node, ZERO)?.is_some());

@@ -152,7 +152,7 @@ impl ChaosRun {
         eventually(|| {
             let said = self.nodes.all[0]
                 .container_cli()
-                .expect("doctor", 2, "held back")?;
+                .expect("doctor", 1, "held back")?;
             let said = Vec::from_iter(said.split_whitespace()).join(" ");
             ensure!(
                 said.contains(&words) || !self.do_held_zones_write(),
