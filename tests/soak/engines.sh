@@ -95,7 +95,8 @@ make_old_image() {
     install -D -t $work/old/usr/bin "${tools[@]}"
     ldd "${tools[@]}" | grep -o '/[^ ]* (' | tr -d '(' | sort -u | xargs cp -L --parents -t $work/old
     cp /usr/share/ovn/ovn-ic-?b.ovsschema $work/old/
-    mkdir $work/old/tmp
+    mkdir $work/old/{tmp,var}
+    ln -s ../run $work/old/var/run
     cat >$work/old/start-ic-db.sh <<'END'
 cd /etc/ovn
 for db in nb sb; do [ -e ovn_ic_${db}_db.db ] || ovsdb-tool create ovn_ic_${db}_db.db /ovn-ic-$db.ovsschema; done

@@ -34,7 +34,7 @@ fn no_move_serves_missing_or_outdated_data() -> Result<()> {
         "ovn-ic-nbctl ts-add first; before=$(state)
         exits 1 'Stop the old servers' ovn-ic-db-node start; [ \"$before\" = \"$(state)\" ]
         systemctl stop ovn-ic-db; cp /etc/default/ovn-ic /var/backups/; sed -i 's/\"$/ --new\"/' /etc/default/ovn-ic
-        exits 1 'decide who may connect' ovn-ic-db-node start; exits 1 '' grep OVN_DBDIR $file
+        exits 1 'decide who may connect' ovn-ic-db-node start; exits 1 0 grep -c OVN_DBDIR $file
         cp /var/backups/ovn-ic /etc/default/",
     )?;
     // This `docker` leaves an auxiliary file in place of starting the server, so the first start is undone.
