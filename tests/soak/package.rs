@@ -223,7 +223,9 @@ fn migrated_host_keeps_its_directory_until_the_operator_moves_it() -> Result<()>
         host.run("! grep copied /var/lib/ovn/ovn_ic_nb_db.db")?;
         host.run("ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn && ! ovn-ic-db-node start")?;
         host.run("ovn-ic-db-node unset OVN_DBDIR")?;
-        host.run("! ovn-ic-db restore --to /var/lib/ovn /etc/ovn")?;
+        host.run("ovn-ic-db backup /opt/saved")?;
+        let output = host.run("! ovn-ic-db restore --to /var/lib/ovn /opt/saved")?;
+        ensure!(output.contains("use --to /etc/ovn"), "{output}");
 
         let doctor = "{ ovn-ic-db doctor || true; }";
         let advice = host.wait_for(&format!("{doctor} | grep -A20 'outdated databases'"))?;

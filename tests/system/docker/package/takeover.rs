@@ -150,6 +150,8 @@ pub fn databases_stay_on_their_volume(host: &DebianHost) -> Result<()> {
     let restore = steps.iter().find(|it| it.command.contains("restore --to"));
     host.run(&restore.context("no restore")?.command)?;
     host.run("ovn-ic-db-node start && ovn-ic-nbctl ts-add later")?;
+    // Docker may give the host another address.
+    host.run("ovn-ic-db-node set OVN_IC_DB_LISTEN=0.0.0.0")?;
     host.reboot()?;
     check_served(host)?;
     host.run("ovn-ic-nbctl list Transit_Switch newer later && ! ls /etc/ovn/ovn_ic_*")?;
