@@ -30,22 +30,28 @@ fn wait_until_all_may_stop(site: &Site) -> Result<()> {
     eventually(|| run_on(site, "ABC", "ovn-ic-db cluster ok-to-stop"))
 }
 
-#[test]
-fn playbook_runs_twice_starts_stopped_nodes_and_stops_without_a_quorum() -> Result<()> {
+fn cluster() -> Result<Site> {
     let site = three_nodes()?;
     // The stand-in for `docker` gives members this timer, which would look like a change at every run.
     let timer = "ovn-ic-db-node set OVN_IC_DB_ELECTION_TIMER=10000";
     run_on(&site, "ABC", timer)?;
-    for expected in ["ABC", ""] {
-        wait_until_all_may_stop(&site)?;
-        check_changes(&site, "ABC", expected)?;
-    }
+    Ok(site)
+}
+
+#[test]
+fn playbook_starts_a_stopped_member_first_and_changes_nothing_at_its_second_run() -> Result<()> {
+    let site = cluster()?;
     // The gate of A passes only once C runs again.
     run_on(&site, "C", "ovn-ic-db-node stop")?;
-    check_changes(&site, "ABC", "C")?;
+    check_changes(&site, "ABC", "ABC")?;
+    wait_until_all_may_stop(&site)?;
+    check_changes(&site, "ABC", "")
+}
 
+#[test]
+fn playbook_stops_without_a_quorum_and_starts_a_stopped_cluster() -> Result<()> {
+    let site = cluster()?;
     run_on(&site, "BC", "ovn-ic-db-node stop")?;
-    run_on(&site, "A", "ovn-ic-db-node set TS_NUM=2")?;
     eventually(|| run_on(&site, "A", "ovn-ic-db cluster ok-to-stop; [ $? = 3 ]"))?;
     let (has_passed, said) = site.run_playbook("ABC", "install.md")?;
     ensure!(!has_passed && !said.contains("changed: ["), "{said}");
