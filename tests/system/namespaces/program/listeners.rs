@@ -218,7 +218,7 @@ fn tls_rows_close_a_running_port_once_their_keys_load() -> Result<()> {
     program.ctl("nb", &Vec::from_iter(line.split(' ')))?;
     program
         .cli()
-        .wait("doctor", 1, "the keys cannot be loaded")?;
+        .wait("doctor --format json", 1, "tls-open-northbound")?;
     session.call("list_dbs", json!([]))?;
     wait_until_plain_at(&network, port, &all)?;
 
@@ -229,7 +229,9 @@ fn tls_rows_close_a_running_port_once_their_keys_load() -> Result<()> {
     eventually(|| ctl_with_tls(&network.enter(), &keys, NAMED, port, "ts-list"))?;
 
     program.ctl("nb", &["del-connection"])?;
-    program.cli().wait_shown("doctor", "after the next start")?;
+    program
+        .cli()
+        .wait_shown("doctor --format json", "tls-ending-northbound")?;
     wait_until_plain_at(&network, port, &[])?;
     program.ctl("nb", &["set-connection", &format!("ptcp:{port}")])?;
     wait_until_plain_at(&network, port, &all)?;
@@ -264,7 +266,7 @@ fn rows_with_addresses_limit_a_port_unless_the_setting_selects_them() -> Result<
     ensure!(!serves_plain("nb", connect(&network, NAMED, 6645)));
     program
         .cli()
-        .wait("doctor", 1, "no address for zones on port 6645")?;
+        .wait("doctor --format json", 1, "no-address-")?;
     network.ip("address add 192.0.2.3/32 dev lo\n")?;
     ensure!(serves_plain("nb", connect(&network, "192.0.2.3", 6645)));
     program.cli().wait("doctor", 0, "")?;
