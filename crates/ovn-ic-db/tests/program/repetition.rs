@@ -127,7 +127,8 @@ fn only_a_leader_confirms_that_something_is_gone() -> Result<()> {
         "doctor revoke gone-az1",
     ] {
         let line = format!("{line} --if-exists --timeout=1");
-        let said = cluster.expect(0, &line, 1, "")?;
+        // The leader answers until it notices that it has lost its quorum.
+        let said = cluster.wait(0, &line, 1, "")?;
         ensure!(!said.contains("unchanged"), "{line}: {said}");
     }
     Ok(())
