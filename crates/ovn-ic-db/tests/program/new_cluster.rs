@@ -142,6 +142,7 @@ fn leader_ip_selects_one_of_several_clusters() -> Result<()> {
     cluster.launch_with(2, "NODE_IPS=@0,@1,@2 LOCAL_IP=@2 LEADER_IP=@1")?;
     wait_until_both_databases_wait(&cluster, 2, "of @1, no leader: waiting for a quorum")?;
     cluster.node_mut(4).launch()?;
+    cluster.wait(1, "cluster add @2", 0, "@2 may join")?;
     wait_for_rows(&cluster, 2, "blue ts", "az1")
 }
 
