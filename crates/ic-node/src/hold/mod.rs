@@ -196,7 +196,10 @@ impl Hold {
     /// Returns what the observer needs to know, or `None` if the database has no mark.
     pub(crate) fn report(&self, now: Timestamp) -> Option<HoldReport> {
         let database = self.database()?;
-        self.with_state(&database, |state, version| state.report(now, version))
+        self.with_state(&database, |state, version| {
+            database.with_history(|history| state.note_deletions(history, version));
+            state.report(now, version)
+        })
     }
 
     /// Takes what the observer has found in its last tick. `has_all_rows` tells whether it had both databases.

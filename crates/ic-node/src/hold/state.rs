@@ -11,7 +11,7 @@ use ic_observer::reports::clients::HeldHost;
 use ic_observer::reports::member::{KnownTransactions, UnknownTransaction};
 use ic_view::view::Timestamp;
 use ovsdb::{ColumnId, Uuid};
-use ovsdb_engine::{Row, Version};
+use ovsdb_engine::{History, Row, Version};
 
 use super::known::{self, short_id};
 use crate::clock::milliseconds;
@@ -100,6 +100,7 @@ impl HoldState {
                 // Any other new mark may stand for other contents.
                 if self.own_change == Some(MarkChange::Addition) {
                     (self.known, self.held) = (former.known, former.held);
+                    self.reported = former.reported;
                 }
                 (self.known.mark, self.known.is_new) = (mark.to_owned(), true);
             }
@@ -172,6 +173,25 @@ impl HoldState {
     pub(super) fn forget_deletions(&mut self, has_rows: impl Fn(&str) -> bool) {
         if !self.is_marked() || self.known.deleted_switches.len() >= MAX_SWITCHES {
             self.known.deleted_switches.retain(|it| has_rows(it));
+        }
+    }
+
+    /// Records the switches that commits have deleted since the last report. Comparing the versions alone would miss
+    /// one that was also added in that time.
+    pub(super) fn note_deletions(&mut self, history: &History, version: &Version) {
+        let seen = self.reported.as_ref().map(Version::sequence);
+        let is_new = |sequence| seen < Some(sequence) && sequence <= version.sequence();
+        for commit in history.iter().filter(|it| is_new(it.sequence)) {
+            let schema = &commit.changes.schema;
+            let tables = commit.changes.tables.iter();
+            for changes in
+                tables.filter(|it| SWITCH_TABLES.contains(&&*schema.table(it.table).name))
+            {
+                let column = schema.table(changes.table).find("name");
+                let deleted = changes.rows.iter().filter(|it| it.new.is_none());
+                let names = deleted.filter_map(|it| name_of(it.old.as_deref()?, column));
+                add_switches(&mut self.known.deleted_switches, names.map(str::to_owned));
+            }
         }
     }
 

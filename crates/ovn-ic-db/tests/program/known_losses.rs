@@ -111,7 +111,7 @@ fn deleted_switch_is_never_missing() -> Result<()> {
     node.stop()?;
     node.set_variable("TS_NUM", "1");
     node.start()?;
-    wait_until_saved(&mut node, r#""deleted_switches":["ts1"]"#)?;
+    wait_until_saved(&mut node, r#""deleted_switches":["ts1"],"switches""#)?;
     for _ in 0..2 {
         wait_until_fresh_zone_is_served(&mut node)?;
         ensure!(mark(&node)?.is_some() && view(&node)?["missing_switches"].is_null());

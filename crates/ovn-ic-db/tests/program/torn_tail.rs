@@ -78,7 +78,7 @@ fn power_cut_holds_no_zone_and_fails_no_command() -> Result<()> {
         }
         node.delete_switch("old")?;
         if has_stale_rows {
-            wait_until_saved(&mut node, r#""deleted_switches":["old"]"#)?;
+            wait_until_saved(&mut node, r#""deleted_switches":["old"],"switches""#)?;
         }
         // A zone gets no ID for changes that it does not monitor, so its own can be older than the history.
         let since = last_transaction(&node)?;
