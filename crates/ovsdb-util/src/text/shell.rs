@@ -4,14 +4,16 @@ use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::os::unix::ffi::OsStrExt;
 
-use crate::text::is_invisible;
+use crate::text::{is_invisible, line};
 
 /// Quotes a name or path as one word of a POSIX shell's command line, if it needs quotes.
 pub fn shell_word(name: impl AsRef<OsStr>) -> String {
     let bytes = name.as_ref().as_bytes();
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-+:,@%=".contains(byte);
+    // A name that looks like a key is printed as a placeholder, which needs quotes.
+    let is_word = |text: &str| !text.is_empty() && bytes.iter().all(is_plain) && line(text) == text;
     match std::str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && bytes.iter().all(is_plain) => text.to_owned(),
+        Ok(text) if is_word(text) => text.to_owned(),
         Ok(text) if !text.contains(is_invisible) => {
             format!("'{}'", text.replace('\'', r"'\''"))
         }
@@ -46,7 +48,6 @@ mod tests {
 
     use super::*;
     use crate::text::awkward::name;
-    use crate::text::line;
 
     /// Returns the arguments that a shell finds in the names, once they are quoted and printed.
     fn arguments(shell: &str, names: &[&[u8]]) -> Vec<Vec<u8>> {
