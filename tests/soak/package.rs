@@ -14,7 +14,7 @@ use crate::docker::operations::prepared_hosts;
 use crate::docker::package::neighbours::shared_machine;
 use crate::docker::package::takeover::{
     FORCE_DEBIANS, check_old_servers_have, databases_stay_on_their_volume, migrate,
-    start_old_servers, takeover_from_debian,
+    migrate_to_default_directory, return_to_the_volume, start_old_servers, takeover_from_debian,
 };
 use crate::docker::package::{TIMER, check_files_are_written, check_served, create_switch};
 
@@ -203,40 +203,15 @@ fn check_switches_are_kept(host: &DebianHost, prefix: &str) -> Result<()> {
     .map(drop)
 }
 
-/// Migrates a host whose `/var/lib/ovn` is a volume in the way of version 0.10.0, which copied the databases.
-fn migrate_to_default_directory(host: &DebianHost) -> Result<()> {
-    copy_earlier_package(host)?;
-    host.run("mkdir -p /var/lib/ovn && mount -t tmpfs volume /var/lib/ovn")?;
-    start_old_servers(host)?;
-    host.run("systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb}")?;
-    host.run("mkdir -p /etc/ovn && cp -p /var/lib/ovn/*.db /etc/ovn/")?;
-    host.apt("install /opt/earlier.deb")?;
-    host.run("ovn-ic-db-node start").map(drop)
-}
-
 #[test]
 #[ignore = "too slow for make test: make package-test"]
 fn migrated_host_keeps_its_directory_until_the_operator_moves_it() -> Result<()> {
     DebianHost::test("bookworm-ovn", |host| {
-        migrate_to_default_directory(host)?;
+        copy_earlier_package(host)?;
+        migrate_to_default_directory(host, "/opt/earlier.deb")?;
         check_switches_are_kept(host, "copied")?;
-        host.run("! grep copied /var/lib/ovn/ovn_ic_nb_db.db")?;
-        host.run("ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn && ! ovn-ic-db-node start")?;
-        host.run("ovn-ic-db-node unset OVN_DBDIR")?;
-        host.run("ovn-ic-db backup /opt/saved")?;
-        let output = host.run("! ovn-ic-db restore --to /var/lib/ovn /opt/saved")?;
-        ensure!(output.contains("use --to /etc/ovn"), "{output}");
-
-        let doctor = "{ ovn-ic-db doctor || true; }";
-        let advice = host.wait_for(&format!("{doctor} | grep -A20 'outdated databases'"))?;
-        for command in commands("upgrade.md#keep-the-databases-in-varlibovn")? {
-            let words = |text: &str| String::from_iter(text.replace('\\', "").split_whitespace());
-            ensure!(words(&advice).contains(&words(&command)), "{advice}");
-            host.run(&command)?;
-        }
-        host.run("ovn-ic-nbctl list Transit_Switch copied2 && ! ls /etc/ovn/ovn_ic_*")?;
-        check_switches_are_kept(host, "moved")?;
-        host.run(&format!("! {doctor} | grep outdated")).map(drop)
+        return_to_the_volume(host)?;
+        check_switches_are_kept(host, "moved")
     })
 }
 
@@ -244,7 +219,8 @@ fn migrated_host_keeps_its_directory_until_the_operator_moves_it() -> Result<()>
 #[ignore = "too slow for make test: make package-test"]
 fn migrated_host_is_served_in_place_after_a_rollback() -> Result<()> {
     DebianHost::test("bookworm-ovn", |host| {
-        migrate_to_default_directory(host)?;
+        copy_earlier_package(host)?;
+        migrate_to_default_directory(host, "/opt/earlier.deb")?;
         host.apt("install /mnt/0.0.2.deb")?;
         host.run("ovn-ic-nbctl ts-add newer")?;
         host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;

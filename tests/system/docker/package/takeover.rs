@@ -164,6 +164,44 @@ fn debian_12_keeps_the_databases_on_their_volume() -> Result<()> {
     DebianHost::test("bookworm-ovn", databases_stay_on_their_volume)
 }
 
+/// Migrates a host whose `/var/lib/ovn` is a volume in the way of version 0.10.0, which copied the databases.
+pub fn migrate_to_default_directory(host: &DebianHost, package: &str) -> Result<()> {
+    host.run("mkdir -p /var/lib/ovn && mount -t tmpfs volume /var/lib/ovn")?;
+    start_old_servers(host)?;
+    host.run("systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb}")?;
+    host.run("mkdir -p /etc/ovn && cp -p /var/lib/ovn/*.db /etc/ovn/")?;
+    host.apt(&format!("install {package}"))?;
+    host.run("ovn-ic-db-node start").map(drop)
+}
+
+/// Checks that the outdated files on the volume do not win, and moves the current ones there as `doctor` says.
+pub fn return_to_the_volume(host: &DebianHost) -> Result<()> {
+    host.run("ovn-ic-nbctl ts-add current && ! grep current /var/lib/ovn/ovn_ic_nb_db.db")?;
+    let output = host.run("ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn && ! ovn-ic-db-node start")?;
+    ensure!(output.contains("may be newer"), "{output}");
+    host.run("ovn-ic-db-node unset OVN_DBDIR && ovn-ic-db backup /opt/saved")?;
+    let output = host.run("! ovn-ic-db restore --to /var/lib/ovn /opt/saved")?;
+    ensure!(output.contains("use --to /etc/ovn"), "{output}");
+
+    let link = "upgrade.md#keep-the-databases-in-varlibovn";
+    let advice = host.wait_for("{ ovn-ic-db doctor || true; } | grep -B20 'key: volume-'")?;
+    let words = |text: &str| String::from_iter(text.replace('\\', "").split_whitespace());
+    for step in steps(link)?.iter().filter(|it| it.host == "A") {
+        ensure!(words(&advice).contains(&words(&step.command)), "{advice}");
+    }
+    host.follow_as("A", link)?;
+    host.run("ovn-ic-nbctl list Transit_Switch current && ! ls /etc/ovn/ovn_ic_*")?;
+    check_served(host)
+}
+
+#[test]
+fn debian_12_returns_copied_databases_to_their_volume() -> Result<()> {
+    DebianHost::test("bookworm-ovn", |host| {
+        migrate_to_default_directory(host, "/mnt/0.0.1.deb")?;
+        return_to_the_volume(host)
+    })
+}
+
 #[test]
 fn debian_12_keeps_a_port_with_tls_only() -> Result<()> {
     DebianHost::test("bookworm-ovn", takeover_with_tls_only)
