@@ -49,6 +49,11 @@ fn name_of(row: &Row, column: Option<ColumnId>) -> Option<&str> {
     row.get(column?).atoms().first()?.as_str()
 }
 
+/// Returns whether the rows are from a backup. A restore into an empty database leaves its mark as it is.
+fn is_of_backup(version: &Version) -> bool {
+    hold_mark::is_of_backup(version) || hold_mark::restored_transaction(version).is_some()
+}
+
 /// Returns the names of the transit switches and routers.
 pub(super) fn switch_names(version: &Version) -> impl Iterator<Item = &str> {
     let schema = version.schema();
@@ -211,7 +216,7 @@ impl HoldState {
             waiting: self.waiting.values().cloned().collect(),
             silent_hosts: silent.map(|it| it.host.clone()).collect(),
             last_addition: self.last_addition,
-            is_of_backup: hold_mark::is_of_backup(version),
+            is_of_backup: is_of_backup(version),
             deleted_switches: self.known.deleted_switches.clone(),
         })
     }
@@ -222,7 +227,7 @@ impl HoldState {
         let schema = version.schema();
         let before = self.reported.replace(version.clone());
         let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
-        let (mut has_any, mut has_new) = (hold_mark::is_of_backup(version), before.is_none());
+        let (mut has_any, mut has_new) = (is_of_backup(version), before.is_none());
         // The server can delete switches before its first report, as for a lower `TS_NUM`.
         let mut deleted = match before {
             Some(_) => BTreeSet::new(),

@@ -161,7 +161,7 @@ fn older_copy_holds_the_zones_that_have_seen_more() -> Result<()> {
         ensure!(resume_with(node.client("nb")?, Program::Command, &lost)?.is_some());
         ensure!(resume(&node, &earlier)?.is_some() && mark(&node)?.is_none());
         ensure!(resume(&node, &lost)?.is_none(), "{zones_file}");
-        node.wait("the mark", |node| mark(node))?;
+        node.wait("the mark", mark)?;
         ensure!(resume(&node, &earlier)?.is_some() && resume(&node, &lost)?.is_none());
         node.cli().wait("zone release", 0, "All zones are served")?;
         node.stop()?;

@@ -19,6 +19,7 @@ use super::steps::{BACKUP, dropped_packets};
 /// A transit switch that is newer than the backup, and the port that only one zone has on it.
 const SWITCH: &str = "recent";
 const PORT: &str = "recent-port";
+const ROUTER_PORT: &str = "to-recent";
 const LATE_ZONE: usize = 2;
 /// Time that the nodes skip, in milliseconds. It is longer than any timer of the hold.
 const LONG_TIME: &str = "70000";
@@ -193,6 +194,8 @@ impl ChaosRun {
             self.nodes
                 .ctl(0, Side::Northbound, &["--if-exists", "ts-del", name])?;
         }
+        let zone = &self.zones.all[LATE_ZONE];
+        zone.nbctl.run(&format!("lrp-del {ROUTER_PORT}"))?;
         if may_have_forgotten {
             self.record_after_empty_start()?;
         }
@@ -208,7 +211,9 @@ impl ChaosRun {
         }
         let zone = &self.zones.all[LATE_ZONE];
         zone.nbctl.run(&format!(
-            "lsp-add {SWITCH} {PORT} -- lsp-set-type {PORT} router"
+            "lrp-add lr{} {ROUTER_PORT} 02:00:00:00:09:01 169.254.250.1/24 -- lsp-add {SWITCH} {PORT} \
+             -- lsp-set-type {PORT} router -- lsp-set-options {PORT} router-port={ROUTER_PORT}",
+            zone.number
         ))?;
         for node in self.nodes.working() {
             eventually(|| {
