@@ -137,7 +137,12 @@ fn read(path: &Path) -> anyhow::Result<Option<SavedState>> {
 
 fn write(path: &Path, remembered: &SavedState) -> anyhow::Result<()> {
     let text = serde_json::to_vec(remembered)?;
-    replace(path, &text, false).map_err(|error| anyhow::anyhow!(os_error_text(&error)))
+    // A power cut can restart a held zone too, and then nothing else shows that it has seen other data.
+    let is_vital = remembered
+        .transactions
+        .iter()
+        .any(|it| !it.unknown.is_empty());
+    replace(path, &text, is_vital).map_err(|error| anyhow::anyhow!(os_error_text(&error)))
 }
 
 /// Replaces a file atomically, so that a reader never finds an incomplete one. With `sync`, that also holds after a

@@ -79,14 +79,16 @@ pub(super) fn learn_from_file(known: &mut KnownTransactions, file: &StartFile<'_
     if has_other_mark && file.mark.is_empty() && is_continued {
         end_hold(known);
     } else if has_other_mark && last.is_none() {
-        *known = KnownTransactions::default();
+        let unknown = std::mem::take(&mut known.unknown);
+        *known = KnownTransactions {
+            unknown,
+            ..KnownTransactions::default()
+        };
     } else if has_other_mark || is_older {
         // The IDs after the file's last one belong to transactions that it has lost.
         known.ids.truncate(last.map_or(0, |last| last + 1));
         if !is_continued {
             known.admitted.clear();
-            // A zone that has seen more is held again at its next attempt.
-            known.unknown.retain(|_| !file.mark.is_empty());
         }
     }
     if has_other_mark {

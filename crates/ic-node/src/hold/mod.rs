@@ -39,7 +39,7 @@ use self::known::short_id;
 use self::state::{HoldState, switch_names};
 use crate::clock::timestamp;
 use crate::observed_server::ObservedServer;
-use crate::zones_file;
+use crate::zones_file::{self, ZonesFile};
 
 const NORTHBOUND: IcDatabase = IcDatabase::Northbound;
 
@@ -53,8 +53,12 @@ pub fn store_known_transactions(
     mark: &str,
     transactions: &[Uuid],
 ) -> anyhow::Result<()> {
+    let saved = file.parent().and_then(|it| ZonesFile::new(it).read());
+    let former = saved.and_then(|it| it.transactions).unwrap_or_default();
     let mut known = KnownTransactions {
         mark: mark.to_owned(),
+        unknown: former.unknown,
+        deleted_switches: former.deleted_switches,
         is_new: true,
         ..KnownTransactions::default()
     };
@@ -194,9 +198,13 @@ impl Hold {
     }
 
     /// Returns what the observer needs to know, or `None` if the database has no mark.
-    pub(crate) fn report(&self, now: Timestamp) -> Option<HoldReport> {
+    pub(crate) fn report(self: &Arc<Self>, now: Timestamp) -> Option<HoldReport> {
         let database = self.database()?;
         self.with_state(&database, |state, version| {
+            // Such a zone may have restarted since, and then starts no further attempt.
+            if self.is_enabled && state.has_silent_zone() && !database.is_replicated() {
+                self.mark_if_unmarked(state);
+            }
             database.with_history(|history| state.note_deletions(history, version));
             state.report(now, version)
         })

@@ -106,6 +106,12 @@ impl HoldState {
                 if self.own_change == Some(MarkChange::Addition) {
                     (self.known, self.held) = (former.known, former.held);
                     self.reported = former.reported;
+                } else {
+                    // A silent zone that has restarted since cannot show its ID again.
+                    self.known.unknown = former.known.unknown;
+                    if is_of_backup(version) {
+                        self.known.deleted_switches = former.known.deleted_switches;
+                    }
                 }
                 (self.known.mark, self.known.is_new) = (mark.to_owned(), true);
             }
@@ -126,7 +132,9 @@ impl HoldState {
 
     /// A cluster needs no check without a mark: a member catches up, and zones compare the log index.
     pub(super) fn situation(&self, now: Timestamp, is_standalone: bool) -> Situation<'_> {
-        if !self.is_marked() && self.own_change != Some(MarkChange::Addition) {
+        let needs_mark = self.own_change == Some(MarkChange::Addition)
+            || is_standalone && self.has_silent_zone();
+        if !self.is_marked() && !needs_mark {
             let knows_transactions = is_standalone && now >= self.trusts_until;
             return Situation::Unmarked { knows_transactions };
         }
@@ -228,11 +236,7 @@ impl HoldState {
         let before = self.reported.replace(version.clone());
         let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
         let (mut has_any, mut has_new) = (is_of_backup(version), before.is_none());
-        // The server can delete switches before its first report, as for a lower `TS_NUM`.
-        let mut deleted = match before {
-            Some(_) => BTreeSet::new(),
-            None => self.known.switches.clone(),
-        };
+        let mut deleted = BTreeSet::new();
         for id in SWITCH_TABLES.into_iter().filter_map(|it| schema.find(it)) {
             let column = schema.table(id).find("name");
             let is_of_client = |row: &Arc<Row>| {
@@ -328,6 +332,36 @@ mod tests {
         assert_eq!(counts(&mut state), (1, 1));
         known::learn(&mut state.known, [id]);
         assert_eq!(counts(&mut state), (0, 0));
+    }
+
+    #[test]
+    fn silent_zone_outlasts_a_new_mark_and_a_missing_one() -> anyhow::Result<()> {
+        let attempt = HeldHost {
+            transaction: Some(7),
+            is_silent: true,
+            ..HeldHost::default()
+        };
+        let is_held = |state: &HoldState| {
+            matches!(
+                state.situation(1, true),
+                Situation::Marked {
+                    has_silent_zone: true,
+                    ..
+                }
+            )
+        };
+        // The disk is full, so the mark cannot be written.
+        let mut state = HoldState::default();
+        state.record(attempt, Some(Reason::OtherData));
+        assert!(is_held(&state));
+        for mark in ["backup-a", "backup-b"] {
+            state.known.deleted_switches.insert(mark.to_owned());
+            state.follow_mark(1, &hold_mark::added_to(&empty(), mark)?);
+            assert!(is_held(&state) && state.known.deleted_switches.contains("backup-a"));
+        }
+        state.follow_mark(1, &empty());
+        assert!(!is_held(&state));
+        Ok(())
     }
 
     #[test]
