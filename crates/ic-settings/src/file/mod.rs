@@ -218,19 +218,4 @@ impl SettingsFile {
     pub fn unset_note(&mut self, key: &str) {
         self.replace(|it| it.note(key).is_some(), None);
     }
-
-    /// Rewrites the lines so that Docker and systemd read the same values, for versions that rely on them.
-    pub fn simplify(&mut self) {
-        for entry in &mut self.entries {
-            let line = String::from_utf8_lossy(&entry.bytes)
-                .trim()
-                .replace('\u{feff}', "");
-            *entry = match &entry.statement {
-                Statement::Assignment { name, value } => Entry::new(&assignment(name, value)),
-                Statement::Comment if line.is_empty() || line.starts_with('#') => Entry::new(&line),
-                Statement::Comment => Entry::new(&format!("#{line}")),
-                Statement::Invalid { .. } => continue,
-            };
-        }
-    }
 }

@@ -22,17 +22,11 @@ fn each_way_to_save_a_value_reads_the_same() {
     ];
     let others = [&utf16[..], b"# M\xfcnchen\nOVN_DBDIR=/a b#c # \xfc"];
     for bytes in texts.map(str::as_bytes).into_iter().chain(others) {
-        let mut file = SettingsFile::parse(bytes);
+        let file = SettingsFile::parse(bytes);
         assert_eq!(file.errors().next(), None, "{file:?}");
         assert_eq!(
             file.values(),
             [("OVN_DBDIR".into(), "/a b#c".into())].into()
-        );
-        file.simplify();
-        let simple = String::from_utf8(file.to_bytes()).expect("UTF-8");
-        assert_eq!(
-            simple.lines().rfind(|it| !it.starts_with('#')),
-            Some("OVN_DBDIR=/a b#c")
         );
     }
 }

@@ -60,13 +60,6 @@ pub fn adopt(path: &Path, container: Option<&Container>) -> Result<()> {
     })
 }
 
-pub fn simplify(path: &Path) -> Result<()> {
-    store::edit(path, |file| {
-        file.simplify();
-        Ok(())
-    })
-}
-
 pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> Result<()> {
     let values = assignments
         .iter()

@@ -112,7 +112,6 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["set", assignments @ ..] => edit::set(path, container()?.as_ref(), assignments),
         ["unset", names @ ..] => edit::unset(path, container()?.as_ref(), names),
         ["adopt"] => edit::adopt(path, container()?.as_ref()),
-        ["simplify"] => edit::simplify(path),
         ["options", log_driver] => {
             let container = container()?;
             // This refusal comes first, as the addresses of a container with its own network must not be taken over.
