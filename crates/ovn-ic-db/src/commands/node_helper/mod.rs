@@ -37,6 +37,9 @@ use container::Container;
 
 pub const NAME: &str = "node-helper";
 const SCRIPT: &str = "ovn-ic-db-node";
+/// The error for a call that the scripts of this release and the previous one do not make.
+const OTHER_VERSION: &str =
+    "this script and ovn-ic-db have different versions: install both from one image or package";
 /// Maximum size of the standard input in bytes. More is an error.
 const MAX_INPUT: u64 = 16 << 20;
 
@@ -141,9 +144,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["set-aside"] => databases::set_aside(&directory(path)?),
         ["send", keys] => reply(&[transfer::send(&read(path)?, Path::new(keys))?]),
         ["receive", keys, flags @ ..] => transfer::receive(path, Path::new(keys), flags, &input()?),
-        _ => bail!(
-            "this script and ovn-ic-db have different versions: install both from one image or package"
-        ),
+        _ => bail!(OTHER_VERSION),
     }?;
     Ok(ExitCode::SUCCESS)
 }

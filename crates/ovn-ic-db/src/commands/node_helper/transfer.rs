@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::edit::{is_name, resolve};
 use super::keys::Keys;
 use super::start::{IMAGE, IMAGE_ID};
-use super::{create_dated_directory, localize, warn};
+use super::{OTHER_VERSION, create_dated_directory, localize, warn};
 use crate::commands::config::{changes, running};
 use crate::preflight::files::ExistingFile;
 use crate::preflight::{self, Objections};
@@ -82,13 +82,8 @@ pub fn send(config: &Config, keys: &Path) -> Result<String> {
 /// Takes a message. `arguments` are the name under which the sender has reached this node, and `--force`.
 pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Result<()> {
     let name = arguments.iter().copied().find(|it| *it != "--force");
-    let message = match name {
-        Some(_) => serde_json::from_slice(input).ok(),
-        // The script of version 0.2.0 sends a file that has this node's address already.
-        None => Some(SettingsFile::parse(input))
-            .filter(|it| input.ends_with(b"\n") && it.errors().next().is_none())
-            .map(|it| Message::of(&it)),
-    };
+    let name = name.context(OTHER_VERSION)?;
+    let message = serde_json::from_slice(input).ok();
     let message = message.filter(|it: &Message| it.settings.keys().all(|it| is_name(it)));
     let message = message.context("the received settings are incomplete; nothing was changed")?;
     let destination = Destination {
@@ -97,15 +92,14 @@ pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Re
         name,
         is_forced: arguments.contains(&"--force"),
     };
-    let label = name.unwrap_or("This node");
     let lines =
-        store::edit(path, |file| destination.apply(message, file)).context(label.to_owned())?;
+        store::edit(path, |file| destination.apply(message, file)).context(name.to_owned())?;
     changes::print(
-        &format!("{label} has changed; settings apply at its next \"ovn-ic-db-node start\":"),
+        &format!("{name} has changed; settings apply at its next \"ovn-ic-db-node start\":"),
         &lines,
     );
     if lines.is_empty() {
-        program::print(&format!("{label} has these settings and keys already.\n"));
+        program::print(&format!("{name} has these settings and keys already.\n"));
     }
     Ok(())
 }
@@ -114,7 +108,7 @@ pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Re
 struct Destination<'a> {
     path: &'a Path,
     keys: &'a Path,
-    name: Option<&'a str>,
+    name: &'a str,
     is_forced: bool,
 }
 
@@ -168,10 +162,9 @@ impl Destination<'_> {
             "the settings are those of another cluster than the databases on {own}. If that is the right host, run \
              \"ovn-ic-db-node set-aside\" there first, or add --force"
         );
-        // A rebuilt node has the right addresses, but may have other keys or none. Version 0.2.0 sends no IDs.
-        let is_from_outsider = self.name.is_some() && message.clusters.is_empty();
+        // A rebuilt node has the right addresses, but may have other keys or none.
         ensure!(
-            !is_from_outsider || cluster_ids(&files).is_empty() || self.is_forced,
+            !message.clusters.is_empty() || cluster_ids(&files).is_empty() || self.is_forced,
             "{own} is a member of a cluster, and {from} is not: run copy-to on a member instead, or add --force"
         );
 
@@ -209,7 +202,7 @@ impl Destination<'_> {
         let of_files = files
             .iter()
             .filter_map(|it| Host::of_address(&it.member()?.header.identity.local_address));
-        let named = self.name.map_or(Some(from.clone()), Host::parse);
+        let named = Host::parse(self.name);
         let configured = localize::own_address(present);
         let mut known: Vec<_> = configured
             .clone()
@@ -219,13 +212,11 @@ impl Destination<'_> {
             .collect();
         running::resolve_names(known.iter().chain(nodes).chain([from]));
         let mut nodes = nodes.to_vec();
-        if self.name.is_some() {
-            let is_sender = named.as_ref() == Some(from)
-                || configured.as_ref() == Some(from) && interfaces::has_host(from);
-            ensure!(!is_sender, "{from} is this node");
-            known.retain(|it| it != from);
-            nodes.retain(|it| it != from);
-        }
+        let is_sender = named.as_ref() == Some(from)
+            || configured.as_ref() == Some(from) && interfaces::has_host(from);
+        ensure!(!is_sender, "{from} is this node");
+        known.retain(|it| it != from);
+        nodes.retain(|it| it != from);
         localize::select_address(&known, &nodes, interfaces::has_host)
             .context("the host has no address of NODE_IPS: name it by its IP address")
     }
