@@ -12,7 +12,6 @@ use ovsdb_util::text::{self, shell_word};
 use serde_json::Value;
 
 use super::migration::derived;
-use super::start::IMAGE;
 use crate::command_line::{self, Command};
 
 /// The note with the ID of the container whose settings the file has got. Later changes of the file then count.
@@ -109,16 +108,6 @@ impl Container {
             }
         }
         Ok(())
-    }
-
-    /// Returns whether the script of version 0.2.0 has created it, with the variables that the file had then.
-    fn has_copy_of(&self, file: &SettingsFile) -> bool {
-        self.is_own()
-            && file.note(IMAGE).is_some()
-            && self.texts("/Args").eq(["run"])
-            && self
-                .texts("/HostConfig/Binds")
-                .any(|it| it.ends_with(":/var/run/tls:ro"))
     }
 
     /// Returns the program and its arguments.
@@ -221,20 +210,6 @@ impl Container {
                 path.display()
             );
         }
-        if self.has_copy_of(file) {
-            // The file has the changes that wait for this start. A container that only looks alike still keeps its TLS.
-            let is_tls = |name: &str| {
-                ["_SSL", "_TLS", "_PLAINTEXT", "_KEY", "_CERT"]
-                    .iter()
-                    .any(|it| name.contains(it))
-            };
-            own.retain(|name, _| is_tls(name) && !present.contains_key(name));
-            for name in own.keys().filter(|it| !decided.contains(&it.as_str())) {
-                super::warn(&format!(
-                    "keeping {name} of the container; to drop it: ovn-ic-db-node unset {name}"
-                ));
-            }
-        }
         let conflicts = own.iter().filter(|(name, value)| {
             !decided.contains(&name.as_str()) && present.get(*name).is_some_and(|it| it != *value)
         });
@@ -274,7 +249,6 @@ mod tests {
         let labels = json!({"org.opencontainers.image.title": "ovn-ic-db"});
         Container(json!({
             "Id": "1", "Path": words[0], "Args": words[1..], "Config": {"Env": variables, "Labels": labels},
-            "HostConfig": {"Binds": ["/var/run/tls:/var/run/tls:ro"]},
         }))
     }
 
@@ -308,19 +282,6 @@ mod tests {
                 .is_err_and(|it| it.to_string().ends_with("set ENABLE_SSL=true"))
         );
         assert!(added(&running, "ENABLE_SSL=false", &["ENABLE_SSL"]).is_ok());
-        Ok(())
-    }
-
-    #[test]
-    fn pending_changes_for_a_container_of_the_earlier_script_count() -> Result<()> {
-        let running = container(
-            "ovn-ic-db run",
-            &["TS_NUM=1", "PROTOCOL=dual", "ENABLE_SSL=true"],
-        );
-        assert_eq!(
-            added(&running, "# image=a\nTS_NUM=2", &[])?,
-            "ENABLE_SSL=true TS_NUM=2"
-        );
         Ok(())
     }
 
