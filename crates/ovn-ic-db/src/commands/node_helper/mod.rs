@@ -2,8 +2,7 @@
 //!
 //! The command is hidden, and only that script and the installers call it. During an upgrade or a rollback, the script
 //! also calls the other version, or passes one version's output to the other. So every verb must keep working for the
-//! scripts of earlier versions, and the script must work without new verbs. Only a version without this command exits
-//! with status 2.
+//! script of the previous release, and the script must work with that release's verbs.
 
 mod container;
 mod databases;
@@ -51,10 +50,7 @@ pub fn main(arguments: &[OsString]) -> ExitCode {
 fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let words: Option<Vec<&str>> = arguments.iter().map(|it| it.to_str()).collect();
     let words = words.context("an argument is not UTF-8")?;
-    // The script calls it without arguments to see whether it exists.
-    let Some((path, words)) = words.split_first() else {
-        return Ok(ExitCode::SUCCESS);
-    };
+    let (path, words) = words.split_first().context(OTHER_VERSION)?;
     let path = Path::new(path);
     let container = || Container::parse(&input()?);
     // These verbs would create the file, or act on the defaults.
@@ -68,8 +64,6 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         service::lost_settings::check(path)?;
     }
     match words {
-        // This tells the script of version 0.6.0 that the helper has all its verbs.
-        [] => Ok(()),
         ["settings", ..] => Ok(()),
         ["check", state, variables @ ..] => {
             return start::check(path, *state == "running", variables);
@@ -100,7 +94,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["keep-clients", replaced, variables @ ..] => {
             keep_clients::add_settings(path, replaced, variables)
         }
-        // Only the helper of version 0.7.0 needs to know how the program is installed.
+        // The scripts pass how the program is installed, which must not be taken for a variable.
         ["old-units", "block", _, variables @ ..] => reply(&[old_units::block(path, variables)?]),
         ["old-units", "survey", question] => reply(&[old_units::survey::script(question)?]),
         ["old-units", "judge", question] => {
@@ -126,7 +120,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
             if let Some(own) = container.as_ref().filter(|it| it.is_own()) {
                 own.check_spelling(&read(path)?.file.values())?;
             }
-            // The scripts of all versions call this verb before they replace a container, so none skips the check.
+            // The scripts of both releases call this verb before they replace a container, so none skips the check.
             if let Some(old) = container
                 .as_ref()
                 .filter(|it| !it.is_own() && !it.is_managed())

@@ -19,8 +19,8 @@ use crate::commands::config::{Forecast, NextStart, running};
 
 /// The note with the name of the node's image.
 pub const IMAGE: &str = "image";
-/// The note with the image's ID and name. It is outdated if the script of version 0.2.0 has changed the name in
-/// [`IMAGE`].
+/// The note with the image's ID and name. It counts only while [`IMAGE`] has that name, as stored files may have two
+/// different ones.
 pub const IMAGE_ID: &str = "image-id";
 /// The exit status of `check` if the running server has these settings and this program.
 const UNCHANGED: u8 = 10;
@@ -33,7 +33,7 @@ pub fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
     let mut values = Values::from([(PRESET.0.to_owned(), PRESET.1.to_owned())]);
     for entry in entries {
         if let Some((file, _)) = entry.rsplit_once(" (ignore_errors=") {
-            // The unit of version 0.2.0 names the settings file itself.
+            // An edited copy of an earlier unit may name the settings file itself.
             if Path::new(file) != path {
                 values.extend(store::read(Path::new(file))?.unwrap_or_default().values());
             }

@@ -26,7 +26,7 @@ const ADOPTED: [(&str, &str); 2] = [
     ("ENABLE_BIND_LOCAL_IP", "adopted-bind-local-ip"),
 ];
 
-/// The value of such a note if the variable is the operator's, or unset. Version 0.9.0 wrote no note at all.
+/// The value of such a note if the variable is the operator's, or unset. Stored files may lack the note.
 const NOT_ADOPTED: &str = "none";
 
 /// The note with the ID of the container from which they were derived.

@@ -132,8 +132,7 @@ fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldConta
     })
 }
 
-/// Adds the settings to the file at `path`, and lists them in `output`. A refusal has status 1, because the scripts of
-/// earlier versions continue after status 10.
+/// Adds the settings to the file at `path`, and lists them in `output`. Fails for a refusal.
 fn apply(
     path: &Path,
     migration: Migration,

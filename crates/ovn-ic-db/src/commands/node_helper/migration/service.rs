@@ -34,7 +34,7 @@ struct Assignment<'a> {
 }
 
 impl Assignment<'_> {
-    /// Returns whether a packaged unit passes it to `ovn-ctl`. Earlier scripts do not give the path of each file.
+    /// Returns whether a packaged unit passes it to `ovn-ctl`. A rollback's listing of the units has no paths.
     fn is_usual(&self) -> bool {
         let is_in = |files| self.path.is_empty() || is_listed(files, self.path);
         match self.name.as_str() {

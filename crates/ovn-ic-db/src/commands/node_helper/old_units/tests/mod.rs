@@ -227,7 +227,7 @@ fn way_back_of_the_comment_lifts_the_condition_only_with_the_current_data() -> R
     Ok(())
 }
 
-/// The script cannot ask the helper for this rule, as it also works with the helpers of older versions.
+/// The node script has a copy of this rule.
 #[test]
 fn node_script_spares_the_same_units() {
     let rule = FUNCTIONS.lines().find_map(|it| it.split_once("grep -E "));

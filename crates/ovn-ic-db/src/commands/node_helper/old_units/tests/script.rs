@@ -1,4 +1,4 @@
-//! The steps of the node script that must also work with an older helper.
+//! The steps that the node script takes without the helper.
 
 use super::*;
 
