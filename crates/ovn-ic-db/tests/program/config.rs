@@ -170,7 +170,9 @@ fn receiver_takes_only_a_whole_message_with_usable_keys() -> Result<()> {
 fn check_reads_the_environment_files_of_the_service() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("file"), "TS_NUM=2\n")?;
-    fs::write(directory.path().join("extra"), "TS_NUM=many\n")?;
+    // systemd ignores the second line.
+    let extra = "TS_NUM=many\nexport TS_NUM=4\n";
+    fs::write(directory.path().join("extra"), extra)?;
     let check = "node-helper file check stopped TS_NUM=3 'extra (ignore_errors=no)'";
     Cli::new()
         .at(directory.path())

@@ -15,6 +15,7 @@ use ic_settings::misspelled::UnknownVariable;
 use ic_settings::{RunFlags, Settings, variables};
 use ovsdb_daemon::program;
 
+use super::migration::sources;
 use crate::commands::config::{Forecast, NextStart, running};
 
 /// The note with the name of the node's image.
@@ -35,7 +36,8 @@ pub fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
         if let Some((file, _)) = entry.rsplit_once(" (ignore_errors=") {
             // An edited copy of an earlier unit may name the settings file itself.
             if Path::new(file) != path {
-                values.extend(store::read(Path::new(file))?.unwrap_or_default().values());
+                let bytes = store::read_bytes(Path::new(file))?.unwrap_or_default();
+                values.extend(sources::variables(&String::from_utf8_lossy(&bytes)));
             }
         } else if let Some((name, value)) = entry.split_once('=') {
             values.insert(name.to_owned(), value.to_owned());

@@ -17,7 +17,7 @@ mod seen_port;
 mod service;
 pub mod settings;
 pub mod sockets;
-mod sources;
+pub mod sources;
 #[cfg(test)]
 mod tests;
 mod virtual_addresses;

@@ -34,6 +34,15 @@ impl Source {
     }
 }
 
+/// Returns the variables that systemd takes from an environment file.
+pub fn variables(text: &str) -> impl Iterator<Item = (String, String)> {
+    let lines = parse(text).into_iter().flat_map(|it| it.lines);
+    lines.filter_map(|line| match line {
+        Line::Variable(name, value) => Some((name, value)),
+        _ => None,
+    })
+}
+
 /// Returns the path in a line that `tail --verbose` prints before a file.
 pub fn header(line: &str) -> Option<&str> {
     line.strip_prefix("==> ")?.strip_suffix(" <==")
