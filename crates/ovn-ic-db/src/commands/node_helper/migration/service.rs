@@ -8,6 +8,8 @@ use ovsdb_util::text;
 
 use super::options::{Options, is_listed, program_name};
 use super::sources::{self, Line, Source};
+use crate::commands::node_helper::SCRIPT;
+use crate::commands::node_helper::service::unit::is_own_command;
 
 const DEBIAN_VARIABLE: &str = "OVN_CTL_OPTS";
 const RPM_VARIABLE: &str = "OVN_IC_DB_OPTS";
@@ -96,12 +98,7 @@ fn program(command: &str) -> &str {
 /// Removes our unit. Its drop-ins go too, unless an old unit of that name ran the servers, which Debian's does not.
 fn remove_own_unit(sources: &mut Vec<Source>) {
     let is_shared = |it: &Source| it.path.contains(SHARED_UNIT);
-    let is_own = |command: &str| {
-        command
-            .split_whitespace()
-            .any(|it| it.ends_with("bin/ovn-ic-db"))
-            || program(command).starts_with("ovn-ic-db")
-    };
+    let is_own = |command: &str| is_own_command(command) || program(command) == SCRIPT;
     sources.retain(|it| !(is_shared(it) && it.settings("ExecStart").any(is_own)));
     let runs_servers = |it: &Source| {
         it.settings("ExecStart")

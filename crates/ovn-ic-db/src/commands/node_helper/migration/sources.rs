@@ -20,6 +20,8 @@ pub enum Line {
     Exported(String, String),
     /// The name and the value of a setting in a unit's section `Service`.
     Setting(String, String),
+    /// The same in any other section.
+    OtherSetting(String, String),
     /// The number and the text of a line that is no assignment.
     Invalid(usize, String),
 }
@@ -41,6 +43,20 @@ pub fn variables(text: &str) -> impl Iterator<Item = (String, String)> {
         Line::Variable(name, value) => Some((name, value)),
         _ => None,
     })
+}
+
+/// Returns the values of those settings in all sections of a unit whose names, with their `=`, start with `prefix`.
+pub fn values(unit: &str, prefix: &str) -> Vec<String> {
+    // Without a section, the text would count as an environment file.
+    let sources = parse(&format!("[Service]\n{unit}"));
+    let lines = sources.into_iter().flat_map(|it| it.lines);
+    let named = lines.filter_map(|line| match line {
+        Line::Setting(name, value) | Line::OtherSetting(name, value) => {
+            format!("{name}=").starts_with(prefix).then_some(value)
+        }
+        _ => None,
+    });
+    named.collect()
 }
 
 /// Returns the path in a line that `tail --verbose` prints before a file.
@@ -91,7 +107,10 @@ fn parse_file(lines: &[&str]) -> Vec<Line> {
             (Some("Service"), pair) => {
                 pair.map(|(name, value)| Line::Setting(name.to_owned(), value.to_owned()))
             }
-            (Some(_), _) => continue,
+            (Some(_), Some((name, value))) => {
+                Some(Line::OtherSetting(name.to_owned(), value.to_owned()))
+            }
+            (Some(_), None) => continue,
             (None, pair) if line.starts_with("export ") => pair
                 .and_then(|(name, value)| Some(Line::Exported(name.to_owned(), unquote(value)?))),
             (None, pair) => pair

@@ -14,8 +14,8 @@ use super::files::set_first;
 use super::server::{NAME, Port, Server, ports_of_command, served_databases, words};
 use super::{Node, lines, names};
 use crate::commands::node_helper::migration::options::program_name;
+use crate::commands::node_helper::migration::sources::values;
 use crate::commands::node_helper::old_units::survey::Record;
-use crate::commands::node_helper::service::unit::values;
 
 /// The unit that `ovn-ic-db-node` itself enables and disables.
 const BOOT_UNIT: &str = "ovn-ic-db-container";

@@ -5,7 +5,8 @@
 
 use super::survey::Record;
 use super::{SERVICE, wants_debians_servers};
-use crate::commands::node_helper::service::unit::{runs_old_servers, values};
+use crate::commands::node_helper::migration::sources::values;
+use crate::commands::node_helper::service::unit::runs_old_servers;
 
 /// Returns why our running server must not stop, or `None` if it may.
 pub fn objection(units: &[Record<'_>]) -> Option<String> {

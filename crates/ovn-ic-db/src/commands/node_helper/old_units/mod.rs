@@ -16,7 +16,7 @@ use anyhow::{Context, Result};
 use ic_settings::config::database_directory;
 use ic_settings::directories::host_data::{AUXILIARY_PATTERNS, DISTRIBUTION_DIRECTORY};
 
-use super::service::unit;
+use super::migration::sources;
 use super::{read, start};
 
 const FUNCTIONS: &str = include_str!("install.sh");
@@ -77,7 +77,7 @@ fn script(calls: impl IntoIterator<Item = String>) -> String {
 
 /// Returns whether this is the text of Debian's service, which only starts the units of the two servers.
 fn wants_debians_servers(text: &str) -> bool {
-    unit::values(text, "Wants=")
+    sources::values(text, "Wants=")
         .concat()
         .contains("ovn-ovsdb-server-ic-")
 }

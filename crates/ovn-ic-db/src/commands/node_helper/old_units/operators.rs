@@ -5,7 +5,8 @@
 
 use super::survey::Record;
 use super::{SERVICE, UNITS, script, wants_debians_servers};
-use crate::commands::node_helper::service::unit::{runs_old_servers, runs_this_program, values};
+use crate::commands::node_helper::migration::sources::values;
+use crate::commands::node_helper::service::unit::{runs_old_servers, runs_this_program};
 
 /// Returns the script that removes the drop-ins of the operator's units among these blocked ones.
 pub fn unblock(blocked: &[Record<'_>]) -> String {

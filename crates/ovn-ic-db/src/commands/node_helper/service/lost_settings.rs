@@ -8,7 +8,8 @@ use ic_settings::config::PACKAGE_FILE;
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, HostFiles};
 use ic_settings::file::store;
 
-use super::{DROP_INS, entries, unit};
+use super::{DROP_INS, entries};
+use crate::commands::node_helper::migration::sources;
 
 /// Fails if `path` is the service's file, and is missing on a node that has served.
 ///
@@ -21,7 +22,7 @@ pub fn check(path: &Path) -> Result<()> {
     let drop_ins = entries(Path::new(DROP_INS)).into_iter();
     let lists = drop_ins
         .filter_map(|it| fs::read_to_string(it).ok())
-        .flat_map(|it| unit::values(&it, "ReadWritePaths="));
+        .flat_map(|it| sources::values(&it, "ReadWritePaths="));
     let has_served = lists
         .flat_map(|it| shlex::split(&it.replace("%%", "%")).unwrap_or_default())
         .chain([DEFAULT_DIRECTORY.to_owned()])

@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use ovsdb_util::text::shell_word;
 
 use super::{UNIT, entries};
+use crate::commands::node_helper::migration::sources::values;
 
 /// The directories whose units take precedence over installed ones, and the flag of `systemctl` that selects each.
 const DIRECTORIES: [(&str, &str); 2] = [
@@ -41,16 +42,6 @@ pub fn check_not_hidden() -> Result<()> {
     Ok(())
 }
 
-/// Returns the values of the settings whose names start with `prefix`.
-pub fn values(text: &str, prefix: &str) -> Vec<String> {
-    let lines = text.lines().map(str::trim);
-    let lines: Vec<&str> = lines.filter(|it| !it.starts_with(['#', ';'])).collect();
-    let text = lines.join("\n").replace("\\\n", " ");
-    let settings = text.lines().filter_map(|it| it.split_once('='));
-    let named = settings.filter(|(name, _)| format!("{}=", name.trim()).starts_with(prefix));
-    named.map(|(_, value)| value.trim().to_owned()).collect()
-}
-
 pub fn runs_old_servers(text: &str) -> bool {
     let is_old = |word: &str| {
         ["ovn-ctl", "ovsdb-server"]
@@ -63,14 +54,16 @@ pub fn runs_old_servers(text: &str) -> bool {
 
 /// Returns whether a unit is an edited copy of the installed one. It may start the program through a wrapper.
 pub fn runs_this_program(text: &str) -> bool {
-    let is_own = |command: &String| {
-        let mut words = command.split_whitespace();
-        command.starts_with("ovn-ic-db ") || words.any(|it| it.ends_with("bin/ovn-ic-db"))
-    };
     let has_settings = values(text, "Environment")
         .concat()
         .contains("OVN_IC_DB_CONFIG=");
-    !runs_old_servers(text) && (has_settings || values(text, "ExecStart=").iter().any(is_own))
+    let commands = values(text, "ExecStart=");
+    !runs_old_servers(text) && (has_settings || commands.iter().any(|it| is_own_command(it)))
+}
+
+pub fn is_own_command(command: &str) -> bool {
+    let mut words = command.split_whitespace();
+    words.clone().next() == Some("ovn-ic-db") || words.any(|it| it.ends_with("bin/ovn-ic-db"))
 }
 
 #[cfg(test)]
