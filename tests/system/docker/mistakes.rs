@@ -64,7 +64,7 @@ pub fn cost_nothing(host: &impl NodeHost) -> Result<()> {
         exits 1 'is not set' ovn-ic-db-node unset ENABLE_TLS
         exits 0 ^unchanged ovn-ic-db-node unset --if-exists ENABLE_TLS
         exits 2 Usage ovn-ic-db-node unset --if-exists
-        exits 1 incomplete ovn-ic-db-node receive
+        exits 1 incomplete ovn-ic-db-node receive 192.168.65.3
         exits 1 LOCAL_IP ovn-ic-db-node copy-to 192.168.65.4
         mv $file $file.lost
         exits 1 'is missing' ovn-ic-db-node start
