@@ -122,7 +122,7 @@ impl Container {
     pub fn variables_in_command(&self) -> impl Iterator<Item = &str> {
         self.command()
             .into_iter()
-            .flat_map(shell_words)
+            .flat_map(words)
             .filter_map(assigned_variable)
     }
 
@@ -229,8 +229,10 @@ impl Container {
     }
 }
 
-fn shell_words(command: &str) -> impl Iterator<Item = &str> {
-    command.split(|it: char| it.is_whitespace() || ";&(\"'".contains(it))
+/// Splits a command into words, including those of a script in it.
+pub fn words(command: &str) -> impl Iterator<Item = &str> + Clone {
+    let all = command.split(|it: char| it.is_whitespace() || ";&|()\"'".contains(it));
+    all.filter(|it| !it.is_empty())
 }
 
 /// Returns the name of the server's variable that a word sets, if any.

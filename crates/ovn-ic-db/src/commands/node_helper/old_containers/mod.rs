@@ -18,7 +18,7 @@ mod tests;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use ic_settings::config::{PACKAGE_FILE, database_directory};
 use ic_settings::directories::host_data::{
     Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles,
@@ -65,7 +65,8 @@ pub fn judge(path: &Path, question: &str, records: &[Record<'_>]) -> Result<Stri
         }
         "starters" => node.check_starters(records),
         "policies" => node.remove_policies(),
-        _ => Ok(node.rollback_facts(policies::recorded)),
+        "targets" => Ok(node.rollback_facts(policies::recorded)),
+        _ => bail!(super::OTHER_VERSION),
     }
 }
 

@@ -44,19 +44,14 @@ impl Node<'_> {
     }
 
     pub(super) fn policy_script(&self) -> String {
-        let restarting = self.rivals().filter(|it| it.policy_command().is_some());
-        let commands = restarting.map(|it| {
-            let notice = format!(
+        let commands = self.rivals().filter_map(|it| {
+            let notice = shell_word(format!(
                 "The container {} had the restart policy {}, and now has none, so that it does not return at boot.",
                 it.name(),
                 it.container.restart_policy()
-            );
-            format!(
-                "{} update --restart=no {} >/dev/null && echo {} || exit\n",
-                it.engine,
-                shell_word(it.id()),
-                shell_word(notice)
-            )
+            ));
+            let command = it.policy_command()?;
+            Some(format!("{command} >/dev/null && echo {notice} || exit\n"))
         });
         commands.collect()
     }

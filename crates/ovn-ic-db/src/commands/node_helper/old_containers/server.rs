@@ -13,7 +13,7 @@ use ic_settings::file::Values;
 use ovsdb_net::address::Host;
 use ovsdb_server::remote::NetworkTarget;
 
-use crate::commands::node_helper::container::Container;
+use crate::commands::node_helper::container::{Container, words};
 use crate::commands::node_helper::edit;
 use crate::commands::node_helper::migration::options::{
     ADDRESS, INSECURE_REMOTE, Options, PORT, is_listed, name_for, program_name,
@@ -59,12 +59,6 @@ impl Port {
             .iter()
             .any(|it| it.number == self.number && is_same(it))
     }
-}
-
-/// Splits a command into words, including those of a script in it.
-pub fn words(command: &str) -> impl Iterator<Item = &str> + Clone {
-    let all = command.split(|it: char| it.is_whitespace() || ";&|()\"'".contains(it));
-    all.filter(|it| !it.is_empty())
 }
 
 fn has_program(command: &str, name: &str) -> bool {

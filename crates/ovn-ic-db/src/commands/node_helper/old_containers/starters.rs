@@ -11,8 +11,9 @@ use ic_settings::file::Values;
 use ovsdb_util::text::shell_word;
 
 use super::files::set_first;
-use super::server::{NAME, Port, Server, ports_of_command, served_databases, words};
+use super::server::{NAME, Port, Server, ports_of_command, served_databases};
 use super::{Node, lines, names};
+use crate::commands::node_helper::container::words;
 use crate::commands::node_helper::migration::options::program_name;
 use crate::commands::node_helper::migration::sources::values;
 use crate::commands::node_helper::old_units::survey::Record;

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Result, bail};
 
 use super::{FUNCTIONS, UNITS, active, operators};
-use crate::commands::node_helper::old_containers;
+use crate::commands::node_helper::{OTHER_VERSION, old_containers};
 
 /// A unit, a container or a directory, as `survey.sh` describes it.
 pub struct Record<'a> {
@@ -46,7 +46,7 @@ pub fn script(question: &str) -> Result<String> {
         "operators" => format!("describe_blocked_units {units}"),
         "files" | "starters" => "describe_containers; describe_starters".to_owned(),
         "policies" | "targets" => "describe_containers".to_owned(),
-        _ => bail!("unknown question about the units: {question}"),
+        _ => bail!(OTHER_VERSION),
     };
     let functions = [
         FUNCTIONS,
@@ -64,9 +64,6 @@ pub fn judge(path: &Path, question: &str, survey: &[u8]) -> Result<String> {
     match question {
         "active" => Ok(active::objection(&records).unwrap_or_default()),
         "operators" => Ok(operators::unblock(&records)),
-        "files" | "starters" | "policies" | "targets" => {
-            old_containers::judge(path, question, &records)
-        }
-        _ => bail!("unknown question about the units: {question}"),
+        _ => old_containers::judge(path, question, &records),
     }
 }

@@ -32,6 +32,14 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
     entries.map(|it| it.path()).collect()
 }
 
+/// Lets systemd read the drop-ins again, if it runs.
+fn reload_units() -> Result<()> {
+    if !Path::new("/run/systemd/system").exists() {
+        return Ok(());
+    }
+    run(Command::new("systemctl").arg("daemon-reload"))
+}
+
 /// Runs a command, and fails with its message.
 fn run(command: &mut Command) -> Result<()> {
     let output = command.output();

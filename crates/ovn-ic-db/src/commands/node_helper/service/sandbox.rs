@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result};
 use ic_settings::config::{PACKAGE_FILE, database_directory};
@@ -12,7 +11,7 @@ use ic_settings::file::store;
 use ovsdb_util::text;
 
 use super::in_place::OldFiles;
-use super::{DIRECTORIES, DROP_INS, UNIT, output_of, run};
+use super::{DIRECTORIES, DROP_INS, UNIT, output_of, reload_units};
 use crate::commands::config::Forecast;
 use crate::commands::node_helper::{edit, read, start, unmounted_keys};
 
@@ -42,10 +41,7 @@ pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
         None if file.exists() => fs::remove_file(&file)?,
         None => return Ok(()),
     }
-    if Path::new("/run/systemd/system").exists() {
-        run(Command::new("systemctl").arg("daemon-reload"))?;
-    }
-    Ok(())
+    reload_units()
 }
 
 /// Creates a directory, and returns its real path. Returns `None` if the unit lets the server write there already.

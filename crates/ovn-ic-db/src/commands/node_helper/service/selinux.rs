@@ -16,7 +16,7 @@ use ic_settings::file::store;
 use ovsdb_file::parent_dir;
 use ovsdb_util::text::shell_word;
 
-use super::{DIRECTORIES, UNIT, access, entries, output_of, run};
+use super::{DIRECTORIES, UNIT, access, entries, output_of, reload_units, run};
 use crate::commands::node_helper::{self, NAME, SCRIPT, start};
 
 /// The name sorts after those of other drop-ins, so that none of them grants the capability again.
@@ -65,10 +65,7 @@ pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
         ));
     }
     // An interrupted command may have written the file.
-    if Path::new("/run/systemd/system").exists() {
-        run(Command::new("systemctl").arg("daemon-reload"))?;
-    }
-    Ok(())
+    reload_units()
 }
 
 fn is_enforcing() -> bool {
