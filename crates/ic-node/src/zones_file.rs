@@ -2,7 +2,7 @@
 //! IDs. The server can run without it, so a failure is only a warning.
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -120,11 +120,8 @@ fn read(path: &Path) -> anyhow::Result<Option<SavedState>> {
         found => found.map_err(|error| anyhow::anyhow!(os_error_text(&error)))?,
     };
     ensure!(found.is_file(), "not a regular file");
-    let mut text = Vec::new();
-    let file = File::open(path).map_err(|error| anyhow::anyhow!(os_error_text(&error)))?;
-    file.take(MAX_SIZE + 1).read_to_end(&mut text)?;
-    let size = u64::try_from(text.len()).unwrap_or(u64::MAX);
-    ensure!(size <= MAX_SIZE, "larger than {MAX_SIZE} bytes");
+    let text = File::open(path).and_then(|it| ovsdb_util::read_limited(it, MAX_SIZE));
+    let text = text.map_err(|error| anyhow::anyhow!(os_error_text(&error)))?;
     let contents: Value = serde_json::from_slice(&text).context("damaged")?;
     let version = contents["version"].as_u64().context("damaged")?;
     ensure!(

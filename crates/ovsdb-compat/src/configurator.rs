@@ -362,14 +362,7 @@ impl Configurator {
 }
 
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    let file = std::fs::File::open(path)?;
-    let mut text = Vec::new();
-    file.take(MAX_SIZE as u64 + 1).read_to_end(&mut text)?;
-    if text.len() > MAX_SIZE {
-        Err(io::Error::from(io::ErrorKind::FileTooLarge))
-    } else {
-        Ok(text)
-    }
+    ovsdb_util::read_limited(std::fs::File::open(path)?, MAX_SIZE as u64)
 }
 
 fn read_saved(file: &mut std::fs::File) -> io::Result<Vec<u8>> {

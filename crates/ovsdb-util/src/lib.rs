@@ -3,7 +3,9 @@
 
 pub mod blocking;
 pub mod counters;
+pub mod date;
 pub mod descriptors;
+mod limited_read;
 mod log_rate_limiter;
 pub mod panics;
 pub mod text;
@@ -11,6 +13,7 @@ mod thread_limit;
 pub mod ticks;
 mod token_bucket;
 
+pub use limited_read::read_limited;
 pub use log_rate_limiter::LogRateLimiter;
 pub use thread_limit::ThreadLimit;
 pub use token_bucket::TokenBucket;

@@ -29,10 +29,7 @@ pub struct Violation {
 }
 
 fn shortened(name: &str) -> String {
-    match name.char_indices().nth(MAX_NAME) {
-        Some((end, _)) => format!("{}...", &name[..end]),
-        None => name.to_owned(),
-    }
+    ovsdb_util::text::shortened(name, MAX_NAME).into_owned()
 }
 
 impl Violation {

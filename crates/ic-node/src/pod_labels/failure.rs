@@ -118,10 +118,7 @@ fn chain(error: &(dyn Error + 'static)) -> String {
 }
 
 fn shortened(text: &str) -> String {
-    match text.char_indices().nth(MAX_QUOTED) {
-        None => text.to_owned(),
-        Some((end, _)) => format!("{}...", &text[..end]),
-    }
+    ovsdb_util::text::shortened(text, MAX_QUOTED).into_owned()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Reads and changes a settings file on the disk. A reader needs no lock, as a change replaces the whole file at once.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{
     DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown, fchown,
 };
@@ -19,11 +19,8 @@ const MAX_SIZE: u64 = 1 << 20;
 
 /// Reads a small file. Returns `None` if there is none, but fails for a broken link: its disk may not be mounted.
 pub fn read_bytes(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|it| it.take(MAX_SIZE + 1).read_to_end(&mut bytes));
-    let reason = match read {
-        Ok(size) if size as u64 <= MAX_SIZE => return Ok(Some(bytes)),
-        Ok(_) => format!("it is larger than {} MiB", MAX_SIZE >> 20),
+    let reason = match File::open(path).and_then(|it| ovsdb_util::read_limited(it, MAX_SIZE)) {
+        Ok(bytes) => return Ok(Some(bytes)),
         Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => return Ok(None),
         Err(error) => text::os_error_text(&error),
     };

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 use tracing::Level;
 
-use crate::logging::line::{Parts, max_length, now, truncate};
+use crate::logging::line::{Parts, max_length, now};
 
 /// The members that every line can have. Fields of an event with these names are omitted.
 const STANDARD_MEMBERS: [&str; 5] = ["time", "level", "db", "module", "message"];
@@ -48,9 +48,7 @@ impl Parts {
 }
 
 fn truncated(text: &str, level: Level) -> Value {
-    let mut text = text.to_owned();
-    truncate(&mut text, max_length(level));
-    Value::String(text)
+    Value::from(ovsdb_util::text::shortened(text, max_length(level)))
 }
 
 fn level_name(level: Level) -> &'static str {

@@ -112,8 +112,7 @@ impl Parts {
                 value => push(&format!(" {name}={value}")),
             }
         }
-        truncate(&mut text, max_length);
-        text
+        ovsdb_util::text::shortened(&text, max_length).into_owned()
     }
 }
 
@@ -127,14 +126,6 @@ pub(crate) fn now() -> String {
         time.push('Z');
     }
     time
-}
-
-/// Truncates a text to `max_length` characters, and marks it with `...`.
-pub(crate) fn truncate(text: &mut String, max_length: usize) {
-    if let Some((end, _)) = text.char_indices().nth(max_length) {
-        text.truncate(end);
-        text.push_str("...");
-    }
 }
 
 impl Parts {

@@ -1,7 +1,7 @@
 //! Reads and checks the three TLS files: a private key, its certificate, and the trusted CA certificates.
 
 use std::fmt;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -328,17 +328,8 @@ fn check_validity(path: &Path, certificate: &Certificate, now: i64) -> Result<()
 }
 
 fn read(path: &Path, role: PemFileRole) -> Result<Vec<u8>, LoadError> {
-    let bytes = std::fs::File::open(path).and_then(|file| {
-        let mut bytes = Vec::new();
-        file.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > MAX_FILE_SIZE {
-            Err(io::Error::other(format!(
-                "longer than {MAX_FILE_SIZE} bytes"
-            )))
-        } else {
-            Ok(bytes)
-        }
-    });
+    let bytes =
+        std::fs::File::open(path).and_then(|it| ovsdb_util::read_limited(it, MAX_FILE_SIZE));
     bytes.map_err(|error| {
         if ovsdb_util::text::is_pem_content(&path.to_string_lossy()) {
             LoadError::ContentAsPath { role }

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{Version, convert};
-use ovsdb_raft::database_snapshot::now;
 use ovsdb_raft::entry::Index;
 use ovsdb_raft::file::create::{without_ephemeral, write_data};
 use ovsdb_raft::wire::Body;
@@ -15,6 +14,7 @@ use ovsdb_raft::wire::extension::EXTENSION_MESSAGES;
 use ovsdb_raft::wire::message::{ExecuteCommandRequest, ExtensionMessage};
 use ovsdb_raft::wire::transport::MessageMemory;
 use ovsdb_util::blocking::spawn_blocking_work;
+use ovsdb_util::date::now;
 use tokio::sync::{oneshot, watch};
 
 use super::ClusteredDatabase;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ovsdb_engine::{Changes, Commit, Version};
-use ovsdb_raft::database_snapshot::now;
 use ovsdb_raft::file::create::write_data;
+use ovsdb_util::date::now;
 
 use crate::file_form::write_changes;
 

@@ -1,7 +1,6 @@
 //! Encoding commits as records of the file.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use ovsdb::datum::Datum;
 use ovsdb::{Atom, Error, Tag};
@@ -29,7 +28,7 @@ impl Record {
             changes: commit.changes.clone(),
             has_id: has_ids(&commit.version),
             comment,
-            date: now(),
+            date: ovsdb_util::date::now(),
         }
     }
 
@@ -94,14 +93,7 @@ pub fn write_whole(
     comment: &str,
 ) -> Result<(), LogError> {
     writer.record(|out| version.schema().write_json(out))?;
-    writer.record(|out| write_contents(out, version, now(), Some(comment)))
-}
-
-pub(super) fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |time| {
-        u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-    })
+    writer.record(|out| write_contents(out, version, ovsdb_util::date::now(), Some(comment)))
 }
 
 /// Converts a failure of the log into an error for clients.

@@ -19,7 +19,7 @@ use ovsdb_engine::record::{self, Columns, Strictness};
 use ovsdb_engine::{Changes, Commit, History, Version};
 use ovsdb_file::{LogError, RecordWriter};
 
-use super::record::{now, write_whole};
+use super::record::write_whole;
 use super::transaction_id::{after_changes, after_text, has_ids, of_schema, row_versions};
 
 /// Lower bound, in bytes, of the size limit for undo records. The limit is otherwise a quarter of the rows' text. Older
@@ -59,7 +59,7 @@ impl Snapshot {
         self.version.schema().write_json(&mut schema);
         writer.record(|out| out.extend_from_slice(&schema))?;
         writer.record(|out| {
-            record::write_header(out, now(), None);
+            record::write_header(out, ovsdb_util::date::now(), None);
             let start = out.len();
             record::write_content_members(out, &self.version, Columns::All);
             let rows = &out[start..];

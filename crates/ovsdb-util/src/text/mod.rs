@@ -13,9 +13,11 @@ mod escape;
 mod os_error;
 mod redact;
 mod shell;
+mod shorten;
 
 pub use encoding::to_utf8;
 pub use escape::{is_invisible, json, line, lines};
 pub use os_error::os_error_text;
 pub use redact::{is_pem_content, path, value};
 pub use shell::shell_word;
+pub use shorten::shortened;

@@ -22,12 +22,12 @@ mod transfer;
 mod unmounted_keys;
 
 use std::ffi::OsString;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use ic_settings::config::{Config, database_directory};
 use ic_settings::file::store;
 use ovsdb_daemon::program;
@@ -159,16 +159,7 @@ fn directory(path: &Path) -> Result<PathBuf> {
 }
 
 fn input() -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    std::io::stdin()
-        .take(MAX_INPUT + 1)
-        .read_to_end(&mut bytes)?;
-    ensure!(
-        bytes.len() as u64 <= MAX_INPUT,
-        "the input is larger than {} MiB",
-        MAX_INPUT >> 20
-    );
-    Ok(bytes)
+    ovsdb_util::read_limited(std::io::stdin(), MAX_INPUT).context("the input cannot be read")
 }
 
 /// Prints lines for the script, without escapes.

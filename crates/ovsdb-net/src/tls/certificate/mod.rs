@@ -172,8 +172,5 @@ fn algorithm(der: &[u8], index: usize) -> Option<Vec<u8>> {
 /// length.
 pub(crate) fn printable(text: &str) -> String {
     let escaped = ovsdb_util::text::line(text).replace('"', "\\\"");
-    match escaped.char_indices().nth(MAX_NAME_LENGTH) {
-        Some((end, _)) => format!("{}...", &escaped[..end]),
-        None => escaped,
-    }
+    ovsdb_util::text::shortened(&escaped, MAX_NAME_LENGTH).into_owned()
 }
