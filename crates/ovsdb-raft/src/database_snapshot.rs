@@ -1,7 +1,6 @@
 //! Takes and parses database snapshots, and applies log entries to a database.
 
 use std::sync::{Arc, OnceLock};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use ovsdb::json::{Document, Json, JsonKind};
@@ -49,19 +48,11 @@ impl DatabaseSnapshot {
     pub fn text(&self) -> Bytes {
         let write = || {
             let mut out = Vec::new();
-            write_data(&mut out, &self.version, now(), None);
+            write_data(&mut out, &self.version, ovsdb_util::date::now(), None);
             Bytes::from(out)
         };
         self.text.get_or_init(write).clone()
     }
-}
-
-/// Returns the current time in milliseconds since the epoch.
-pub fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| {
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-    })
 }
 
 /// Result of applying an entry's data.

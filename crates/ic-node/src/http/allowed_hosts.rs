@@ -15,9 +15,8 @@ pub struct AllowedHosts {
 impl AllowedHosts {
     /// Allows the configured names and the machine's own host name.
     pub fn new(configured: &[String]) -> AllowedHosts {
-        // If the host name is unreadable, only IP addresses and configured names are allowed.
-        let own = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        AllowedHosts::with_own(&own, configured)
+        let system = rustix::system::uname();
+        AllowedHosts::with_own(&system.nodename().to_string_lossy(), configured)
     }
 
     fn with_own(own: &str, configured: &[String]) -> AllowedHosts {

@@ -1,6 +1,5 @@
 //! This server's report about itself: its databases, its Raft members, its disk and its certificate.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -276,8 +275,8 @@ fn uses_node_script() -> bool {
 }
 
 fn host_name() -> String {
-    let name = fs::read_to_string("/proc/sys/kernel/hostname");
-    let name = name.unwrap_or_default().trim().to_owned();
+    let system = rustix::system::uname();
+    let name = system.nodename().to_string_lossy().into_owned();
     if name.is_empty() {
         "localhost".to_owned()
     } else {

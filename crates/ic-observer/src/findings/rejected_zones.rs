@@ -53,7 +53,7 @@ impl Duplicate<'_> {
         let (columns, rows) = rest.split_once(".  ")?;
         let holder = rows.split(" row, with UUID ").find_map(|row| {
             let (uuid, _) = row.split_once(", existed in the database")?;
-            RowId::from_str_radix(&uuid.replace('-', ""), 16).ok()
+            Some(uuid::Uuid::parse_str(uuid).ok()?.as_u128())
         });
         Some(Duplicate {
             table,

@@ -126,7 +126,7 @@ fn writer(presence: &ZonePresence) -> Option<Writer> {
 
 /// Returns the UUID of a zone's row.
 pub fn row_id(zone: &Zone) -> Option<RowId> {
-    RowId::from_str_radix(&zone.id.replace('-', ""), 16).ok()
+    Some(uuid::Uuid::parse_str(&zone.id).ok()?.as_u128())
 }
 
 /// Returns a shown zone with the subnets of `whole`.

@@ -208,7 +208,7 @@ impl Sinks {
         } else {
             ("ovsdb-server", console)
         };
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
+        let system = rustix::system::uname();
         Sinks {
             console: Console {
                 levels: Levels::new(console),
@@ -227,7 +227,7 @@ impl Sinks {
             next_line: AtomicU64::new(1),
             program,
             subprogram: RwLock::new(""),
-            host: host.unwrap_or_default().trim().to_owned(),
+            host: system.nodename().to_string_lossy().into_owned(),
             started: Instant::now(),
             default_module: modules::default_module(!per_database),
         }

@@ -20,13 +20,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ovsdb_file::{CompactionSchedule, Model};
+use ovsdb_util::date::now;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use uuid::Uuid;
 
 use super::raft_instance::RaftInstance;
 use super::{Node, RunningMember};
-use crate::database_snapshot::now;
 use crate::entry::Index;
 use crate::file::StoreError;
 use crate::file::create::write_data;
@@ -61,7 +60,8 @@ pub(super) struct CompactionState {
 impl CompactionState {
     pub(super) fn new() -> CompactionState {
         let started = Instant::now();
-        let schedule = CompactionSchedule::new(Model::Clustered, started.elapsed(), random());
+        let schedule =
+            CompactionSchedule::new(Model::Clustered, started.elapsed(), fastrand::u64(..));
         CompactionState {
             schedule: Mutex::new(schedule),
             started,
@@ -74,12 +74,8 @@ impl CompactionState {
     fn finished(&self, succeeded: bool) {
         self.has_failed.store(!succeeded, Ordering::Relaxed);
         let mut schedule = self.schedule.lock();
-        schedule.finished(self.started.elapsed(), succeeded, random());
+        schedule.finished(self.started.elapsed(), succeeded, fastrand::u64(..));
     }
-}
-
-fn random() -> u64 {
-    Uuid::new_v4().as_u64_pair().1
 }
 
 impl RunningMember {
@@ -94,7 +90,7 @@ impl RunningMember {
             status.records,
             status.size,
             status.base,
-            random(),
+            fastrand::u64(..),
         );
         let is_long = status.size.saturating_sub(status.base) > max_log_size(status.base)
             && !self.compaction.has_failed.load(Ordering::Relaxed);

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use ovsdb::{Error, Schema, Tag, Uuid};
+use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::{History, Version};
 use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status, SyncPolicy};
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -57,7 +57,7 @@ impl StandaloneLog {
         history: History,
     ) -> Arc<StandaloneLog> {
         let opened = Instant::now();
-        let rules = CompactionSchedule::new(Model::Standalone, opened.elapsed(), random());
+        let rules = CompactionSchedule::new(Model::Standalone, opened.elapsed(), fastrand::u64(..));
         let file = log.path().to_path_buf();
         Arc::new_cyclic(|weak_self| StandaloneLog {
             log,
@@ -111,9 +111,13 @@ impl StandaloneLog {
         // schedule applies.
         let is_overwritten = matches!(status.failed.as_deref(), Some(LogError::Overwritten { .. }));
         schedule.is_requested = (is_overwritten && self.counters().rewriting_failure().is_none())
-            || schedule
-                .rules
-                .is_due(now, status.records, status.size, status.base, random());
+            || schedule.rules.is_due(
+                now,
+                status.records,
+                status.size,
+                status.base,
+                fastrand::u64(..),
+            );
         schedule.is_requested
     }
 
@@ -121,7 +125,7 @@ impl StandaloneLog {
     pub fn compacted(&self, succeeded: bool) {
         let mut schedule = self.schedule.lock();
         let now = schedule.opened.elapsed();
-        schedule.rules.finished(now, succeeded, random());
+        schedule.rules.finished(now, succeeded, fastrand::u64(..));
         schedule.is_requested = false;
         if succeeded {
             schedule.last = Some(Instant::now());
@@ -327,8 +331,4 @@ fn run_callbacks(state: &mut MutexGuard<'_, State>) {
         MutexGuard::unlocked(state, || done(outcome));
     }
     state.is_calling_back = false;
-}
-
-fn random() -> u64 {
-    Uuid::new_v4().as_u64_pair().1
 }

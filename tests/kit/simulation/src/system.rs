@@ -27,6 +27,8 @@ thread_local! {
 /// Makes this thread simulate: its random numbers depend on the seed, and its clocks stop.
 pub fn simulate(seed: u64) {
     SEED.set(Some(seed));
+    // It takes its own seed from the ID of the thread, and not from the C library.
+    fastrand::seed(seed);
     ELAPSED.set(Some(0));
 }
 
