@@ -80,7 +80,13 @@ pub fn is_link_local_hop(address: IpAddr) -> bool {
 
 /// Returns a text without the spaces, quotes and byte order mark around it.
 pub fn unquoted(text: &str) -> &str {
-    text.trim_matches(|c: char| c.is_whitespace() || "\"'‘’“”\u{feff}".contains(c))
+    unquoted_with(text, "")
+}
+
+/// Returns a text as [`unquoted`] does, and also without the characters in `further` around it.
+pub fn unquoted_with<'a>(text: &'a str, further: &str) -> &'a str {
+    let is_quote = |c| "\"'‘’“”\u{feff}".contains(c);
+    text.trim_matches(|c: char| c.is_whitespace() || is_quote(c) || further.contains(c))
 }
 
 /// Parses a network or an address, in quotes or brackets or neither. Bits after the prefix are cleared, and an

@@ -8,6 +8,7 @@ pub mod conversion;
 pub mod hold_mark;
 pub mod inspection;
 pub mod local_file;
+mod marker;
 pub mod repair;
 pub mod replaced_mark;
 pub mod replaced_members;

@@ -4,7 +4,7 @@
 //! A member that has learned of the replacement must not serve its old data after a restart, even if the new cluster is
 //! down at that time. The database file itself stays unchanged. The marker's name is a persistent format.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ovsdb::Uuid;
@@ -21,10 +21,7 @@ pub fn exists(fs: &dyn FileSystem, file: &Path, cluster: Uuid) -> io::Result<boo
 
 /// Marks the cluster of a database file as replaced, durably. Blocks.
 pub fn create(fs: &dyn FileSystem, file: &Path, cluster: Uuid) -> io::Result<()> {
-    match fs.create_new(&path(file, cluster), Some(file)) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-        _ => fs.sync_dir(&parent_dir(file)),
-    }
+    crate::marker::create(fs, &path(file, cluster), file)
 }
 
 /// Removes the mark durably, if there is one. Blocks.

@@ -4,7 +4,7 @@
 //! The repair cannot write the mark into the file, because only a leader may add entries to a Raft log. The marker's
 //! name is a persistent format.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ovsdb_file::{Disk, FileSystem, resolve, sync_parent_dir};
@@ -20,11 +20,7 @@ pub fn exists(file: &Path) -> bool {
 
 /// Creates the marker durably. Blocks.
 pub(super) fn create(file: &Path) -> io::Result<()> {
-    let path = path(file);
-    match Disk.create_new(&path, Some(file)) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-        _ => sync_parent_dir(&path),
-    }
+    crate::marker::create(&Disk, &path(file), file)
 }
 
 /// Removes the marker durably. Blocks.

@@ -17,7 +17,7 @@ pub enum Endpoint {
 
 /// Returns a text without what copying adds around it: spaces, a byte order mark, quotes, and a comma.
 fn clean(text: &str) -> &str {
-    text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\u{200b}\"'`“”‘’,;".contains(c))
+    ic_addresses::unquoted_with(text, "\u{200b}`,;")
 }
 
 impl Analysis {

@@ -10,11 +10,11 @@ const MAX_KEYS: usize = 5;
 
 /// Returns a key without what is copied with it: spaces, quotes, the label of `doctor`, the address of the page.
 pub fn clean(typed: &str) -> &str {
-    let is_around = |c: char| c.is_whitespace() || "\u{feff}\"'`‘’“”,".contains(c);
-    let key = typed.trim_matches(is_around);
+    let trimmed = |text| ic_addresses::unquoted_with(text, "`,");
+    let key = trimmed(typed);
     let key = key.strip_prefix("key:").unwrap_or(key);
     let key = key.rsplit_once('#').map_or(key, |(_, anchor)| anchor);
-    key.trim_matches(is_around)
+    trimmed(key)
 }
 
 /// Returns the key that is meant: the same one, or else the only one that differs in case alone.
