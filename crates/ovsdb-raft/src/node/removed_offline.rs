@@ -13,8 +13,7 @@ use crate::wire::transport::ConnectionId;
 
 /// Kind of the extension message by which a leader notifies a server that it is not a member.
 const NO_MEMBER: &str = "no-member";
-/// Kind of the same message from a follower. Builds before 0.1.0 ignore it: they do not check the sender's log index,
-/// and a lagging follower may not know yet that the server was added.
+/// Kind of the same message from a follower. Both kinds are part of the protocol between members.
 const NO_MEMBER_BY_FOLLOWER: &str = "no-member-by-follower";
 const ISSUE_SUBJECT: &str = "no member";
 
@@ -37,7 +36,7 @@ impl RunningMember {
         });
         if let Some(RemovalNotice {
             term,
-            index: Some(index),
+            index,
             all_committed,
         }) = notice
         {
@@ -107,7 +106,7 @@ impl RemovalNotice {
         let number = |at| root.element(at)?.integer()?.try_into().ok();
         Some(RemovalNotice {
             term: number(0)?,
-            index: number(1),
+            index: number(1)?,
             all_committed: root
                 .element(2)
                 .is_some_and(|value| value.boolean() == Some(true)),
@@ -120,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_fields_of_removal_notice_are_accepted() {
+    fn removal_notice_needs_term_and_index() {
         let parse = |text: &'static str| RemovalNotice::parse(&Bytes::from_static(text.as_bytes()));
         let notice = |index, all_committed| {
             Some(RemovalNotice {
@@ -129,10 +128,9 @@ mod tests {
                 all_committed,
             })
         };
-        assert_eq!(parse("[7]"), notice(None, false));
-        assert_eq!(parse("[7,9]"), notice(Some(9), false));
-        assert_eq!(parse("[7,9,true]"), notice(Some(9), true));
-        for invalid in ["", "[]", "[-1]", "{}", "7"] {
+        assert_eq!(parse("[7,9]"), notice(9, false));
+        assert_eq!(parse("[7,9,true]"), notice(9, true));
+        for invalid in ["", "[]", "[7]", "[-1,9]", "{}", "7"] {
             assert_eq!(parse(invalid), None, "{invalid}");
         }
     }

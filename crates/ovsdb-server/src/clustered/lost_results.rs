@@ -6,11 +6,10 @@
 //!
 //! Disconnecting the client instead would not do: Open vSwitch's client library sends the transaction again.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use ovsdb::json::Document;
-use ovsdb::{Error, Tag, Uuid};
+use ovsdb::{Error, Tag};
 use ovsdb_engine::{Outcome, RowChange, Transaction, Version};
 use ovsdb_util::blocking::block_if_large;
 
@@ -28,7 +27,7 @@ pub(super) fn recover(resolution: ForwardResolution) -> ForwardResolution {
     let owns_lock = std::mem::replace(&mut job.owns_lock, Arc::new(|_| true));
     let outcome = block_if_large(job.text.len(), || match &execution.after {
         Some(after) => execute_as_logged(&job, &execution, after),
-        None => execute(&job, &execution, &HashMap::new()),
+        None => execute(&job, &execution),
     });
     job.owns_lock = owns_lock;
     match (outcome, execution.after.is_some()) {
@@ -49,36 +48,20 @@ pub(super) fn recover(resolution: ForwardResolution) -> ForwardResolution {
     }
 }
 
-/// Returns an execution that leads to the data of `after`, or `None` if none is found.
+/// Returns the execution if it leads to the data of `after`, or else `None`.
 fn execute_as_logged(job: &Job, execution: &LoggedExecution, after: &Version) -> Option<Outcome> {
-    let is_as_logged = |outcome: &Outcome| match outcome {
+    execute(job, execution).filter(|outcome| match outcome {
         Outcome::Done {
             version, failure, ..
         } => failure.is_none() && has_same_rows(version, after),
         Outcome::Blocked { .. } => false,
-    };
-    let replaced = match execute(job, execution, &HashMap::new())? {
-        outcome if is_as_logged(&outcome) => return Some(outcome),
-        Outcome::Done { changes, .. } => {
-            row_uuids::matched(&changes, &execution.before.changes_to(after))
-        }
-        Outcome::Blocked { .. } => return None,
-    };
-    execute(job, execution, &replaced).filter(is_as_logged)
+    })
 }
 
-/// Executes a transaction as its leader did, except that some of the derived UUIDs are `replaced`.
-fn execute(
-    job: &Job,
-    execution: &LoggedExecution,
-    replaced: &HashMap<Uuid, Uuid>,
-) -> Option<Outcome> {
+/// Executes a transaction as its leader did.
+fn execute(job: &Job, execution: &LoggedExecution) -> Option<Outcome> {
     let document = Document::parse(job.text.clone()).ok()?;
-    let mut derived = row_uuids::derived(execution.id, execution.term);
-    let new_uuid = || {
-        let uuid = derived();
-        replaced.get(&uuid).copied().unwrap_or(uuid)
-    };
+    let new_uuid = row_uuids::derived(execution.id, execution.term);
     let transaction = Transaction::parse(document.root(), execution.before.schema(), new_uuid);
     Some(job.execute_as(&transaction, &execution.before, false))
 }

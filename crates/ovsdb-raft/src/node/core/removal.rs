@@ -30,8 +30,8 @@ pub(in crate::node) struct RemovalState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) struct RemovalNotice {
     pub term: Term,
-    /// The sender's last applied index. `None` if a build before 0.1.0 sent it.
-    pub index: Option<Index>,
+    /// The sender's last applied index.
+    pub index: Index,
     /// Whether the receiver's whole log is committed, including the entry that added the receiver.
     pub all_committed: bool,
 }
@@ -67,7 +67,7 @@ impl MemberCore {
             raft.members.contains_key(&candidate) || raft.applied_members.contains_key(&candidate);
         (is_up_to_date && !is_known).then_some(RemovalNotice {
             term: raft.stored_term,
-            index: Some(raft.applied_index),
+            index: raft.applied_index,
             all_committed: shared_index.is_some_and(|index| index <= raft.applied_index),
         })
     }
@@ -78,11 +78,7 @@ impl MemberCore {
     /// This server's own term proves nothing. A removed server raises it with each election that it starts without
     /// pre-votes, and the cluster never follows, so every later notice would look outdated.
     pub fn on_removal_notice(&mut self, raft: &RaftState, notice: RemovalNotice) -> NoticeAction {
-        let is_outdated = match notice.index {
-            Some(index) => notice.term < raft.last_term || index < raft.applied_index,
-            // Without an index, only the term can show that the sender lags.
-            None => notice.term < raft.stored_term,
-        };
+        let is_outdated = notice.term < raft.last_term || notice.index < raft.applied_index;
         let has_quorum = self.leadership.reported().connected || self.leadership.is_catching_up();
         if raft.is_leader || has_quorum || is_outdated {
             return NoticeAction::Ignore;

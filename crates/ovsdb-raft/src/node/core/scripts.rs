@@ -160,7 +160,7 @@ fn handle(
         "notice" => {
             let notice = RemovalNotice {
                 term: line.value("term")?,
-                index: line.value("index"),
+                index: line.value("index")?,
                 all_committed: line.has("all-committed"),
             };
             return shown(&core.on_removal_notice(raft, notice));

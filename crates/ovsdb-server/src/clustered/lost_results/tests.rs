@@ -1,6 +1,6 @@
 use std::time::Instant;
 
-use ovsdb::Schema;
+use ovsdb::{Schema, Uuid};
 use ovsdb_raft::database_snapshot::{self, ApplyOutcome};
 
 use super::super::log_data::log_data;
@@ -110,26 +110,13 @@ fn results_are_those_of_the_leader() {
 }
 
 #[test]
-fn random_uuids_of_an_earlier_version_are_found_in_the_entry() {
-    let before = two_rows();
-    let (results, after) = commit(EVERYTHING, &before, Uuid::new_v4);
-    assert_eq!(recovered(EVERYTHING, &before, Some(after)), results);
-    // Equal rows are interchangeable, and the UUID of a row that was never committed means nothing.
-    let (_, after) = commit(TRANSIENT, &before, Uuid::new_v4);
-    let results = recovered(TRANSIENT, &before, Some(after.clone()));
-    let changes = before.changes_to(&after);
-    assert_eq!(changes.row_count(), 2);
-    for row in &changes.tables[0].rows {
-        assert!(results.contains(&row.uuid.to_string()), "{results}");
-    }
-}
-
-#[test]
 fn execution_that_differs_from_the_entry_gives_no_results() {
     let before = two_rows();
     let (_, after) = commit(ROWS, &before, row_uuids::derived(ID, TERM));
     let other = ROWS.replace(":2", ":3");
     assert_eq!(recovered(&other, &before, Some(after)), "lost");
+    let (_, with_other_uuids) = commit(ROWS, &before, Uuid::new_v4);
+    assert_eq!(recovered(ROWS, &before, Some(with_other_uuids)), "lost");
 }
 
 #[test]
