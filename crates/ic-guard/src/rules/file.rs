@@ -115,7 +115,6 @@ mod tests {
             rules.stored()["guard.zone.a b"],
             "from=10.0.1.0/24 formerly=c"
         );
-        assert_eq!(rules.later_keys().len(), 2);
         assert_eq!(import(&export(&rules)).as_ref(), Ok(rules.stored()));
     }
 

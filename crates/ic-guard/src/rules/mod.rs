@@ -316,21 +316,6 @@ impl Rules {
         self.zones.get(self.present_name(zone))
     }
 
-    /// Returns the keys that the first version of the guard would not understand.
-    pub fn later_keys(&self) -> BTreeSet<String> {
-        let has_wildcard = |hosts: &Hosts| hosts.certificates.iter().any(|it| has_any_id(it));
-        let zones = self
-            .zones
-            .iter()
-            .filter(|(_, rule)| !rule.former_names.is_empty() || has_wildcard(&rule.hosts));
-        let operators = self
-            .operators
-            .iter()
-            .filter(|(_, hosts)| has_wildcard(hosts));
-        let roles = operators.chain(&self.readers).map(|(key, _)| key.clone());
-        zones.map(|(zone, _)| zone_key(zone)).chain(roles).collect()
-    }
-
     pub fn broken(&self) -> &[BrokenRule] {
         &self.broken
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use ic_guard::rules::Mode;
 use ic_protocol::methods::{ACCESS, AccessReport, RECORD};
-use ovsdb_raft::wire::extension::GUARD_2;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler};
 
 use super::Guard;
@@ -20,7 +19,7 @@ impl Guard {
                 return json(&AccessReport {
                     caller,
                     members_without_guard: guard.members_without_guard(),
-                    knows_later_rules: guard.members_without(GUARD_2, false).is_empty(),
+                    knows_later_rules: true,
                     unlisted_member_sources: guard.unlisted_member_sources(),
                 });
             }

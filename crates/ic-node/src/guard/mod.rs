@@ -181,8 +181,8 @@ impl Guard {
         }
     }
 
-    /// Returns the Raft addresses of the other members that have not announced guard support: the first 0.1.0 release,
-    /// `ovsdb-server`s, and members that have not been connected since this one started.
+    /// Returns the Raft addresses of the other members that have not announced guard support: `ovsdb-server`s,
+    /// members in `ovsdb-server` mode, and members that have not been connected since this one started.
     pub fn members_without_guard(&self) -> Vec<String> {
         self.members_without(GUARD, false)
     }

@@ -11,7 +11,7 @@ use ic_guard::rules::{Mode, Rules};
 use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
-use ovsdb_raft::wire::extension::{GUARD, GUARD_2};
+use ovsdb_raft::wire::extension::GUARD;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::own_transaction;
 use ovsdb_server::service::Service;
@@ -131,7 +131,7 @@ impl Guard {
             return;
         };
         let version = database.committed().version.clone();
-        let is_provisional = !self.members_without(GUARD_2, true).is_empty()
+        let is_provisional = !self.members_without(GUARD, true).is_empty()
             && self.rules_of(&version).mode() == Mode::Enforce;
         let is_due = last.as_ref().is_none_or(|last| {
             (is_provisional || last.is_provisional) && last.sequence != version.sequence()

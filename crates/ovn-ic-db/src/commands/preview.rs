@@ -17,7 +17,6 @@ use ic_observer::guard::{
 use ic_observer::reports::guard::GuardClient;
 use ic_protocol::methods::AccessReport;
 use ic_rows::reader::RowReader;
-use ic_view::view::{FindingKind, Subject, View};
 use ovsdb_daemon::program;
 use ovsdb_engine::{Amendments, Version};
 use tokio::time::timeout;
@@ -93,33 +92,6 @@ pub fn caller_of(access: AccessReport) -> GuardClient {
         host: address.map(|it| it.to_string()).unwrap_or_default(),
         certificate: access.caller.certificate,
     }
-}
-
-/// Checks that all members will understand the rules that a change stores.
-pub fn check_known(access: &AccessReport, old: &Rules, new: &Rules) -> anyhow::Result<()> {
-    let is_new = |key: &String| old.stored().get(key) != new.stored().get(key);
-    match new.later_keys().into_iter().find(is_new) {
-        Some(key) if !access.knows_later_rules => bail!(
-            "not changed: not all members have announced that they can read the rule {}; start or upgrade them first",
-            key.escape_debug()
-        ),
-        _ => Ok(()),
-    }
-}
-
-/// Returns the missing transit switches that the zones are known to have. Version 0.3 names them only in its finding.
-pub fn awaited_switches(view: &View) -> BTreeSet<&str> {
-    let accepted = view.accepted.iter().flat_map(|it| &it.finding);
-    let findings = view.findings.iter().chain(accepted);
-    let findings = findings.filter(|it| it.kind == FindingKind::EmptyDatabase);
-    findings
-        .flat_map(|it| &it.subjects)
-        .filter_map(|it| match it {
-            Subject::Switch(name) => Some(name.as_str()),
-            _ => None,
-        })
-        .chain(view.missing_switches.iter().map(String::as_str))
-        .collect()
 }
 
 impl Preview {

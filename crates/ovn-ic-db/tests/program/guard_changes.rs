@@ -312,3 +312,15 @@ fn operator_is_known_by_its_certificate() -> Result<()> {
         .wait_shown(&refused, "certificate other: in no rule")
         .map(drop)
 }
+
+#[test]
+fn reader_is_added_while_a_member_has_been_down_since_the_start() -> Result<()> {
+    let mut cluster = crate::cluster_commands::start_three(None)?;
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    for node in [0, 1] {
+        cluster.node_mut(node).launch()?;
+    }
+    cluster.wait(0, "guard reader --from 192.0.2.51", 0, "")?;
+    cluster.wait(1, "guard export", 0, "reader from=192.0.2.51")?;
+    Ok(())
+}

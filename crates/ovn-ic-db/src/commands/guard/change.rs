@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::store::{self, RulesCopy, StoredChange, StoredRules};
 use super::{edit, view_with};
 use crate::command_line::{ChangeFlags, GuardZoneFlags};
-use crate::commands::preview::{Preview, check_known, listed, present_rows};
+use crate::commands::preview::{Preview, listed, present_rows};
 use crate::screen_output::{print_json, print_screen, print_unchanged};
 
 /// Members that have just started may need this long to connect to each other and announce the guard.
@@ -138,7 +138,6 @@ impl<'a> Change<'a> {
     ) -> anyhow::Result<ExitCode> {
         let (query, old) = (self.query, southbound.rules.clone());
         let new = old.reparse(edit(&southbound).map_err(|it| it.context("not changed"))?);
-        check_all_know(query, &old, &new).await?;
         let preview = self.preview(&mut southbound, &new).await?;
         if self.flags.dry_run {
             let change = StoredChange {
@@ -270,27 +269,6 @@ impl<'a> Change<'a> {
         }
         print_screen(&text)
     }
-}
-
-/// Checks that all members of both clusters can read the new rules.
-async fn check_all_know(query: &ViewQuery, old: &Rules, new: &Rules) -> anyhow::Result<()> {
-    let deadline = Instant::now() + ANNOUNCEMENT_TIMEOUT;
-    for database in IcDatabase::BOTH
-        .into_iter()
-        .filter(|_| !new.later_keys().is_empty())
-    {
-        while let Err(error) = check_known(
-            &RulesCopy::read_like(query, database, old).await?.access,
-            old,
-            new,
-        ) {
-            if Instant::now() >= deadline {
-                return Err(error);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-    Ok(())
 }
 
 /// Checks that all members of both clusters will enforce the rules, and will still reach each other.

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::backup_file::BackupFile;
 use super::live_values::switch_names;
-use crate::commands::preview::{awaited_switches, listed};
+use crate::commands::preview::listed;
 
 /// Maximum time to wait until the view shows that the zones with the backup's data are served. Members report to each
 /// other every few seconds.
@@ -45,10 +45,7 @@ impl HeldZones {
     pub async fn query(query: &ViewQuery) -> Option<HeldZones> {
         let view: View = query.view(None).await.ok()?.view;
         Some(HeldZones {
-            missing: awaited_switches(&view)
-                .into_iter()
-                .map(str::to_owned)
-                .collect(),
+            missing: view.missing_switches.into_iter().collect(),
             silent_hosts: view.silent_hosts,
         })
     }

@@ -22,7 +22,7 @@ use super::live_values::NB_GLOBAL;
 use super::plan::{Plan, Policy};
 use super::transaction::params;
 use super::{changed_zones, live_remotes, live_rules, size, tunnel_keys};
-use crate::commands::preview::{Preview, check_known, present_rows};
+use crate::commands::preview::{Preview, present_rows};
 use crate::progress::Progress;
 
 /// Maximum number of attempts. An attempt fails if other clients write to the database between the fetch and the
@@ -209,16 +209,10 @@ impl RestoreTarget {
         are_zones_held: bool,
     ) -> anyhow::Result<Option<Preview>> {
         let versions = (&self.present.version, &self.plan.wanted);
-        let (old, new) = (
-            live_rules::rules_of(versions.0),
-            live_rules::rules_of(versions.1),
-        );
-        if let Some(access) = self.leader.guard_access(query.limit).await? {
-            check_known(&access, &old, &new)?;
-        }
         if self.backup.database != IcDatabase::Southbound || self.difference.is_empty() {
             return Ok(None);
         }
+        let [old, new] = [versions.0, versions.1].map(live_rules::rules_of);
         let preview = Preview::of_rows(query, &mut self.leader, versions, None).await;
         let mut preview =
             preview.unwrap_or_else(|error| Preview::of_rules(&old, &new).or_unknown(&error));

@@ -13,7 +13,7 @@ use ic_view::view::View;
 use serde_json::json;
 
 use crate::command_line::ReleaseZonesFlags;
-use crate::commands::preview::{Preview, awaited_switches};
+use crate::commands::preview::Preview;
 use crate::screen_output::{print_json, print_screen};
 
 const DATABASE: IcDatabase = IcDatabase::Northbound;
@@ -47,7 +47,7 @@ fn preview_of(view: &View) -> Preview {
         "zones delete each transit switch that this database lacks, with their ports on it"
             .to_owned(),
     ];
-    let missing = awaited_switches(view).into_iter();
+    let missing = view.missing_switches.iter();
     harms.extend(missing.map(|name| format!("transit switch {name} is missing")));
     let mut preview = Preview::default();
     preview.effects.harms = harms;
