@@ -61,7 +61,7 @@ impl StandaloneData {
         matches!(self, StandaloneData::Zones | StandaloneData::Both)
     }
 
-    /// Returns the value of the fact `standalone` in a node's report, or `None` if the report lacks it. Version 0.4.0
+    /// Returns the value of the fact `standalone` in a node's report, or `None` if the report lacks it. Other nodes
     /// would take any other word for a node without data.
     pub(super) fn word(self) -> Option<&'static str> {
         match self {
@@ -99,17 +99,8 @@ impl StandaloneServer {
         };
         // If the settings select that node, this one waits for it anyway.
         let (claim, node) = (Claim::Data, node.clone());
-        Candidate { data, claim, node }.rank(Ranking::Current) > own.rank(Ranking::Current)
+        Candidate { data, claim, node }.rank() > own.rank()
     }
-}
-
-/// The order of the candidates. Nodes that used different orders would wait for each other forever.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ranking {
-    /// Zones and northbound data count the same.
-    Current,
-    /// The order of version 0.4.0, which all nodes use while they are connected to such a node with data.
-    NorthboundFirst,
 }
 
 /// A node that may create the cluster.
@@ -122,13 +113,19 @@ pub(super) struct Candidate {
 impl Candidate {
     /// Returns the node's rank. Data comes before the settings, as the other nodes give up their files when they join.
     /// If the settings select neither of two equals, the one with zones is more likely to be in use.
-    pub(super) fn rank(&self, ranking: Ranking) -> (u8, Claim, bool, Reverse<Host>) {
-        let value = match (self.data, ranking) {
-            (StandaloneData::None, _) => 0,
-            (StandaloneData::Zones, _) | (StandaloneData::Northbound, Ranking::Current) => 1,
-            (StandaloneData::Northbound | StandaloneData::Both, _) => 2,
+    ///
+    /// The order is part of the protocol: nodes that used different orders would wait for each other forever.
+    pub(super) fn rank(&self) -> (u8, Claim, bool, Reverse<Host>) {
+        let value = match self.data {
+            StandaloneData::None => 0,
+            StandaloneData::Zones | StandaloneData::Northbound => 1,
+            StandaloneData::Both => 2,
         };
-        let is_in_use = ranking == Ranking::Current && self.data.has_zones();
-        (value, self.claim, is_in_use, Reverse(self.node.clone()))
+        (
+            value,
+            self.claim,
+            self.data.has_zones(),
+            Reverse(self.node.clone()),
+        )
     }
 }

@@ -28,7 +28,7 @@ mod state_machine;
 mod tests;
 mod wait_reason;
 
-pub use claim::{Claim, Ranking, StandaloneData, StandaloneServer};
+pub use claim::{Claim, StandaloneData, StandaloneServer};
 pub use decision::{BootstrapEvent, BootstrapUpdate, Decision};
 pub use discovery::{Discovery, DiscoveryConfig, DiscoveryResult, DiscoveryStep};
 pub use node_report::{

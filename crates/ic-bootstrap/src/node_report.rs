@@ -6,7 +6,7 @@
 //! | `founder` | the address of the node that it supports; its own address: it is about to create the cluster |
 //! | `claim` | why it may do that: `leader-ip`, `called`, `first` or `data` |
 //! | `standalone` | `northbound`: its standalone files have northbound data; `southbound`: they have only zones |
-//! | `zones` | `yes`, `no`: whether those files have zones. Version 0.4.0 reports `standalone` without it |
+//! | `zones` | `yes`, `no`: whether those files have zones. It accompanies each `standalone`, as 0.10.0 otherwise uses another order |
 //! | `leader-ip` | the address in its `LEADER_IP` |
 //! | `contents` | the data of a member's cluster: `own-switches`: only generated transit switches; `data` |
 //! | `led` | `no`: the member knows no leader, so that the cluster adds no server |
@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 use ovsdb_net::address::Host;
 use ovsdb_raft::wire::{Announcement, Body, ClusterId, Message};
 
-use crate::claim::{Claim, Ranking, StandaloneData};
+use crate::claim::{Claim, StandaloneData};
 use crate::nodes::ClusterNodes;
 
 /// Whether a node has a cluster.
@@ -74,8 +74,6 @@ pub struct NodeReport {
     pub leader: Option<Host>,
     /// What its standalone files contain, if it has no cluster.
     pub standalone: StandaloneData,
-    /// How it compares that data with the data of other nodes.
-    pub ranking: Ranking,
     /// The nodes that a member lets join again after a removal. `None` if it does not report them.
     pub listed: Option<BTreeSet<Host>>,
     /// The nodes of all members of its cluster. `None` if it does not serve clients, or does not report them.
@@ -112,7 +110,6 @@ impl NodeReport {
             claim: None,
             leader: None,
             standalone: StandaloneData::None,
-            ranking: Ranking::Current,
             listed: None,
             members: None,
             is_ovn_ic_db: false,
@@ -186,10 +183,6 @@ impl NodeReport {
             claim: fact("claim").and_then(Claim::parse),
             leader: node("leader-ip"),
             standalone: StandaloneData::parse(fact("standalone"), fact("zones")),
-            ranking: match (fact("standalone"), fact("zones")) {
-                (Some(_), None) => Ranking::NorthboundFirst,
-                _ => Ranking::Current,
-            },
             listed: fact(LISTED_FACT).map(parse_nodes),
             members: member_nodes(announcement),
             is_ovn_ic_db: true,
@@ -367,7 +360,6 @@ mod tests {
             claim: Some(Claim::Called),
             leader: Host::parse("db1.test"),
             standalone: StandaloneData::Both,
-            ranking: Ranking::Current,
             listed: Some(BTreeSet::from_iter(Host::parse("db2.test"))),
             members: Some(BTreeSet::from_iter(Host::parse("db3.test"))),
             is_ovn_ic_db: true,

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use ovsdb_net::address::Host;
 
-use crate::claim::{Candidate, Claim, Ranking, StandaloneData, StandaloneServer};
+use crate::claim::{Candidate, Claim, StandaloneData, StandaloneServer};
 use crate::cluster_choice::{ClusterChoice, KnownMember};
 use crate::conflict::are_majority;
 use crate::decision::{BootstrapEvent, BootstrapUpdate, Decision};
@@ -111,7 +111,6 @@ impl Bootstrap {
                 .filter(|_| self.supported.as_ref() == Some(&self.own)),
             leader: self.leader.clone(),
             standalone: self.data,
-            ranking: Ranking::Current,
             listed: None,
             members: None,
             is_ovn_ic_db: true,
@@ -271,14 +270,7 @@ impl Bootstrap {
                 node: node.clone(),
             })
         });
-        let reports = self.peers.values().filter_map(Peer::current_report);
-        let ranking = reports
-            .map(|it| it.ranking)
-            .find(|it| *it != Ranking::Current);
-        let ranking = ranking.unwrap_or(Ranking::Current);
-        let best = others
-            .chain(self.candidate())
-            .max_by_key(|it| it.rank(ranking));
+        let best = others.chain(self.candidate()).max_by_key(Candidate::rank);
         best.map(|it| it.node)
     }
 

@@ -8,7 +8,6 @@
 //! Only a member with a quorum counts. Without one, it may be a leftover of a cluster that this server has succeeded.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -23,18 +22,14 @@ use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::program_methods::MethodHandler;
 use ovsdb_server::server_database::{Model, Status};
 use serde_json::Value;
-use tokio::sync::Semaphore;
 
 use crate::member::own_contents::cluster_data;
 use crate::observed_server::ObservedServer;
-use crate::view::peers::is_connected_member;
 
 type Servers = [(IcDatabase, Arc<ObservedServer>)];
 
 /// The parameters of [`EXPECTED`] with which a member states that it has a quorum.
 pub(crate) const WITH_QUORUM: &str = r#"[{"quorum":true}]"#;
-/// Maximum number of callers that are asked for their quorum at a time. Further calls are ignored; members repeat them.
-const MAX_QUERIES: usize = 8;
 
 /// Returns whether this node serves both databases as a member with a quorum.
 fn has_quorum(servers: &Servers) -> bool {
@@ -71,19 +66,13 @@ pub(crate) struct Fence {
     servers: Box<Servers>,
     /// The transit switches that this server generates.
     switches: DesiredSwitches,
-    client_ports: [u16; 2],
 }
 
 impl Fence {
-    pub(crate) fn new(
-        servers: &Servers,
-        switches: DesiredSwitches,
-        client_ports: [u16; 2],
-    ) -> Arc<Fence> {
+    pub(crate) fn new(servers: &Servers, switches: DesiredSwitches) -> Arc<Fence> {
         Arc::new(Fence {
             servers: servers.into(),
             switches,
-            client_ports,
         })
     }
 
@@ -95,7 +84,6 @@ impl Fence {
     /// Returns a handler that answers [`EXPECTED`], and passes other calls on.
     pub(crate) fn answer_before(self: &Arc<Self>, others: MethodHandler) -> MethodHandler {
         let fence = Arc::clone(self);
-        let queries = Arc::new(Semaphore::new(MAX_QUERIES));
         Arc::new(move |call| {
             if call.method != EXPECTED {
                 return others(call);
@@ -106,18 +94,6 @@ impl Fence {
             let params: Value = serde_json::from_str(&call.params).unwrap_or_default();
             if params[0]["quorum"] == true {
                 fence.raise(&call.host);
-            } else if fence.may_be_fenced()
-                && call.host.parse::<IpAddr>().is_ok()
-                && let Ok(permit) = Arc::clone(&queries).try_acquire_owned()
-            {
-                // Version 0.4.0 calls with or without a quorum, so the caller has to be asked.
-                let (fence, member) = (Arc::clone(&fence), call.host.clone());
-                tokio::spawn(async move {
-                    if is_connected_member(&member, fence.client_ports).await {
-                        fence.raise(&member);
-                    }
-                    drop(permit);
-                });
             }
             Ok(Bytes::from_static(b"{}"))
         })

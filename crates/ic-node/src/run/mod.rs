@@ -333,11 +333,7 @@ fn install_hold_and_fence(
 ) -> (Arc<Hold>, Arc<Fence>) {
     let (_, northbound) = &databases[0];
     let hold = Hold::install(northbound, settings.protects_zones, zones_file.contents());
-    let fence = Fence::new(
-        databases,
-        settings.transit_switches.clone(),
-        client_ports(settings),
-    );
+    let fence = Fence::new(databases, settings.transit_switches.clone());
     (hold, fence)
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ic_observer::reports::member::MemberReport;
-use ic_protocol::membership_query::{is_unreachable, query_membership, server_row};
+use ic_protocol::membership_query::{is_unreachable, server_row};
 use ic_protocol::methods::{EXPECTED, REPORT};
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
@@ -37,7 +37,7 @@ const MAX_PEERS: usize = 64;
 /// The answer of a member.
 #[derive(Debug, Clone, PartialEq)]
 pub enum PeerAnswer {
-    /// Its report. For another program or a build before 0.1.0, it holds only the host, the program and the time.
+    /// Its report. For `ovsdb-server` or a member in that mode, it holds only the host, the program and the time.
     Report(Box<MemberReport>),
     /// The reason why it did not answer.
     Lost(String),
@@ -141,7 +141,7 @@ async fn ask_always(host: String, ports: [u16; 2], fence: Arc<Fence>, states: Pe
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
         let is_expected = states.lock().get(&host).is_some_and(|it| it.is_expected);
         if is_expected && matches!(&answer, PeerAnswer::Report(it) if fence.should_call(it)) {
-            // Versions before 0.4.0 lack the method. After any other failure, the next round calls it again.
+            // After a failure, the next round calls it again.
             let _ = southbound.call(EXPECTED, WITH_QUORUM).await;
         }
         let failures = [
@@ -160,20 +160,6 @@ async fn ask_always(host: String, ports: [u16; 2], fence: Arc<Fence>, states: Pe
         }
         ticks::pause(INTERVAL).await;
     }
-}
-
-/// Returns whether a host reports on both client ports that it is a member with a quorum.
-pub async fn is_connected_member(host: &str, ports: [u16; 2]) -> bool {
-    for (database, port) in IcDatabase::BOTH.into_iter().zip(ports) {
-        let query = async {
-            let client = connect_to_any(&PeerPort::new(host, port).addresses).await?;
-            query_membership(client, database.database()).await
-        };
-        if !matches!(timeout(REPLY_TIMEOUT, query).await, Ok(Ok(Some(it))) if it.connected) {
-            return false;
-        }
-    }
-    true
 }
 
 /// Returns `HOST:PORT`, with brackets around an IPv6 address.
@@ -257,7 +243,7 @@ impl PeerPort {
         timeout(REPLY_TIMEOUT, row).await.ok()?.ok()
     }
 
-    /// Returns the program of a member that has no reports: a build of this one before 0.1.0, or `ovsdb-server`.
+    /// Returns the program of a member that has no reports: `ovsdb-server`, or this one in that mode.
     async fn program(&mut self) -> String {
         let database = IcDatabase::Southbound.database();
         let params = format!("[{}]", quoted(database));

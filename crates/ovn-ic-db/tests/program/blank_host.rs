@@ -6,7 +6,6 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::cluster::Cluster;
 use test_harness::fixtures::zones::connect_from;
-use test_harness::wait::eventually;
 use test_harness::world::Side;
 
 use crate::cluster_commands::start_three;
@@ -21,8 +20,8 @@ fn start_blank(cluster: &mut Cluster) -> Result<()> {
     start_standalone(cluster, BLANK)
 }
 
-/// Calls from the address of node 0, as a member of version 0.4.0 does with or without a quorum.
-fn call_as_earlier_version(cluster: &Cluster) -> Result<()> {
+/// Calls from the address of node 0, without stating that it has a quorum.
+fn call_without_quorum(cluster: &Cluster) -> Result<()> {
     let [member, blank] = [0, BLANK].map(|node| cluster.network().address(node));
     let server = SocketAddr::new(blank, cluster.node(BLANK).port("sb")?);
     connect_from(member, server)?.call("ovn_ic_db.expected", json!([]))?;
@@ -42,7 +41,7 @@ fn only_a_member_with_a_quorum_fences_a_blank_host() -> Result<()> {
     (0..3).for_each(|node| cluster.node_mut(node).kill9());
     start_blank(&mut cluster)?;
     cluster.node_mut(0).start()?;
-    call_as_earlier_version(&cluster)?;
+    call_without_quorum(&cluster)?;
     // A member shows this only after it has decided whether to call.
     cluster.wait(0, "cluster members", 1, "standalone server")?;
     check_serves(&cluster)?;
@@ -70,12 +69,6 @@ fn fence_lasts_until_a_restart_outside_the_cluster() -> Result<()> {
     cluster.node_mut(BLANK).stop()?;
     cluster.node_mut(BLANK).start()?;
     cluster.wait(BLANK, "health", 0, "healthy")?;
-    check_serves(&cluster)?;
-
-    // A member of version 0.4.0 that does have a quorum is still obeyed.
-    eventually(|| {
-        call_as_earlier_version(&cluster)?;
-        ensure!(!serves(&cluster, BLANK, Side::Northbound)?);
-        Ok(())
-    })
+    call_without_quorum(&cluster)?;
+    check_serves(&cluster)
 }

@@ -74,8 +74,7 @@ impl LocalServer {
             };
         match run_control_command(&self.run_directory, database, UNDO_RECOVERY, limit).await {
             Ok(report) => Ok(Some(report).filter(|it| it.trim() != NOTHING_TO_UNDO)),
-            // A server of 0.4.0 lacks the command.
-            Err(error) if is_waiting && !error.is::<NotWaiting>() => Err(error),
+            Err(error) if is_waiting => Err(error),
             Err(_) => Ok(None),
         }
     }
