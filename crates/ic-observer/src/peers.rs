@@ -55,22 +55,14 @@ impl Peers {
         peer.sightings.truncate(MAX_SIGHTINGS);
         peer.findings.truncate(MAX_FINDINGS);
         peer.clients = report.clients.take();
-        match &mut peer.clients {
-            Some(clients) => {
-                clients.northbound.truncate(MAX_SIGHTINGS);
-                clients.rejections.truncate(MAX_SIGHTINGS);
-                clients.visits.truncate(visits::MAX_HOSTS);
-                clients.failures.truncate(failures::MAX_HOSTS);
-                clients.held.truncate(crate::hold::MAX_HELD_HOSTS);
-                clients.waiting.truncate(crate::hold::MAX_HELD_HOSTS);
-                clients.changes.truncate(MAX_CHANGES);
-            }
-            // The first 0.1.0 release reports every client that monitors the zones. A real ovn-ic stays only on the
-            // leader.
-            None if southbound_role(report).is_some_and(|it| it != Role::Leader) => {
-                peer.sightings.retain(|sighting| !sighting.zone.is_empty());
-            }
-            None => {}
+        if let Some(clients) = &mut peer.clients {
+            clients.northbound.truncate(MAX_SIGHTINGS);
+            clients.rejections.truncate(MAX_SIGHTINGS);
+            clients.visits.truncate(visits::MAX_HOSTS);
+            clients.failures.truncate(failures::MAX_HOSTS);
+            clients.held.truncate(crate::hold::MAX_HELD_HOSTS);
+            clients.waiting.truncate(crate::hold::MAX_HELD_HOSTS);
+            clients.changes.truncate(MAX_CHANGES);
         }
         let difference = report.time.abs_diff(now);
         let is_ahead = report.time > now;

@@ -7,9 +7,6 @@ use ic_view::view::View;
 use crate::findings::disconnected_zones::listed;
 use crate::reports::member::MemberReport;
 
-/// The first version that refuses to remove a protected switch, as its major and minor number.
-const FIRST_VERSION: (u32, u32) = (0, 8);
-
 /// Corrects the protection that the rows ask for by what the servers run, and adds it to the checks of `doctor`.
 pub fn add_to<'a>(view: &mut View, reports: impl Iterator<Item = &'a MemberReport>) {
     if view.is_removed() {
@@ -17,13 +14,13 @@ pub fn add_to<'a>(view: &mut View, reports: impl Iterator<Item = &'a MemberRepor
         return;
     }
     // A server that is starting does not name its program yet.
-    let (recent, ignoring): (Vec<_>, Vec<_>) = reports
+    let (ours, ignoring): (Vec<_>, Vec<_>) = reports
         .filter(|it| !it.program.is_empty())
-        .partition(|it| version(&it.program) >= Some(FIRST_VERSION));
+        .partition(|it| it.program.starts_with("ovn-ic-db "));
     // Any member can become the leader, so one that ignores the key is enough. A report without ports is a
     // placeholder, so its server may be in the mode `ovsdb-server`, which ignores the key too.
     let is_enforced = if ignoring.is_empty() {
-        recent.iter().all(|it| !it.ports.is_empty()).then_some(true)
+        ours.iter().all(|it| !it.ports.is_empty()).then_some(true)
     } else {
         Some(false)
     };
@@ -37,17 +34,11 @@ pub fn add_to<'a>(view: &mut View, reports: impl Iterator<Item = &'a MemberRepor
     if has_key && !ignoring.is_empty() {
         let hosts: Vec<String> = ignoring.iter().map(|it| it.host.clone()).collect();
         view.notes.push(text!(
-            "The key {:code} protects a switch only if all servers run ovn-ic-db 0.8.0 or later. It is ignored at {}.",
+            "The key {:code} protects a switch only if all servers run ovn-ic-db. It is ignored at {}.",
             ic_guard::judge::protection::KEY,
             listed(&hosts, |it| text!("{:address}", it), "and")
         ));
     }
-}
-
-/// Returns the major and minor version in `ovn-ic-db 0.9.0`, or `None` for another program.
-fn version(program: &str) -> Option<(u32, u32)> {
-    let mut numbers = program.strip_prefix("ovn-ic-db ")?.split('.');
-    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -59,11 +50,9 @@ mod tests {
     #[test]
     fn key_protects_only_if_all_servers_enforce_it() {
         for (program, has_ports, expected) in [
-            ("ovn-ic-db 0.8.0", true, Some(true)),
             ("ovn-ic-db 0.10.0 (0123456789ab)", true, Some(true)),
             ("", false, Some(true)),
-            ("ovn-ic-db 0.9.0", false, None),
-            ("ovn-ic-db 0.7.0", true, Some(false)),
+            ("ovn-ic-db 0.10.0", false, None),
             ("ovsdb-server", false, Some(false)),
         ] {
             let reports = [("ovn-ic-db 1.0.0", true), (program, has_ports)];

@@ -34,14 +34,12 @@ pub enum ClusterCommand {
     OkToStop(LocalMemberFlags),
     /// Transfer leadership of both databases to another member
     ///
-    /// Run this on any member. If you omit HOST, leadership moves away from the local node. If the leader runs an
-    /// older version of ovn-ic-db, run this on the leader.
+    /// Run this on any member. If you omit HOST, leadership moves away from the local node.
     TransferLeader(TransferLeaderFlags),
     /// Recover from permanent quorum loss by creating a new cluster from one server's files
     ///
     /// Stop the server first. The command refuses if the other members have a quorum, or may have one. The old files are
     /// renamed to FILE.old-cluster-DATE.
-    #[command(alias = "found-from")]
     Recover(RecoverFlags),
     /// Resolve a conflict between two clusters by replacing the other cluster's data with this server's data
     ///

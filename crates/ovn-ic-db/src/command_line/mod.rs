@@ -320,17 +320,6 @@ mod tests {
     }
 
     #[test]
-    fn recover_keeps_its_old_name() {
-        for name in ["recover", "found-from"] {
-            let line = CommandLine::try_parse_from(["ovn-ic-db", "cluster", name, "--yes"]);
-            assert!(matches!(
-                line.expect(name).command,
-                Some(Command::Cluster(ClusterCommand::Recover(flags))) if flags.yes
-            ));
-        }
-    }
-
-    #[test]
     fn conflicting_server_flags_are_rejected() {
         let wrong = |line: &str| CommandLine::try_parse_from(line.split(' ')).expect_err(line);
         for line in [

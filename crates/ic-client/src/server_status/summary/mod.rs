@@ -106,11 +106,6 @@ impl Summary {
             self.issues
                 .push(format!("{remote}: the last compaction failed: {error}"));
         }
-        if let Some(count @ 1..) = status.file.as_ref().map(|file| file.unwritten) {
-            self.issues.push(format!(
-                "{remote}: {count} acknowledged transactions are not in the file yet"
-            ));
-        }
     }
 
     /// Sets the schema version and the numbers of rows. The servers' data differs only by their lag, so the reply with

@@ -211,17 +211,10 @@ fn write_failure_is_an_issue() {
     let mut failing = report(1);
     let file = failing.file.as_mut().expect("a file");
     file.failure = Some("no space".to_owned());
-    file.unwritten = 3;
     let summary = Summary::of("D", &[reply(1, ReplyContent::Report(Box::new(failing)))]);
     // Clients can still read.
     assert!(summary.served && !summary.servers[0].healthy);
-    assert_eq!(
-        summary.issues,
-        [
-            "tcp:10.0.0.1:6645: no space",
-            "tcp:10.0.0.1:6645: 3 acknowledged transactions are not in the file yet"
-        ]
-    );
+    assert_eq!(summary.issues, ["tcp:10.0.0.1:6645: no space"]);
 }
 
 #[test]
