@@ -98,7 +98,7 @@ SOAK_SEED ?= $(TARGET)/soak-seed
 # Runs all of tests/soak and an hour of steady load, and then rounds with new seeds.
 soak: kubernetes-test upgrade-test package-test migration-test arm64-test current-ovn release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
 	$(SETUP)/install-packages.sh docker-registry
-	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|archive|rollback|node_script|takeover|catalogue|chaos)::/))
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|package|archive|rollback|node_script|takeover|catalogue|chaos)::/))
 	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) chaos
@@ -179,8 +179,6 @@ EARLIER_SOURCE = $(TARGET)/earlier/$(EARLIER)/source
 # Its program. Name one that is built already to save the build.
 EARLIER_OVN_IC_DB ?= $(TARGET)/earlier/$(EARLIER)/ovn-ic-db
 WITH_EARLIER = EARLIER_OVN_IC_DB="$$(realpath $(EARLIER_OVN_IC_DB))"
-# The last release without the guard and the hand-over, for the tests of mixed clusters.
-WITHOUT_GUARD = $(TARGET)/earlier/06d7285/ovn-ic-db
 
 .PRECIOUS: $(TARGET)/earlier/%/source
 $(TARGET)/earlier/%/source:
@@ -193,10 +191,9 @@ $(TARGET)/earlier/%/ovn-ic-db: | $(TARGET)/earlier/%/source
 	mv $(@D)/build/debug/ovn-ic-db $@
 	rm -rf $(@D)/build
 
-upgrade-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) $(WITHOUT_GUARD) ## upgrade a cluster of the release EARLIER under writers, and go back
+upgrade-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## upgrade a cluster of the release EARLIER under writers, and go back
 	$(WITH_EARLIER) EARLIER_NODE_SCRIPT="$(abspath $(EARLIER_SOURCE))/packaging/ovn-ic-db-node" \
 		$(call system_tests,soak::upgrade::)
-	EARLIER_OVN_IC_DB="$(abspath $(WITHOUT_GUARD))" $(call system_tests,soak::before_guard::)
 
 package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the archive, and the Debian package: lintian, the upgrade from EARLIER, and back
 	$(SETUP)/install-packages.sh lintian

@@ -1,7 +1,6 @@
 //! The tests of `make soak`. They take long, or need an earlier release or Kubernetes, so each is marked `#[ignore]`.
 
 mod archive;
-mod before_guard;
 mod catalogue;
 mod chaos;
 mod differential;

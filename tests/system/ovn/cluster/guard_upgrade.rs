@@ -90,7 +90,9 @@ fn replace(cluster: &mut Cluster, nodes: &[usize], by: Kind) -> Result<()> {
     Ok(())
 }
 
-pub fn upgrade_and_go_back(old: Kind) -> Result<()> {
+#[test]
+fn rules_outlast_a_return_to_ovsdb_server() -> Result<()> {
+    let old = Kind::OvsdbServer35;
     run(&Options::three(old, Wiring::Loopback), |cluster| {
         cluster.wait_until_whole()?;
         add_zone(cluster, "az2", "10.1.0.0/24")?;
@@ -132,9 +134,4 @@ pub fn upgrade_and_go_back(old: Kind) -> Result<()> {
             "The guard is enforcing. It holds back 2 routes",
         )
     })
-}
-
-#[test]
-fn rules_outlast_a_return_to_ovsdb_server() -> Result<()> {
-    upgrade_and_go_back(Kind::OvsdbServer35)
 }

@@ -14,7 +14,7 @@ mod files;
 mod five;
 mod founding;
 mod greedy;
-pub mod guard_upgrade;
+mod guard_upgrade;
 pub mod hand_over;
 pub mod hold;
 mod lost_reply;

@@ -188,9 +188,10 @@ fn node_on_an_unlisted_host_joins_only_as_an_operator() -> Result<()> {
 }
 
 /// Node 0 leads, and has no guard.
-pub fn followers_judge_for_a_leader_of(kind: Kind) -> Result<()> {
+#[test]
+fn followers_judge_for_an_ovsdb_server() -> Result<()> {
     let options = Options {
-        kinds: vec![kind, Kind::OvnIcDb, Kind::OvnIcDb],
+        kinds: vec![Kind::OvsdbServer, Kind::OvnIcDb, Kind::OvnIcDb],
         ..Options::steady()
     };
     run(&options, |cluster| {
@@ -228,9 +229,4 @@ pub fn followers_judge_for_a_leader_of(kind: Kind) -> Result<()> {
             Ok((routes.ever == ["10.1.0.0/24"]).then_some(()))
         })
     })
-}
-
-#[test]
-fn followers_judge_for_an_ovsdb_server() -> Result<()> {
-    followers_judge_for_a_leader_of(Kind::OvsdbServer)
 }

@@ -138,7 +138,7 @@ fn lock_has_one_owner_across_members() -> Result<()> {
 }
 
 /// Checks that followers answer for themselves, as soon as node 0 leads, and hand sessions over to the next leader.
-pub fn followers_answer_for_themselves(options: &Options) -> Result<()> {
+fn followers_answer_for_themselves(options: &Options) -> Result<()> {
     run(options, |cluster| {
         assert_eq!(cluster.wait_for_leader(SIDE, |_| true)?, 0);
         let row = open(&mut unix(cluster, 1)?)?;
