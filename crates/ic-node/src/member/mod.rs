@@ -113,8 +113,8 @@ impl ClusterMember {
         features
             .features
             .extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
-        // The real list needs the database. Without any list, a removed node would mistake this member for a version
-        // before 0.4.0.
+        // The real list needs the database. Without any list, a removed node would assume that this member admits
+        // every node.
         let features = features.with_fact(LISTED_FACT, "");
         ClusterMember {
             features: agreement::announce(features, &settings.transit_switches),

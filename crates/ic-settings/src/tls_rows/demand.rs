@@ -41,8 +41,8 @@ pub fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<Plain
     let targets = targets.filter_map(NetworkTarget::parse);
     let (tls, mut plain): (Vec<_>, Vec<_>) = targets.partition(|it| it.is_tls);
     plain.retain(NetworkTarget::is_valid);
-    // A `ptcp:` row with a host name admits clients only there. Versions before 0.8.0 ignore it and require TLS, so an
-    // upgrade would otherwise open all addresses.
+    // A `ptcp:` row with a host name admits clients only there. It must not open the other addresses
+    // to plaintext.
     let has_only_tls = !tls.is_empty() && plain.iter().all(|it| it.name().is_some());
     if !has_only_tls && !tls.iter().any(|it| it.may_have_port(port)) {
         return None;

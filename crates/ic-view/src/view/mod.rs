@@ -103,8 +103,8 @@ impl View {
         })
     }
 
-    /// Returns whether zones are held back, or stay away from a database that lacks their data. Version 0.9.0 shows
-    /// that only by its findings and its missing switches.
+    /// Returns whether zones are held back, or stay away from a database that lacks their data. Stale data without a
+    /// hold shows only in the findings.
     fn misses_zones(&self) -> bool {
         let findings = self.findings.iter().chain(&self.pending);
         let mut kinds = findings.chain(self.accepted_findings()).map(|it| it.kind);

@@ -116,7 +116,7 @@ pub struct FileReport {
     pub compact_size: u64,
     /// Time since the last compaction. `None` if there was none since the start of the server.
     pub compacted: Option<u64>,
-    /// Always 0. Servers up to 0.8.0 count the acknowledged transactions whose write has failed.
+    /// Always 0. The commands of 0.10.0 expect the field.
     pub unwritten: u64,
     /// Reason why the file cannot be written. `None` if it can.
     pub failure: Option<String>,

@@ -101,8 +101,7 @@ impl Conversion {
                 self.is_committed = true;
                 ConversionStep::AwaitSchema(ARRIVAL_TIMEOUT)
             }
-            // A leader older than 0.3.0 reports no index, so the schema goes unnoticed if another conversion replaces
-            // it immediately.
+            // The conversion is committed, even if this follower lags and has not seen the schema in time.
             ConversionEvent::Inconclusive if self.is_committed => ConversionStep::Finish(Ok(())),
             _ if now >= self.deadline => ConversionStep::Finish(Err(Error::new(
                 Tag::TimedOut,
