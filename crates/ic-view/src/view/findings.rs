@@ -224,7 +224,8 @@ finding_kinds! {
     /// Paths: A zone has no gateway, or one of its ports is not bound to one.
     ///
     /// Fix: List a node in Kube-OVN's `gw-nodes`, or set `ovn-is-interconn=true` on a chassis, and check that
-    /// `ovn-controller` runs there. Bind the port to that gateway.
+    /// `ovn-controller` runs there. Bind the port to that gateway. After you correct `gw-nodes`, restart
+    /// `ovn-ic-controller`.
     NoGateway,
     /// Paths: A zone has no port on any transit switch.
     ///
@@ -341,8 +342,8 @@ finding_kinds! {
     NodeListOutdated,
     /// Nodes: The queried node has not joined its cluster yet.
     ///
-    /// Fix: Check the other nodes, the Raft ports and [name resolution](cluster.md#host-names). If the guard is
-    /// enforcing, run `cluster add` on a member.
+    /// Fix: Check the other nodes, the Raft ports and [name resolution](cluster.md#host-names). If the members do not
+    /// list it, run `cluster add` on one.
     MemberJoining,
     /// Nodes: The queried node was removed from its cluster.
     ///
