@@ -80,7 +80,7 @@ fn upgrade_that_would_shut_out_clients_stops_until_a_setting_keeps_them() -> Res
     create_pki(&node.path("keys"))?;
     node.set_kind(Kind::EarlierOvnIcDb)?;
     node.start()?;
-    node.set_kind(Kind::OvnIcDb)?;
+    // The commands are those of this version, whatever the node runs.
     let settings = format!(
         "OVN_DBDIR=db\nOVN_RUNDIR=run\nOVN_LOGDIR=log\nENABLE_SSL=false\nOVN_IC_DB_LISTEN=127.0.0.1\n\
          OVN_IC_DB_NB_PORT={nb}\nOVN_IC_DB_SB_PORT={sb}\n"
