@@ -76,6 +76,7 @@ impl std::fmt::Debug for Guard {
 /// Returns the features that this node's members announce to other members.
 pub fn announcement() -> Announcement {
     let mut announcement = ClusteredDatabase::announcement();
+    // Without `GUARD_2`, a member of 0.10.0 refuses readers and renames.
     announcement
         .features
         .extend([GUARD, GUARD_2].map(str::to_owned));
