@@ -7,7 +7,8 @@ use test_harness::wait::eventually;
 
 use crate::cluster_commands::{LONG_TIMER, start_three};
 
-const ROLL_BACK: &str = "node-helper file roll-back installed=package '' </dev/null";
+const ROLL_BACK: &str =
+    "node-helper file roll-back 'can-unblock=operators installed=package' '' </dev/null";
 
 fn helper(node: &Node, words: &str) -> Result<String> {
     std::fs::write(node.path("file"), "OVN_DBDIR=db\nOVN_RUNDIR=run\n")?;
@@ -33,6 +34,16 @@ fn output_of_formats_never_changes() -> Result<()> {
         helper(&node, "formats")?,
         expected.replace("standalone", "clustered")
     );
+    Ok(())
+}
+
+#[test]
+fn script_that_lacks_a_step_gets_no_plan() -> Result<()> {
+    let node = Node::new()?;
+    for facts in ["installed=package", "'can-unblock installed=package'"] {
+        let line = format!("node-helper file roll-back {facts} '' </dev/null");
+        node.cli().expect(&line, 1, "different versions")?;
+    }
     Ok(())
 }
 

@@ -10,7 +10,7 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use ic_guard::judge::RulesCache;
 use ic_guard::rules::Mode;
 use ic_schemas::IcDatabase;
@@ -27,7 +27,7 @@ use super::container::Container;
 use super::migration;
 use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
 use super::migration::settings::{ENABLE_SSL, KEYS};
-use super::{edit, host_data, read, start};
+use super::{OTHER_VERSION, edit, host_data, read, start};
 use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
@@ -42,6 +42,10 @@ pub fn steps(
     variables: &[&str],
     input: &[u8],
 ) -> Result<Vec<String>> {
+    // The minimal image does not update the script, and one without this fact would meet an unknown step only after it
+    // has stopped the server.
+    let knows_all_steps = facts.split(' ').any(|it| it == "can-unblock=operators");
+    ensure!(knows_all_steps, OTHER_VERSION);
     let line_end = input.iter().position(|it| *it == b'\n');
     let (description, listing) = input.split_at(line_end.map_or(0, |it| it + 1));
     let mut config = read(path)?;

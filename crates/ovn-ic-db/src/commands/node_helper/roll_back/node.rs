@@ -66,10 +66,6 @@ pub struct Services {
     pub is_debian: bool,
     /// The enabled instances of `ovn-db@.service`.
     pub instances: Vec<String>,
-    /// Whether the script can remove the drop-ins of the old units. That of version 0.6.0 cannot.
-    pub can_unblock: bool,
-    /// Whether it can also remove only those of the operator's units. That of version 0.7.0 cannot.
-    pub can_unblock_operators: bool,
 }
 
 /// A loss from which only the hold protects the zones.
@@ -119,7 +115,7 @@ impl Services {
         let mut found = Services::default();
         for fact in facts.split_whitespace() {
             match fact.split_once('=').unwrap_or((fact, "yes")) {
-                (_, "" | ",unmounted") | ("installed", "container") => {}
+                (_, "" | ",unmounted") | ("installed", "container") | ("can-unblock", _) => {}
                 ("installed", "package") => found.installation = Installation::Package,
                 ("installed", "archive") => found.installation = Installation::Archive,
                 ("server", status) => found.is_running = status == "running",
@@ -151,10 +147,6 @@ impl Services {
                 ("engine", engine) => found.is_podman = engine == "podman",
                 ("debian", _) => found.is_debian = true,
                 ("instance", unit) => found.instances.push(unit.to_owned()),
-                ("can-unblock", units) => {
-                    found.can_unblock = true;
-                    found.can_unblock_operators = units == "operators";
-                }
                 ("service", state) => found.old_service = Some(state == "enabled"),
                 ("locked", _) => found.is_locked = true,
                 _ => bail!("unknown fact about the node: {fact}"),

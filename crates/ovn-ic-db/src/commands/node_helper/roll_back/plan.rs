@@ -168,11 +168,7 @@ impl Node {
         steps.extend(old.is_renamed.then_some(Step::RenameContainer));
         steps.extend((is_named && services.is_podman && has_policy).then_some(Step::StartAtBoot));
         steps.extend((is_named && !old.is_running).then_some(Step::StartContainer));
-        steps.extend(
-            services
-                .can_unblock_operators
-                .then_some(Step::UnblockOperatorsUnits),
-        );
+        steps.push(Step::UnblockOperatorsUnits);
         if !has_policy {
             let text = "The container's restart policy is \"no\", so nothing starts it at boot. If a unit did \
                         that before the migration, enable that unit again.";
@@ -218,7 +214,7 @@ impl Node {
             .iter()
             .chain(DATABASES.iter().filter(|_| !is_shared));
         steps.extend(patterns.map(|it| Step::Move(self.files.directory.join(it))));
-        steps.extend(services.can_unblock.then_some(Step::UnblockUnits));
+        steps.push(Step::UnblockUnits);
         if is_container {
             steps.extend((must_disable || !is_enabled).then_some(Step::EnableService));
             steps.extend((!is_old_running).then_some(Step::StartService));
