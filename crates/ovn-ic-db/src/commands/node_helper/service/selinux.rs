@@ -4,6 +4,7 @@
 //! the host's secrets, so one drop-in removes both. The server then needs the user to whom `ovn-ctl` gives the shared
 //! directories.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -11,7 +12,9 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use ic_settings::config::database_directory;
-use ic_settings::directories::host_data::{DISTRIBUTION_DIRECTORY, is_auxiliary};
+use ic_settings::directories::host_data::{
+    DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, is_auxiliary,
+};
 use ic_settings::file::store;
 use ovsdb_file::parent_dir;
 use ovsdb_util::text::shell_word;
@@ -143,7 +146,10 @@ fn check_access(path: &Path, variables: &[&str], user: &str, group: &str) -> Res
     check.args(["--reuid", user, "--regid", group, "--init-groups"]);
     check.arg(std::env::current_exe()?).arg(NAME).arg(path);
     if let Err(error) = run(check.arg("access").args(variables).current_dir("/")) {
-        let directories = access::directories(path, variables)?.map(|it| shell_word(it.join("")));
+        // The keys are in the default directory, even if the databases are not.
+        let mut directories = BTreeSet::from(access::directories(path, variables)?);
+        directories.insert(DEFAULT_DIRECTORY.into());
+        let directories = Vec::from_iter(directories.iter().map(|it| shell_word(it.join(""))));
         anyhow::bail!(
             "with SELinux, the server runs as {user}, and would not start, so nothing was stopped:\n{}\n\
              That user must be able to read the settings and keys, and needs the directories: `chown -R {user}:{group} {}`",
