@@ -27,19 +27,25 @@ fn follow_advice(host: &DebianHost, command: &str, cause: &str) -> Result<()> {
     host.run(remedy.context(output.clone())?).map(drop)
 }
 
-/// Starts the old servers with these options, installs the archive, and stops them.
-fn replace_rpm_servers(host: &DebianHost, options: &str) -> Result<()> {
+/// Starts the old servers with these options, and installs the archive.
+fn install_beside_rpm_servers(host: &DebianHost, options: &str) -> Result<()> {
     host.copy_file(
         &repository().join("tests/soak/archive/rpm-host.sh"),
         "/opt/rpm-host.sh",
     )?;
     host.run(&format!(
-        r#"sh /opt/rpm-host.sh && echo OVN_IC_DB_OPTS=\" {options} \" >/etc/sysconfig/ovn-ic-db"#
+        r#"sh /opt/rpm-host.sh && echo OVN_IC_DB_OPTS=\" {options} \" >>/etc/sysconfig/ovn-ic-db"#
     ))?;
     host.run("systemctl enable --now ovn-ic-db && ovn-ic-nbctl ts-add kept")?;
     host.run(&format!(
         "{INSTALL} && ovn-ic-nbctl ts-list && ! systemctl is-enabled ovn-ic-db"
-    ))?;
+    ))
+    .map(drop)
+}
+
+/// Also stops the old servers.
+fn replace_rpm_servers(host: &DebianHost, options: &str) -> Result<()> {
+    install_beside_rpm_servers(host, options)?;
     follow_advice(host, START, "is in use by process")?;
     host.run("! ovn-ic-nbctl ts-list && ! systemctl start ovn-ic-db && systemctl stop ovn-ic-db")
         .map(drop)
@@ -77,8 +83,9 @@ fn rpm_servers_are_replaced_and_their_zone_stays_connected() -> Result<()> {
             host,
             "--db-ic-{nb,sb}-{create-insecure-remote=yes,addr=$(hostname -i)}",
         )?;
+        // With an archive, the command runs the installer between the take-over and the start.
         host.run(&format!(
-            "{START} && ! ovn-ic-nbctl --db=tcp:127.0.0.1:6645 ts-list"
+            "{START} /opt/first.tar.gz && ! ovn-ic-nbctl --db=tcp:127.0.0.1:6645 ts-list"
         ))?;
         check_zone_follows(host, "first")?;
         host.run("systemctl restart ovn-northd ovn-ic")?;
@@ -103,6 +110,26 @@ fn rpm_servers_are_replaced_and_their_zone_stays_connected() -> Result<()> {
         host.run("ovn-ic-db-node roll-back | grep '^  ' | sh -e")?;
         host.run("ovn-ic-nbctl ts-list | grep kept && ovn-ic-nbctl ts-list | grep third")
             .map(drop)
+    })
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn databases_in_our_own_directory_wait_for_the_take_over() -> Result<()> {
+    with_archive(|host| {
+        host.run(
+            "mkdir -p /etc/ovn /etc/sysconfig && echo OVN_DBDIR=/etc/ovn >/etc/sysconfig/ovn-ic-db",
+        )?;
+        install_beside_rpm_servers(
+            host,
+            "--db-ic-{nb,sb}-{create-insecure-remote=yes,addr=$(hostname -i)}",
+        )?;
+        host.run("systemctl stop ovn-ic-db && ! systemctl start ovn-ic-db && ! pidof ovn-ic-db")?;
+        host.run(&format!(
+            "{START} /opt/first.tar.gz && ! ovn-ic-nbctl --db=tcp:127.0.0.1:6645 ts-list"
+        ))?;
+        host.run(&format!("{INSTALL} && systemctl restart ovn-ic-db"))?;
+        check_served(host)
     })
 }
 

@@ -11,7 +11,8 @@ use ic_settings::directories::host_data::{Contents, Decision, Host, HostFiles, S
 use ic_settings::file::Values;
 use ovsdb_daemon::program;
 
-use super::service::in_place::OldFiles;
+use super::service::in_place::{OldFiles, is_of_old_servers};
+use super::service::sandbox;
 use super::{SCRIPT, edit, read, start, warn};
 use crate::lock_file;
 
@@ -48,6 +49,8 @@ pub fn next_step(
         Starter::Installer
     };
     if let Some(old) = OldFiles::find(path, variables)? {
+        // The server refuses to start only beside files that it finds, and would otherwise start empty.
+        sandbox::set_waiting(path, variables, !old.is_seen_by_server())?;
         old.prepare(path)?;
         return Ok(match starter {
             Starter::Operator => "take-over",
@@ -58,6 +61,8 @@ pub fn next_step(
     }
     let values = start::server_values(&config, variables)?;
     let files = files(&values, listing)?;
+    // A server with databases always starts, and would serve those of the old servers to all clients.
+    sandbox::set_waiting(path, variables, is_of_old_servers(&files.directory))?;
     let host = Host {
         is_chosen: with_values(&values, |it| Settings::database_folder(&None, it))?.is_some(),
         // Invalid settings are reported by the check that follows.

@@ -32,7 +32,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ic_files::backup::copied;
 use ic_schemas::IcDatabase;
-use ic_settings::config::{database_directory, with_values};
+use ic_settings::config::{PACKAGE_FILE, database_directory, with_values};
 use ic_settings::file::{Values, assignment, store};
 use ic_settings::{tls_enabled, variables};
 use ovsdb_daemon::program;
@@ -50,6 +50,7 @@ use self::settings::Migration;
 pub use self::sources::SCRIPT as OLD_SETTINGS_SCRIPT;
 use super::container::Container;
 use super::service::in_place::OldFiles;
+use super::service::sandbox;
 use super::{read, start, warn};
 use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
@@ -73,7 +74,11 @@ pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
         let migration = Migration::of(&servers, &options, &present, &machine);
         apply(path, migration, None, &mut std::io::stdout())?;
     }
-    in_place.map_or(Ok(()), |it| it.serve(path, &own))
+    in_place.map_or(Ok(()), |it| it.serve(path))?;
+    if path == Path::new(PACKAGE_FILE) {
+        sandbox::open(path, &own)?;
+    }
+    Ok(())
 }
 
 /// Takes over from a container that runs another program. Prints nothing to the standard output.

@@ -20,7 +20,7 @@ use ovsdb_daemon::program;
 use ovsdb_file::Holder;
 use ovsdb_util::text::{self, shell_word};
 
-use super::{output_of, run, sandbox};
+use super::{output_of, run};
 use crate::commands::node_helper::migration::OLD_SETTINGS_SCRIPT;
 use crate::commands::node_helper::migration::options::{FILE, Options};
 use crate::commands::node_helper::{create_dated_directory, read, start, warn};
@@ -50,7 +50,7 @@ impl OldFiles {
         config.file.unset(SETTING);
         let values = start::server_values(&config, variables)?;
         if with_values(&values, |it| Settings::database_folder(&None, it))?.is_some()
-            || earlier.as_ref().is_some_and(|it| !is_given_back(it))
+            || earlier.as_ref().is_some_and(|it| !is_of_old_servers(it))
         {
             return Ok(None);
         }
@@ -117,7 +117,7 @@ impl OldFiles {
     }
 
     /// Makes these files the server's databases.
-    pub fn serve(&self, path: &Path, variables: &[&str]) -> Result<()> {
+    pub fn serve(&self, path: &Path) -> Result<()> {
         let directory = text::path(&self.directory);
         match self.copy() {
             Ok(copy) => {
@@ -132,11 +132,7 @@ impl OldFiles {
         store::edit(path, |file| {
             file.set(SETTING, &self.directory.to_string_lossy());
             Ok(())
-        })?;
-        if path == Path::new(PACKAGE_FILE) {
-            sandbox::adapt(path, variables)?;
-        }
-        Ok(())
+        })
     }
 
     /// Copies the files to a new directory, which gets its name only when it is complete.
@@ -153,8 +149,8 @@ impl OldFiles {
     }
 }
 
-/// Returns whether a rollback has left the databases in a directory to the old servers.
-fn is_given_back(directory: &Path) -> bool {
+/// Returns whether the databases in a directory are the old servers', as before a migration or after a rollback.
+pub fn is_of_old_servers(directory: &Path) -> bool {
     let file = directory.join(Directories::database_name(IcDatabase::Southbound));
     // The operator may have deleted the auxiliary files of a server that runs.
     let is_ours = matches!(lock_file::holder(&file), Ok(Some(Holder::Process(id)))

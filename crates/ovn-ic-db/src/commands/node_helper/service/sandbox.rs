@@ -10,28 +10,47 @@ use ic_settings::directories::{Directories, DirectorySettings};
 use ic_settings::file::store;
 use ovsdb_util::text;
 
-use super::in_place::OldFiles;
 use super::{DIRECTORIES, DROP_INS, UNIT, output_of, reload_units};
 use crate::commands::config::Forecast;
 use crate::commands::node_helper::{edit, read, start, unmounted_keys};
 
 /// It is no part of the unit, so that it also serves an earlier version. The uninstallers know this name.
 const DROP_IN: &str = "zz-directories.conf";
-/// The text of the drop-in if the server itself would not find the old databases, and would start empty.
+/// The text of the drop-in if the server itself would not refuse to start before the take-over.
 const BEFORE_TAKE_OVER: &str = "# The old servers' databases wait for \"ovn-ic-db-node start\", which replaces this file.\n\
     [Unit]\nAssertFileIsExecutable=!/usr/bin/ovn-ic-db\n";
 
-/// Writes, updates or removes the drop-in, and creates the directories that it names.
+/// Brings the drop-in up to date, unless the service waits for the take-over.
 pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
+    if is_waiting() {
+        return Ok(());
+    }
+    open(path, variables)
+}
+
+/// Keeps the service from starting, or ends that. It does nothing for a container.
+pub fn set_waiting(path: &Path, variables: &[&str], must_wait: bool) -> Result<()> {
+    match (path == Path::new(PACKAGE_FILE), must_wait) {
+        (true, true) => write(Some(BEFORE_TAKE_OVER)),
+        (true, false) if is_waiting() => open(path, variables),
+        _ => Ok(()),
+    }
+}
+
+fn is_waiting() -> bool {
+    fs::read_to_string(Path::new(DROP_INS).join(DROP_IN)).is_ok_and(|it| it == BEFORE_TAKE_OVER)
+}
+
+/// Writes, updates or removes the drop-in, and creates the directories that it names. That ends any wait.
+pub fn open(path: &Path, variables: &[&str]) -> Result<()> {
     let config = read(path)?;
     config.check_syntax()?;
-    let text = if OldFiles::find(path, variables)?.is_some_and(|it| !it.is_seen_by_server()) {
-        Some(BEFORE_TAKE_OVER.to_owned())
-    } else {
-        let named = edit::resolve(&start::server_values(&config, variables)?)?.directories;
-        let [databases, run, logs] = [named.databases, named.run, named.logs].map(prepare);
-        drop_in(databases?, [run?, logs?].into_iter().flatten().collect())
-    };
+    let named = edit::resolve(&start::server_values(&config, variables)?)?.directories;
+    let [databases, run, logs] = [named.databases, named.run, named.logs].map(prepare);
+    write(drop_in(databases?, [run?, logs?].into_iter().flatten().collect()).as_deref())
+}
+
+fn write(text: Option<&str>) -> Result<()> {
     let file = Path::new(DROP_INS).join(DROP_IN);
     match text {
         Some(text) => {
