@@ -89,11 +89,11 @@ install_tools() {
     enter "$1" run --rm -v /usr/local/sbin:/host ovn-ic-db:latest install /usr/bin/ovn-ic-db /usr/sbin/ovn-ic-db-node /host/
 }
 
-# Boots a host with Docker and Debian's service, and moves from that to our container.
+# Boots a host with Docker and Debian's service, and moves from that to our container. Any arguments are those of
+# `use_docker`.
 move_from_service_to_container() {
     open_disk
-    # shellcheck disable=SC2119 # This host needs no further image.
-    use_docker
+    use_docker "$@"
     close_disk
     power_on
     start_zones

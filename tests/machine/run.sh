@@ -3,7 +3,8 @@
 # tests/machine/run.sh PROGRAM SOURCE DIRECTORY [SCENARIO...]
 #
 # The scripts of the source tree SOURCE make the image and the package of PROGRAM. DIRECTORY keeps Debian's disk, and
-# the logs of each scenario's last run. EARLIER_PACKAGE names the package of the last release.
+# the logs of each scenario's last run. EARLIER_PACKAGE names the package of the last release, whose program and script
+# also go into an image.
 set -euo pipefail
 if [ $# -lt 3 ] || [ "$(id -u)/$(uname -m)" != 0/x86_64 ]; then
     echo "usage, as root on x86-64: $0 PROGRAM SOURCE DIRECTORY [SCENARIO...]" >&2
@@ -27,8 +28,12 @@ BASE_DISK=$(tests/machine/make-base.sh "$directory")
 IMAGE=ovn-ic-db-test:machine-$$
 base=$(tests/kit/setup/make-bases.sh product)
 BASE=$base "$source/docker/make-image.sh" "$program" $IMAGE >/dev/null
-trap 'docker image rm --force $IMAGE-next $IMAGE >/dev/null' EXIT
+context=$(mktemp -d)
+trap 'rm -r "$context"; docker image rm --force $IMAGE-next $IMAGE-previous $IMAGE >/dev/null' EXIT
 printf 'FROM %s\nLABEL next=yes\n' $IMAGE | docker build --quiet --tag $IMAGE-next - >/dev/null
+dpkg-deb --fsys-tarfile "$EARLIER_PACKAGE" | tar --extract --directory "$context" ./usr/bin ./usr/sbin
+printf 'FROM %s\nCOPY usr /usr\n' $IMAGE >"$context/Dockerfile"
+docker build --quiet --tag $IMAGE-previous "$context" >/dev/null
 OLD_IMAGE=$(tests/kit/setup/make-old-image.sh)
 PACKAGE=$(DPKG_DEB_COMPRESSOR_TYPE=none "$source/packaging/make-deb.sh" "$program" "$directory")
 export BASE_DISK IMAGE OLD_IMAGE PACKAGE

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# From Debian's service to our container and back. In between, someone restarts the old service out of habit.
+# From Debian's service to our container and back. In between, someone restarts the old service out of habit. Then
+# the same by way of the last release.
 . tests/machine/common.sh
 
 old_units=(ovn-ic-db ovn-ovsdb-server-ic-{nb,sb})
@@ -12,7 +13,7 @@ expect_old_units_to_refuse() {
     done
 }
 
-move_from_service_to_container
+move_from_service_to_container "$IMAGE-previous" ovn-ic-db:previous
 
 expect_old_units_to_refuse
 expect_server ovn-ic-db
@@ -37,10 +38,28 @@ expect_server ovsdb-server
 reboot_guest
 expect_server ovsdb-server
 
-# Version 0.10.0 has asked for a copy, whose outdated originals must not win at a boot.
 enter systemctl stop ovn-ic-db
-enter 'ovn-ic-db-node unset OVN_DBDIR && cp -p /var/lib/ovn/ovn_ic_?b_db.db /etc/ovn/ && ovn-ic-db-node start'
+enter ovn-ic-db-node start
+expect_said 'stay in /var/lib/ovn'
 expect_server ovn-ic-db
+way_back=$(sed -n '/^## Rolling back/,$s/^      //p' UPGRADING.md | grep .) || fail "UPGRADING.md has no commands"
+enter "set -e; $way_back"
+enter ovn-ic-db-node start ovn-ic-db:previous
+expect_server ovn-ic-db
+enter ovn-ic-db-node start
+reboot_guest
+expect_old_units_to_refuse
+expect_server ovn-ic-db
+enter ovn-ic-db-node roll-back
+expect_server ovsdb-server
+
+# The host now has the last release's tools. Those ask for a copy, whose outdated originals must not win at a boot.
+enter systemctl stop ovn-ic-db
+enter 'cp -p /var/lib/ovn/ovn_ic_?b_db.db /etc/ovn/ && ovn-ic-db-node start'
+expect_server ovn-ic-db
+enter ovn-ic-db-node start ovn-ic-db:latest
+expect_server ovn-ic-db
+enter ovn-ic-db-node start
 reboot_guest
 expect_server ovn-ic-db
 enter ovn-ic-db-node roll-back

@@ -21,6 +21,7 @@ expect_keys() {
     say "ok: $1 has all $(wc -l <"$WORK/$1.keys") acknowledged writes"
 }
 
+# shellcheck disable=SC2119 # This host needs no further image.
 move_from_service_to_container
 
 enter docker update --restart=no ovn-ic-db
