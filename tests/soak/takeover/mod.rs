@@ -1,5 +1,7 @@
 //! The less common set-ups of `ovn-ctl`, and who can write before and after the migration.
 
+mod in_place;
+
 use anyhow::Result;
 use test_harness::programs::unpacked;
 
