@@ -264,6 +264,9 @@ fn upgrade_and_way_back(host: &DebianHost, settings: &str) -> Result<()> {
     create_switch(host)?;
     host.run("ovn-ic-sbctl create Availability_Zone name=east")?;
     host.wait_for("test -s /etc/ovn/ovn_ic_zones.json")?;
+    // The hold of a new database would otherwise end by itself after a minute, and so change a row.
+    host.run("ovn-ic-db zone release")?;
+    host.wait_for("ovn-ic-nbctl get IC_NB_Global . external_ids | grep -x {}")?;
     let before = rows(host)?;
 
     // ovn-ctl leaves the directories like this. The command fails if the server renames a file meanwhile.
