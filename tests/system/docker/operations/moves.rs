@@ -43,7 +43,14 @@ fn one_node_there_and_back() -> Result<()> {
     site.start_old(Old::Alone)?;
     write(&site, 'A', "before")?;
     site.script("docker update --restart=on-failure:3 ovn-ic-db")?;
+    site.script("echo 'old line' | tee -a /var/log/ovn/ovsdb-server-ic-{nb,sb}.log")?;
     site.follow_on("A", "upgrade.md#replace-the-old-container")?;
+    // The server's own rotation would soon delete the old logs under their usual names.
+    site.script(
+        "for log in /var/log/ovn/ovsdb-server-ic-{nb,sb}.log; do
+            grep 'old line' $log.before; exits 1 0 grep -c 'old line' $log
+        done",
+    )?;
     check(&site, "A", &["before"])?;
     write(&site, 'A', "meanwhile")?;
     site.follow_on("A", "upgrade.md#roll-back-to-the-old-container")?;

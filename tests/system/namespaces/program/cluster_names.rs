@@ -177,6 +177,9 @@ fn own_name_on_loopback_is_named_until_it_resolves_to_a_real_address() -> Result
         "doctor",
         "db1.test resolves its own name to the loopback",
     )?;
+    // A start would replace a running server by one that the others cannot reach.
+    let advice = "give that name this node's real address";
+    nodes.wait(1, "config check", 1, advice)?;
     hosts.resolve(&nodes, "192.0.2.1 db1.test;192.0.2.2 db2.test")?;
     wait_for("the end of the finding", || {
         let (_, said) = nodes.node(1).container_cli().run("doctor")?;
