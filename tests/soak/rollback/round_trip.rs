@@ -173,8 +173,12 @@ fn service(host: &DebianHost, install: &str) -> Result<()> {
     host.run(&TEAR_FILES.replace("/etc", "/var/lib"))?;
     let said = host.run("ovn-ic-db-node roll-back && ! ovn-ic-db health --alive")?;
     ensure!(said.contains("the guard is enforcing"), "{said}");
-    // A repetition prints only the remaining commands.
-    for command in host.run("ovn-ic-db-node roll-back")?.lines().skip(1) {
+    // A repetition prints only the remaining commands, and the warning, as the files with the rules are still there.
+    let said = host.run("ovn-ic-db-node roll-back")?;
+    let lines = said
+        .lines()
+        .filter(|it| !it.contains("the guard is enforcing"));
+    for command in lines.skip(1) {
         host.run(command)?;
     }
     restart_enabled_units(host)?;
