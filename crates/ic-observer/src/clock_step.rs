@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use ic_view::view::{Connection, Refusal, Timestamp, Trace, View};
+use ic_view::view::{Connection, Refusal, Timestamp, Trace, Tunnels, View};
 
 use crate::reports::clients::ClientReport;
 use crate::reports::member::MemberReport;
@@ -65,6 +65,9 @@ impl HasTimes for View {
             let writers = zone.writers.iter_mut().flat_map(|writer| &mut writer.since);
             writers.chain(&mut zone.changed).for_each(&mut *change);
         }
+        if let Some(tunnels) = &mut self.tunnels {
+            Arc::make_mut(tunnels).for_each_time(change);
+        }
         let accepted = self.accepted.iter_mut().flat_map(|it| &mut it.finding);
         let findings = self.findings.iter_mut().chain(&mut self.pending);
         for finding in findings.chain(accepted) {
@@ -77,6 +80,15 @@ impl HasTimes for View {
                 .chain(refusal_times(&mut guard.refusals))
                 .for_each(change);
         }
+    }
+}
+
+impl HasTimes for Tunnels {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        self.paths
+            .iter_mut()
+            .map(|it| &mut it.measured)
+            .for_each(change);
     }
 }
 

@@ -1,20 +1,25 @@
-//! Keeps track of the echoes of a run, and decides which replies count.
+//! Keeps track of the echoes of a run.
 
-use std::collections::HashSet;
-use std::net::IpAddr;
 use std::ops::Range;
 use std::time::Duration;
 
+use ic_tunnels::causes::Cause;
+
 use crate::packet::{MIN_SIZE, OuterHeaders, Tunnel};
 use crate::plan::Plan;
+use crate::replies::{EchoState, ReplyCheck};
 use crate::search::{Probe, Search};
 
-/// The header for which Open vSwitch would drop a reply.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mismatch {
-    Source(IpAddr),
-    UdpPort(u16),
-    Keys(u32, u16),
+/// The echoes of the present round, which the caller sends. Times count from any one moment.
+pub trait Round {
+    /// Returns what to send for a number of the round. Without a probe, it is a plain ping to the gateway's host.
+    fn request(&self, number: usize) -> (&Tunnel, Option<Probe>);
+    /// Notes that an echo was sent, or why it was not.
+    fn sent(&mut self, number: usize, now: Duration, error: Option<String>);
+    /// Notes a reply. `number` may be any value.
+    fn received(&mut self, number: usize, outer: Option<OuterHeaders>, now: Duration);
+    /// Returns whether no echo waits for a reply.
+    fn is_complete(&self) -> bool;
 }
 
 /// What has happened to the echoes for one target.
@@ -26,7 +31,7 @@ pub struct Observation {
     /// Whether the gateway's host has answered a ping outside of the tunnel.
     pub(crate) host_answers: bool,
     /// What was wrong with a reply that did not count.
-    pub(crate) mismatch: Option<Mismatch>,
+    pub(crate) mismatch: Option<Cause>,
     /// Why the kernel has not sent the last small packet.
     pub(crate) send_error: Option<String>,
 }
@@ -38,29 +43,18 @@ enum Destination {
     Host,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
-    Unsent,
-    Waiting,
-    Rejected,
-    Answered,
-}
-
 struct Echo<'a> {
     target: usize,
     tunnel: &'a Tunnel,
     destination: Destination,
     sent_at: Duration,
-    state: State,
+    state: EchoState,
 }
 
 /// The echoes of a run, by their number. Times count from its start.
 pub struct Echoes<'a> {
     plan: &'a Plan<'a>,
-    /// The addresses of all gateways.
-    sources: HashSet<IpAddr>,
-    /// The keys of the switch and of the port, for each port of this zone.
-    keys: HashSet<(i64, i64)>,
+    check: ReplyCheck,
     echoes: Vec<Echo<'a>>,
     /// The number of the present round's first echo.
     first: usize,
@@ -83,13 +77,9 @@ impl<'a> Echoes<'a> {
                 ..Observation::default()
             }
         });
-        let tunnels = plan.all.gateways.iter().flat_map(|it| &it.tunnels);
-        let ports = plan.all.ports_of(&plan.gateway.zone);
-        let keys = ports.filter_map(|it| Some((*plan.all.switch_keys.get(&it.switch)?, it.key)));
         Echoes {
             plan,
-            sources: tunnels.map(|it| it.1).collect(),
-            keys: keys.collect(),
+            check: ReplyCheck::new(plan),
             echoes: Vec::new(),
             first: 0,
             observations: observations.collect(),
@@ -111,7 +101,7 @@ impl<'a> Echoes<'a> {
                     tunnel,
                     destination,
                     sent_at: Duration::ZERO,
-                    state: State::Unsent,
+                    state: EchoState::Unsent,
                 });
             };
             let is_silent = self.first > 0 && seen.search.time.is_none();
@@ -130,9 +120,10 @@ impl<'a> Echoes<'a> {
         }
         Some((self.first..self.echoes.len(), timeout?))
     }
+}
 
-    /// Returns what to send for a number of the round. Without a probe, it is a plain ping to the gateway's host.
-    pub fn request(&self, number: usize) -> (&'a Tunnel, Option<Probe>) {
+impl Round for Echoes<'_> {
+    fn request(&self, number: usize) -> (&Tunnel, Option<Probe>) {
         let echo = &self.echoes[number];
         match echo.destination {
             Destination::Target(probe) | Destination::Router(probe) => (echo.tunnel, Some(probe)),
@@ -140,11 +131,10 @@ impl<'a> Echoes<'a> {
         }
     }
 
-    /// Notes that an echo was sent, or why it was not.
-    pub fn sent(&mut self, number: usize, now: Duration, error: Option<String>) {
+    fn sent(&mut self, number: usize, now: Duration, error: Option<String>) {
         let echo = &mut self.echoes[number];
         if error.is_none() {
-            (echo.sent_at, echo.state) = (now, State::Waiting);
+            (echo.sent_at, echo.state) = (now, EchoState::Waiting);
         }
         // A larger packet may just exceed the MTU of the device.
         if matches!(echo.destination, Destination::Target(probe) if probe.size == MIN_SIZE) {
@@ -152,47 +142,25 @@ impl<'a> Echoes<'a> {
         }
     }
 
-    /// Notes a reply. It is seen once for each device that it passes, and `number` may be any value.
-    pub fn received(&mut self, number: usize, outer: Option<OuterHeaders>, now: Duration) {
-        let Some(echo) = self.echoes.get(number) else {
+    fn received(&mut self, number: usize, outer: Option<OuterHeaders>, now: Duration) {
+        let Some(echo) = self.echoes.get_mut(number) else {
             return;
         };
-        let mismatch = match (echo.state, outer) {
-            // The kernel's tunnel device shows a rejected reply again without its outer headers, before it is dropped.
-            (State::Unsent | State::Answered, _) | (State::Rejected, None) => return,
-            (_, outer) => outer.and_then(|it| self.mismatch(echo.tunnel, it)),
+        let Some(outcome) = self.check.take(&mut echo.state, echo.tunnel, outer) else {
+            return;
         };
-        let echo = &mut self.echoes[number];
         let seen = &mut self.observations[echo.target];
         let time = now.saturating_sub(echo.sent_at);
-        echo.state = State::Answered;
-        match echo.destination {
-            Destination::Host => seen.host_answers = true,
-            _ if mismatch.is_some() => (echo.state, seen.mismatch) = (State::Rejected, mismatch),
-            Destination::Target(probe) => seen.search.answered(probe, time),
-            Destination::Router(probe) => seen.router.answered(probe, time),
+        match (echo.destination, outcome) {
+            (Destination::Host, _) => seen.host_answers = true,
+            (_, Err(mismatch)) => seen.mismatch = Some(mismatch),
+            (Destination::Target(probe), _) => seen.search.answered(probe, time),
+            (Destination::Router(probe), _) => seen.router.answered(probe, time),
         }
     }
 
-    /// Checks the headers of a reply. It may return from another gateway, and by another switch.
-    fn mismatch(&self, tunnel: &Tunnel, outer: OuterHeaders) -> Option<Mismatch> {
-        let (switch, port) = outer.keys;
-        if !self.sources.contains(&outer.source) {
-            Some(Mismatch::Source(outer.source))
-        } else if outer.udp_port != tunnel.udp_port {
-            Some(Mismatch::UdpPort(outer.udp_port))
-        } else if !self.keys.contains(&(switch.into(), port.into())) {
-            Some(Mismatch::Keys(switch, port))
-        } else {
-            None
-        }
-    }
-
-    /// Returns whether no echo of the present round waits for a reply.
-    pub fn is_round_complete(&self) -> bool {
-        self.echoes[self.first..]
-            .iter()
-            .rev()
-            .all(|it| it.state != State::Waiting)
+    fn is_complete(&self) -> bool {
+        let mut round = self.echoes[self.first..].iter().rev();
+        round.all(|it| it.state != EchoState::Waiting)
     }
 }

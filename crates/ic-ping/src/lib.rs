@@ -3,17 +3,22 @@
 //!
 //! [`plan`] finds the targets in the rows, and [`path`] the tunnel from this [`host`] to each. [`search`] decides what is
 //! sent to one target, [`packet`] builds and reads the packets, and [`echoes`] matches the replies. [`report`] has the
-//! result.
+//! result. For `--publish`, the [`watcher`] takes the place of the last two, and never ends.
 
 pub mod echoes;
 pub mod flows;
 pub mod host;
+mod losses;
 pub mod packet;
 pub mod path;
 pub mod plan;
+pub mod replanning;
+mod replies;
 pub mod report;
 pub mod search;
 mod verdict;
+mod watch;
+pub mod watcher;
 mod wording;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use ic_tunnels::causes::Cause;
 use ic_view::text::{Text, text};
 use ic_zones::interconnection::{Gateway, Interconnection, TransitPort};
 
@@ -13,10 +14,8 @@ use crate::packet::{Encapsulation, Tunnel};
 pub enum Obstacle {
     /// The rows show that no packet can pass.
     Broken(Text),
-    /// The local Open vSwitch lacks a tunnel to this address.
-    NoTunnel(IpAddr),
-    /// The local flows have another key for a port than the rows.
-    OutdatedKey(Text),
+    /// The local Open vSwitch lacks the tunnel, or has outdated flows.
+    Local(Cause),
     /// Packets may pass, but this command cannot tell.
     Untried(Text),
     /// The own port is bound to the gateway with this host name, which would get the answers.
@@ -24,13 +23,11 @@ pub enum Obstacle {
 }
 
 /// The way to a port of another zone.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Path {
     pub tunnel: Tunnel,
     /// The same tunnel with the router as its target. `None` unless an address behind the router is pinged.
     pub to_router: Option<Tunnel>,
-    /// The host name of the other gateway.
-    pub far_host: String,
     /// This gateway's address in the rows, from which the other gateway expects packets.
     pub own_address: IpAddr,
     /// This gateway's UDP port in the rows, which the other gateway uses in both directions.
@@ -39,6 +36,46 @@ pub struct Path {
     pub is_behind_nat: bool,
     /// Another source that Open vSwitch may use, and why that is not known.
     pub possible_source: Option<(IpAddr, String)>,
+}
+
+impl Path {
+    /// Returns why the kernel may refuse to send.
+    pub(crate) fn not_sent(&self) -> Cause {
+        Cause::NotSent {
+            source: self.tunnel.outer.0,
+            is_behind_nat: self.is_behind_nat,
+        }
+    }
+
+    /// Returns what is known of a far gateway that does not answer for any port.
+    pub(crate) fn silence(&self, host_answers: bool) -> Cause {
+        let (source, udp_port) = (self.tunnel.outer.0, self.tunnel.udp_port);
+        if udp_port != self.own_udp_port {
+            Cause::PortsDiffer {
+                near: udp_port,
+                far: self.own_udp_port,
+            }
+        } else if source != self.own_address && !self.is_behind_nat {
+            Cause::OtherSource {
+                source,
+                own: self.own_address,
+                host_answers,
+            }
+        } else if host_answers {
+            Cause::SilentTunnel { udp_port }
+        } else {
+            Cause::SilentHost { udp_port }
+        }
+    }
+
+    /// Returns why answers do not show that real packets pass. `None` if they do.
+    pub(crate) fn doubt(&self) -> Option<Cause> {
+        let (possible, _) = self.possible_source.as_ref()?;
+        Some(Cause::UnknownSource {
+            own: self.own_address,
+            possible: *possible,
+        })
+    }
 }
 
 /// Returns the path from the port `own` to the port `other`, or to an address behind it.
@@ -61,8 +98,8 @@ pub(crate) fn path(
     let (encapsulation, (own_address, far_address)) = ends(host, near, far)?;
     let (switch_key, port_keys) = keys(all, encapsulation, own, other)?;
     // The sender looks up the output port, so an outdated key of the own port does no harm here.
-    if let Some(what) = outdated_key(all, host, other) {
-        return Err(Obstacle::OutdatedKey(what));
+    if let Some(cause) = outdated_key(all, host, other) {
+        return Err(Obstacle::Local(cause));
     }
     let (Some(macs), Some(inner)) = (own.mac.zip(other.mac), inner_addresses(own, other, address))
     else {
@@ -80,7 +117,9 @@ pub(crate) fn path(
     let (source, udp_port) = match &host.vswitch {
         Ok(vswitch) => {
             let interface = vswitch.tunnel(encapsulation, own_address, far_address);
-            match interface.ok_or(Obstacle::NoTunnel(far_address))? {
+            match interface.ok_or(Obstacle::Local(Cause::NoTunnel {
+                address: far_address,
+            }))? {
                 (Source::Fixed(source), port) => (source, port),
                 (Source::Routed, port) => (routed, port),
             }
@@ -103,7 +142,6 @@ pub(crate) fn path(
         to_router: inner_addresses(own, other, None)
             .filter(|_| is_behind_router)
             .map(tunnel),
-        far_host: far.host.clone(),
         own_address,
         own_udp_port: port_of(own_address),
         is_behind_nat: !(host.has_address)(own_address),
@@ -185,22 +223,17 @@ fn keys(
 }
 
 /// Returns how the key of a port differs between the local flows and the rows. `None` if it is not known to differ.
-fn outdated_key(all: &Interconnection, host: &Host, port: &TransitPort) -> Option<Text> {
+fn outdated_key(all: &Interconnection, host: &Host, port: &TransitPort) -> Option<Cause> {
     let switch = *all.switch_keys.get(&port.switch)?;
-    let key = i64::from(*host.output_ports.get(&(switch, port.mac?))?);
+    let in_flows = *host.output_ports.get(&(switch, port.mac?))?;
+    let (key, in_rows) = (i64::from(in_flows), port.key);
     // If ports share a MAC address, the flow has the key of any of them.
     let mut ports = all
         .ports
         .iter()
         .filter(|it| it.mac == port.mac && it.switch == port.switch);
-    (key != port.key && ports.all(|it| it.key != key)).then(|| {
-        text!(
-            "this gateway's flows have the key {} for port {:name}, not {}",
-            key,
-            port.name,
-            port.key
-        )
-    })
+    (key != in_rows && ports.all(|it| it.key != key))
+        .then_some(Cause::OutdatedKey { in_flows, in_rows })
 }
 
 /// Returns the source and the destination of an echo to `address`, or else to the other port. IPv4 is preferred.

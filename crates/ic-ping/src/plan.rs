@@ -11,9 +11,12 @@ use crate::wording::{gateway_at, listed};
 
 /// A port of another zone.
 #[derive(Debug, Clone)]
-pub struct Target {
-    pub zone: String,
-    pub switch: String,
+pub struct Target<'a> {
+    /// This zone's port on the same switch.
+    pub own: &'a TransitPort,
+    pub port: &'a TransitPort,
+    /// The host name of the port's gateway. Empty if it has none.
+    pub host: &'a str,
     pub path: Result<Path, Obstacle>,
 }
 
@@ -22,7 +25,7 @@ pub struct Target {
 pub struct Plan<'a> {
     pub all: &'a Interconnection,
     pub gateway: &'a Gateway,
-    pub targets: Vec<Target>,
+    pub targets: Vec<Target<'a>>,
     /// The address that is pinged. `None` for the ports' own ones.
     pub address: Option<IpAddr>,
 }
@@ -36,15 +39,7 @@ pub fn plan<'a>(
     host: &Host,
     wanted: Option<&str>,
 ) -> Result<Plan<'a>, Text> {
-    let mut local = all.gateways.iter().filter(|it| host.is_gateway(it));
-    let gateway = local.next().ok_or_else(|| not_a_gateway(all, host))?;
-    if let Some(other) = local.find(|it| it.zone != gateway.zone) {
-        return Err(text!(
-            "This host has tunnel addresses of both {:name} and {:name}, so its zone is not known.",
-            gateway.zone,
-            other.zone
-        ));
-    }
+    let gateway = local_gateway(all, host)?;
     let (zone, address) = match wanted {
         None => (None, None),
         Some(name) if all.zones.iter().any(|it| it == name) => (Some(name), None),
@@ -62,31 +57,18 @@ pub fn plan<'a>(
         }
     };
     let route = address.and_then(|it| all.best_offer(&gateway.zone, it));
-    let is_wanted = |port: &&TransitPort| {
+    let is_wanted = |port: &TransitPort| {
         let has = |address| port.networks.iter().any(|it| it.addr() == address);
         let mut equal = all
             .offers
             .iter()
             .filter(|it| route.is_some_and(|best| best.prefix == it.prefix) && !it.is_withheld);
-        port.zone != gateway.zone
-            && zone.is_none_or(|it| it == port.zone)
+        zone.is_none_or(|it| it == port.zone)
             && address.is_none_or(|address| {
                 has(address) || equal.any(|it| it.switch == port.switch && has(it.next_hop))
             })
     };
-    let mut targets = Vec::new();
-    for own in all.ports_of(&gateway.zone) {
-        let others = all
-            .ports
-            .iter()
-            .filter(|it| it.switch == own.switch)
-            .filter(is_wanted);
-        targets.extend(others.map(|other| Target {
-            zone: other.zone.clone(),
-            switch: other.switch.clone(),
-            path: path(all, host, gateway, (own, other), address),
-        }));
-    }
+    let targets = targets(all, host, gateway, address, |_, port| is_wanted(port));
     match (targets.is_empty(), address) {
         (false, _) => Ok(Plan {
             all,
@@ -106,6 +88,59 @@ pub fn plan<'a>(
                 .unwrap_or("another zone")
         )),
     }
+}
+
+/// Plans the pings from the ports that are bound to this host. A standby has no target.
+///
+/// # Errors
+/// A sentence that says why this host is no gateway.
+pub fn plan_own_ports<'a>(all: &'a Interconnection, host: &Host) -> Result<Plan<'a>, Text> {
+    let gateway = local_gateway(all, host)?;
+    Ok(Plan {
+        all,
+        gateway,
+        targets: targets(all, host, gateway, None, |own, _| {
+            all.gateway(own) == Some(gateway)
+        }),
+        address: None,
+    })
+}
+
+fn local_gateway<'a>(all: &'a Interconnection, host: &Host) -> Result<&'a Gateway, Text> {
+    let mut local = all.gateways.iter().filter(|it| host.is_gateway(it));
+    let gateway = local.next().ok_or_else(|| not_a_gateway(all, host))?;
+    match local.find(|it| it.zone != gateway.zone) {
+        Some(other) => Err(text!(
+            "This host has tunnel addresses of both {:name} and {:name}, so its zone is not known.",
+            gateway.zone,
+            other.zone
+        )),
+        None => Ok(gateway),
+    }
+}
+
+/// Returns the ports of other zones that share a switch with a port of this one, if both are wanted.
+fn targets<'a>(
+    all: &'a Interconnection,
+    host: &Host,
+    gateway: &'a Gateway,
+    address: Option<IpAddr>,
+    is_wanted: impl Fn(&TransitPort, &TransitPort) -> bool,
+) -> Vec<Target<'a>> {
+    let mut targets = Vec::new();
+    for own in all.ports_of(&gateway.zone) {
+        let others = all
+            .ports
+            .iter()
+            .filter(|it| it.switch == own.switch && it.zone != own.zone && is_wanted(own, it));
+        targets.extend(others.map(|port| Target {
+            own,
+            port,
+            host: all.gateway(port).map_or("", |it| &it.host),
+            path: path(all, host, gateway, (own, port), address),
+        }));
+    }
+    targets
 }
 
 fn not_a_gateway(all: &Interconnection, host: &Host) -> Text {

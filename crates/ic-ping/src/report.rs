@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use ic_terminal::names::{name, sentence};
 use ic_terminal::paragraph;
 use ic_terminal::table::{Cell, Table};
+use ic_tunnels::advice::Advice;
+use ic_tunnels::causes::Bypass;
 use ic_view::format::counted;
 use ic_view::text::{Span, Text, text};
 use serde::Serialize;
@@ -15,7 +17,7 @@ use crate::path::Obstacle;
 use crate::plan::Plan;
 use crate::search::FLOWS;
 use crate::verdict::{Judge, Verdict};
-use crate::wording::{Advice, gateway_at, listed};
+use crate::wording::{gateway_at, listed};
 
 /// A line of the table.
 #[derive(Debug, Serialize)]
@@ -50,7 +52,7 @@ impl Report {
         plan: &Plan,
         observations: &[Observation],
         size: Option<u16>,
-        bypass: Option<&str>,
+        bypass: Option<Bypass>,
     ) -> Report {
         let judge = Judge::new(plan, observations, size, bypass);
         let (mut results, mut advice) = (Vec::new(), BTreeSet::new());
@@ -59,8 +61,8 @@ impl Report {
             advice.extend(causes);
             let outer = target.path.as_ref().ok().map(|it| it.tunnel.outer);
             results.push(Line {
-                zone: target.zone.clone(),
-                switch: target.switch.clone(),
+                zone: target.port.zone.clone(),
+                switch: target.port.switch.clone(),
                 gateway: outer.map(|it| it.1),
                 result,
                 ping_on: match &target.path {
@@ -198,8 +200,8 @@ fn limits(plan: &Plan) -> Option<Text> {
     let (mut zones, mut hosts, mut tried) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for target in &plan.targets {
         let Ok(path) = &target.path else { continue };
-        zones.extend([&plan.gateway.zone, &target.zone]);
-        hosts.insert(&path.far_host);
+        zones.extend([&plan.gateway.zone, &target.port.zone]);
+        hosts.insert(target.host);
         tried.extend([path.own_address, path.tunnel.outer.1]);
     }
     hosts.first()?;

@@ -21,7 +21,7 @@ const USUAL_MTU: u16 = 1500;
 /// The largest MTU that is tried.
 const MAX_MTU: u16 = 9216;
 /// Time to wait for an answer whose absence would count as loss.
-const TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 /// Time to wait for the answer to an echo that may be too large, beyond twice the shortest round trip.
 const MARGIN: Duration = Duration::from_millis(250);
 
@@ -31,6 +31,17 @@ pub struct Probe {
     pub flow: usize,
     pub size: u16,
     is_counted: bool,
+}
+
+impl Probe {
+    /// Returns an echo that is no part of a search.
+    pub(crate) fn new(flow: usize, size: u16) -> Probe {
+        Probe {
+            flow: flow % FLOWS,
+            size,
+            is_counted: false,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -66,6 +77,8 @@ pub struct Search {
     counted: [bool; FLOWS],
     /// Number of rounds of measuring since the last answer.
     silent_rounds: usize,
+    /// The flow that was measured last, and so has set the ceiling.
+    pub(crate) narrowest: usize,
     /// The shortest time until an answer. `None` if there was none.
     pub(crate) time: Option<Duration>,
 }
@@ -91,6 +104,7 @@ impl Search {
                 && phase == Phase::Confirm
             {
                 self.ceiling = self.ceiling.min(self.passed[flow]);
+                self.narrowest = flow;
             }
             (self.phase, self.rounds) = (phase, 0);
             self.sizes.clear();

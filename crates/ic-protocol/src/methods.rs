@@ -17,6 +17,10 @@ pub const EXPECTED: &str = "ovn_ic_db.expected";
 pub const RECORD: &str = "ovn_ic_db.record";
 /// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].
 pub const TRACE: &str = "ovn_ic_db.trace";
+/// Takes `[PUBLICATION]` from a gateway, and returns a `Receipt`. With `[]`, it only says whether the caller may publish.
+pub const PUBLISH: &str = "ovn_ic_db.publish";
+/// Returns a `Batch` of the publications that follow `[{"after": NUMBER}]`, for the other members.
+pub const PUBLICATIONS: &str = "ovn_ic_db.publications";
 
 /// Returns the `GuardClients`.
 pub const GUARD: &str = "ovn_ic_db.guard";

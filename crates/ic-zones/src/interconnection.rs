@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ic_addresses::{Mac, PortAddresses, route_prefix};
 use ic_rows::listing::{ListedZone, Listing};
-use ic_rows::row::RowChange;
+use ic_rows::row::{Row, RowChange, RowId};
 use ipnet::IpNet;
 
 /// A gateway chassis.
@@ -85,6 +85,12 @@ impl Interconnection {
         all.offers
             .sort_by(|a, b| (&a.zone, a.prefix, a.next_hop).cmp(&(&b.zone, b.prefix, b.next_hop)));
         all
+    }
+
+    /// Reads only the ports and gateways that all zones see. A publisher and a server then agree on the paths.
+    pub fn of_published_ports(rows: impl Iterator<Item = (RowId, Row)>) -> Interconnection {
+        let rows = rows.filter(|(_, row)| !matches!(row, Row::Withheld(_) | Row::Route { .. }));
+        Interconnection::new(&Vec::from_iter(rows.map(|(id, row)| (id, Some(row)))))
     }
 
     fn add_zone(&mut self, zone: ListedZone) {

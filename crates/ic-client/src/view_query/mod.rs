@@ -25,9 +25,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::flags::{OutputFormat, QueryFlags};
 use crate::target::name_other_node;
 use crate::{LeaderRequirement, ServerAddresses, ServerConnection, exit};
-use failure::ServerFailure;
 
-pub use failure::NoReply;
+pub use failure::{NoReply, ServerFailure};
 
 /// Time to wait until a server has added an event. Servers without a reply are ignored, as the change is already made.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
@@ -280,11 +279,12 @@ impl ViewQuery {
         let _ = timeout(CHANGE_TIMEOUT, wait).await;
     }
 
-    /// Queries the server again if its view has only the first subnets of `zone`.
+    /// Queries the server again if its view has only the first subnets of `zone`, or may lack some of its paths.
     async fn with_whole_zone(&self, server: &Address, view: View, zone: Option<&str>) -> View {
         let mut zones = view.zones.iter();
         let shortened = zones.find(|other| {
-            zone == Some(other.name.as_str()) && other.subnets.len() < other.subnet_count
+            zone == Some(other.name.as_str())
+                && (other.subnets.len() < other.subnet_count || view.tunnels.is_some())
         });
         let Some(shortened) = shortened else {
             return view;

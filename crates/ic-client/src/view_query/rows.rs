@@ -6,7 +6,6 @@ use std::time::Duration;
 use ic_observer::observer::Observer;
 use ic_observer::reports::member::Commit;
 use ic_rows::listing::{DatabaseRows, RowsResult};
-use ic_rows::reader::RowReader;
 use ic_rows::row::{Row, RowChange};
 use ic_schemas::IcDatabase;
 use ic_view::view::{Timestamp, View};
@@ -17,6 +16,7 @@ use tokio::time::timeout;
 use super::failure::ServerFailure;
 use super::reports::Reports;
 use super::{NoReply, ViewQuery};
+use crate::port_monitor::rows_of;
 use crate::server_status::reply::{ReplyContent, ServerReply};
 use crate::server_status::summary::by_usefulness;
 use crate::server_status::{Summary, query};
@@ -107,15 +107,10 @@ async fn read_database(
 async fn read_server(server: &Address, database: &str) -> anyhow::Result<Vec<RowChange>> {
     let mut server = ServerConnection::open(server, database).await?;
     let version = fetch(&mut server, |_| {}).await?.version;
-    let reader = RowReader::new(version.schema());
-    let mut rows = Vec::new();
-    for (table, data) in version.tables() {
-        rows.extend(data.rows().filter_map(|row| {
-            let read = reader.read(table, row)?;
-            Some((row.uuid().as_u128(), Some(read)))
-        }));
-    }
-    Ok(rows)
+    Ok(rows_of(&version)
+        .into_iter()
+        .map(|(id, row)| (id, Some(row)))
+        .collect())
 }
 
 /// Turns withheld routes into ordinary ones. A server without the view has no guard either, and publishes the marked routes.

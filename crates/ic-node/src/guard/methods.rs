@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use ic_guard::rules::Mode;
-use ic_protocol::methods::{ACCESS, AccessReport, RECORD};
+use ic_protocol::methods::{ACCESS, AccessReport, Caller, PUBLISH, RECORD};
 use ovsdb_server::program_methods::{MethodCall, MethodHandler};
+use serde::Deserialize;
 
 use super::Guard;
 use crate::view::json;
@@ -22,6 +23,9 @@ impl Guard {
                     knows_later_rules: true,
                     unlisted_member_sources: guard.unlisted_member_sources(),
                 });
+            }
+            if call.method == PUBLISH && guard.rules().mode() == Mode::Enforce {
+                return check_publisher(&caller, call).and_then(|()| handler(call));
             }
             match (caller.filtered, caller.member) {
                 (false, false) if caller.reader && guard.rules().mode() == Mode::Enforce => {
@@ -44,4 +48,23 @@ impl Guard {
             }
         })
     }
+}
+
+/// Checks that a client speaks only for its own zones. The observer then checks that the gateway is of that zone.
+fn check_publisher(caller: &Caller, call: &MethodCall) -> Result<(), String> {
+    #[derive(Deserialize)]
+    struct Sender {
+        zone: String,
+    }
+    let senders: Vec<Sender> = serde_json::from_str(&call.params)
+        .map_err(|_| format!("{PUBLISH} request params must be [] or [a publication]"))?;
+    if caller.operator
+        || (!caller.zones.is_empty() && senders.iter().all(|it| caller.zones.contains(&it.zone)))
+    {
+        return Ok(());
+    }
+    Err(format!(
+        "not allowed: the guard takes results only from the hosts of the gateway's zone, and {} is none of them; add it to the zone's rule with `ovn-ic-db guard zone`",
+        call.host
+    ))
 }

@@ -8,7 +8,7 @@ use std::time::Instant;
 use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation, protection};
 use ic_guard::rules::{Grant, Mode, Rules};
 use ic_protocol::membership_query::membership_params;
-use ic_protocol::methods::REPORT;
+use ic_protocol::methods::{PUBLICATIONS, REPORT};
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::{Amendments, Placeholder, Proposed, Version};
 use ovsdb_net::address::Host;
@@ -174,11 +174,13 @@ impl Policy for Guard {
     fn answers_while_paused(&self, peer: &Peer, method: &str) -> bool {
         // Members send `set_db_change_aware` before they ask for a report. Rows are not served even to them, as a zone
         // often runs on a member's host.
-        matches!(method, "echo" | "list_dbs" | "set_db_change_aware" | REPORT)
-            && self
-                .nodes
-                .iter()
-                .any(|it| names::has_address(it, peer.address))
+        matches!(
+            method,
+            "echo" | "list_dbs" | "set_db_change_aware" | REPORT | PUBLICATIONS
+        ) && self
+            .nodes
+            .iter()
+            .any(|it| names::has_address(it, peer.address))
     }
 
     fn query_of_denied(&self, version: &Version, peer: &Peer) -> Option<serde_json::Value> {

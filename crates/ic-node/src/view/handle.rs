@@ -180,7 +180,12 @@ fn differ(old: &View, new: &View) -> bool {
             })
             .collect()
     };
-    old.verdict != new.verdict
+    let tunnels_differ = match (&old.tunnels, &new.tunnels) {
+        (Some(old), Some(new)) => old.differ(new),
+        (old, new) => old.is_some() != new.is_some(),
+    };
+    tunnels_differ
+        || old.verdict != new.verdict
         || old.findings != new.findings
         || old.pending != new.pending
         || old.accepted != new.accepted

@@ -8,10 +8,11 @@ use ic_observer::reports::clients::ClientReport;
 use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::{
-    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, RECORD, REPORT, SETTINGS, TRACE,
-    TraceReply,
+    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PUBLICATIONS, PUBLISH, RECORD,
+    REPORT, SETTINGS, TRACE, TraceReply,
 };
 use ic_settings::startup::StartupSettings;
+use ic_tunnels::publication::{Batch, Publication, Receipt};
 use ic_view::text::Text;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
 use ovsdb_util::LogRateLimiter;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::client_changes::local_author;
 use super::handle::InterconnectionHandle;
+use crate::clock::timestamp;
 
 /// All methods.
 pub const NAMES: &[&str] = &[
@@ -31,6 +33,8 @@ pub const NAMES: &[&str] = &[
     GUARD,
     SETTINGS,
     EXPECTED,
+    PUBLISH,
+    PUBLICATIONS,
 ];
 
 /// Maximum burst of events that clients can record. Further ones are rejected.
@@ -46,7 +50,7 @@ struct ZoneParameter {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct EventsParameter {
+struct AfterParameter {
     after: u64,
 }
 
@@ -71,6 +75,9 @@ fn answer(
     if call.method != RECORD {
         interconnection.check_current()?;
     }
+    if [RECORD, PUBLISH].contains(&&*call.method) && !call.may_write {
+        return Err("not allowed: the client may only read".to_owned());
+    }
     match &*call.method {
         INTERCONNECTION => match parameter::<ZoneParameter>(call, r#"{"zone": NAME}"#)? {
             None => interconnection.json(),
@@ -87,7 +94,7 @@ fn answer(
             ))
         }
         EVENTS => {
-            let after = parameter::<EventsParameter>(call, r#"{"after": NUMBER}"#)?;
+            let after = parameter::<AfterParameter>(call, r#"{"after": NUMBER}"#)?;
             json(&interconnection.events_after(after.map_or(0, |parameter| parameter.after)))
         }
         REPORT => {
@@ -101,10 +108,27 @@ fn answer(
                 report
             })
         }
-        RECORD => {
-            if !call.may_write {
-                return Err("not allowed: the client may only read".to_owned());
+        PUBLISH => {
+            if let Some(publication) = parameter::<Publication>(call, "a publication")? {
+                interconnection
+                    .observer()
+                    .publish(timestamp(), publication)?;
             }
+            let served = interconnection
+                .view()
+                .databases
+                .last()
+                .is_some_and(|it| it.served);
+            json(&Receipt { served })
+        }
+        PUBLICATIONS if call.is_paused => json(&Batch::default()),
+        PUBLICATIONS => {
+            let after =
+                parameter::<AfterParameter>(call, r#"{"after": NUMBER}"#)?.map_or(0, |it| it.after);
+            let batch = interconnection.observer().publications(timestamp(), after);
+            json(&batch)
+        }
+        RECORD => {
             let text = parameter::<String>(call, "a text")?;
             let text = text.filter(|text| !text.trim().is_empty());
             let text = text.ok_or_else(|| format!("{RECORD} needs a text"))?;
@@ -227,6 +251,18 @@ mod tests {
             (EVENTS, r#"[{"after":1},{}]"#, "error: ovn_ic_db.events"),
             (REPORT, "[]", "{\"host\""),
             (REPORT, "[1]", "error: ovn_ic_db.report has no parameters"),
+            (PUBLISH, "[]", r#"{"served":false}"#),
+            (PUBLISH, "[{}]", "error: ovn_ic_db.publish request params"),
+            (
+                PUBLISH,
+                r#"[{"zone":"az1","gateway":"gw"}]"#,
+                "error: the southbound database does not have",
+            ),
+            (
+                PUBLICATIONS,
+                r#"[{"after":7}]"#,
+                r#"{"last":0,"publications":[]}"#,
+            ),
             (RECORD, "[]", "error: ovn_ic_db.record needs a text"),
             (RECORD, r#"[" "]"#, "error: ovn_ic_db.record needs a text"),
             (
@@ -239,8 +275,10 @@ mod tests {
             let answer = call(method, params, true);
             assert!(answer.starts_with(expected), "{method} {params}: {answer}");
         }
-        let refused = call(RECORD, r#"["restored"]"#, false);
-        assert!(refused.starts_with("error: not allowed"), "{refused}");
+        for (method, params) in [(RECORD, r#"["restored"]"#), (PUBLISH, "[]")] {
+            let refused = call(method, params, false);
+            assert!(refused.starts_with("error: not allowed"), "{refused}");
+        }
         for _ in 1..MAX_RECORDS {
             assert_eq!(call(RECORD, r#"["restored"]"#, true), "{}");
         }

@@ -303,6 +303,9 @@ impl Driver {
                 PeerAnswer::Lost(why) => observer.member_lost(now, &host, &why),
             }
         }
+        for (time, batch) in self.peers.take_publications() {
+            observer.take_publications(time, batch);
+        }
         let events = observer.tick(now);
         let view = observer.view(now);
         let hold_end = observer.hold_end();

@@ -1,4 +1,4 @@
-//! Polls the other cluster members for their reports, and checks whether their client ports answer.
+//! Polls the other cluster members for their reports and their gateways' publications, and checks whether their client ports answer.
 //!
 //! Each member has a task with one connection to each of its client ports.
 
@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::membership_query::{is_unreachable, server_row};
-use ic_protocol::methods::{EXPECTED, REPORT};
+use ic_protocol::methods::{EXPECTED, PUBLICATIONS, REPORT};
 use ic_schemas::IcDatabase;
+use ic_tunnels::publication::Batch;
 use ic_view::view::Timestamp;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::{CallError, Client, quoted};
@@ -48,6 +49,8 @@ pub enum PeerAnswer {
 struct PeerState {
     /// The last answer and its time, until it is taken.
     answer: Option<(Timestamp, PeerAnswer)>,
+    /// The last publications of its gateways and their time, until they are taken.
+    publications: Option<(Timestamp, Batch)>,
     /// Ports that do not answer, with reasons.
     unreachable: Vec<String>,
     /// Whether zones would mistake a standalone server at that address for a member of this cluster.
@@ -126,6 +129,15 @@ impl Peers {
         answers.collect()
     }
 
+    /// Returns the publications since the last call, each batch with the time of its arrival.
+    pub fn take_publications(&self) -> Vec<(Timestamp, Batch)> {
+        let mut states = self.states.lock();
+        states
+            .values_mut()
+            .filter_map(|it| it.publications.take())
+            .collect()
+    }
+
     /// Returns the client ports that do not answer, in the format of [`MemberReport::unreachable`].
     pub fn unreachable(&self) -> Vec<String> {
         let states = self.states.lock();
@@ -158,7 +170,15 @@ async fn ask_always(host: String, ports: [u16; 2], fence: Arc<Fence>, states: Pe
                 .collect();
             state.answer = Some((timestamp(), answer));
         }
-        ticks::pause(INTERVAL).await;
+        // They are apart from the report, so that neither their size nor their failure makes a member count as lost.
+        let publications = async {
+            if let Some(batch) = northbound.publications().await
+                && let Some(state) = states.lock().get_mut(&host)
+            {
+                state.publications = Some((timestamp(), batch));
+            }
+        };
+        tokio::join!(ticks::pause(INTERVAL), publications);
     }
 }
 
@@ -183,6 +203,8 @@ struct PeerPort {
     is_standalone: bool,
     /// The ID of that program's southbound cluster, if it has one.
     cluster_id: Option<String>,
+    /// The number of the last publication that this connection has brought. `None` if it lacks the method.
+    last_publication: Option<u64>,
 }
 
 impl PeerPort {
@@ -196,7 +218,23 @@ impl PeerPort {
             other_program: None,
             is_standalone: false,
             cluster_id: None,
+            last_publication: None,
         }
+    }
+
+    /// Returns the member's new publications, if it is connected and has any.
+    async fn publications(&mut self) -> Option<Batch> {
+        let after = self.last_publication.filter(|_| self.client.is_some())?;
+        let reply = self
+            .call(PUBLICATIONS, &format!(r#"[{{"after":{after}}}]"#))
+            .await;
+        if let Err(CallError::UnknownMethod) = reply {
+            self.last_publication = None;
+        }
+        let reply = reply.ok()?;
+        let batch: Batch = block_if_large(reply.len(), || serde_json::from_slice(&reply)).ok()?;
+        self.last_publication = Some(batch.last);
+        (!batch.publications.is_empty()).then_some(batch)
     }
 
     /// Asks for the member's report.
@@ -287,6 +325,7 @@ impl PeerPort {
         }
         self.client = None;
         self.other_program = None;
+        self.last_publication = Some(0);
         let client = connect_to_any(&self.addresses).await?;
         self.client.insert(client).call(method, params).await
     }

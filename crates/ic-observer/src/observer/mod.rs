@@ -14,6 +14,7 @@ mod guard;
 mod held_zones;
 mod restart;
 mod trace_notes;
+mod tunnels;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -83,6 +84,7 @@ pub struct Observer {
     former_names: BTreeSet<String>,
     zones: ZoneList,
     guard: GuardObserver,
+    tunnels: tunnels::TunnelResults,
     tracker: Tracker,
     acceptances: Acceptances,
     finding_events: FindingEvents,
@@ -125,6 +127,7 @@ impl Observer {
         let Commit { time, origin, rows } = commit;
         self.acceptances.apply(&rows);
         self.guard.commit(&self.contents, &rows);
+        self.tunnels.commit(&self.contents, &rows);
         if self.started.is_none() && origin.is_none() {
             self.contents.apply(rows);
             return;
@@ -326,7 +329,8 @@ impl Observer {
         self.tracker.set_known_starts(starts);
         self.guard
             .tick(now, &self.contents, &sightings, || self.zones.to_vec());
-        let issues = self.issues(now, &sightings);
+        let mut issues = self.issues(now, &sightings);
+        self.add_tunnel_issues(now, &mut issues);
         self.tracker.update(now, issues, &self.acceptances);
         self.add_finding_events(now, is_start);
         self.events.tick(now);
@@ -385,6 +389,7 @@ impl Observer {
             awaits_zones: self.awaits_zones(),
             zones: self.zones.to_vec(),
             zone_certificates: zone_certificates::ends(&self.members, now),
+            tunnels: self.tunnels.view.clone(),
             findings: self.tracker.findings().to_vec(),
             pending: self.tracker.pending().to_vec(),
             events: self.events.by_time(),
@@ -392,6 +397,15 @@ impl Observer {
             guard: self.guard.view(),
         });
         view.notes.extend(view.not_joined_note());
+        if let Some(tunnels) = &view.tunnels {
+            let is_sound = tunnels.counts.up > 0 && tunnels.counts.up == tunnels.counts.tested();
+            let list = if is_sound {
+                &mut view.checks
+            } else {
+                &mut view.notes
+            };
+            list.push(tunnels.text.clone());
+        }
         protection::add_to(&mut view, self.members.fresh_reports(now));
         view.verdict = sentence::verdict(
             view.time,
@@ -410,12 +424,14 @@ impl Observer {
         reservations::qualify_verdict(view)
     }
 
-    /// Returns the view with all subnets of one zone. `None` if it is not registered.
+    /// Returns the view with all subnets of one zone, and only its paths. `None` if it is not registered.
     pub fn zone(&self, now: Timestamp, name: &str) -> Option<View> {
         let whole = self.contents.zone(name)?;
         let mut view = self.view(now);
         let zone = view.zones.iter_mut().find(|zone| zone.name == name)?;
         *zone = zone_list::with_subnets(zone, whole).into();
+        let tunnels = self.tunnels.survey(now).map(|it| it.view(Some(name)));
+        view.tunnels = tunnels.map(|it| self.step.applied(it).into());
         Some(view)
     }
 }

@@ -35,6 +35,9 @@ impl Observer {
         }
         self.guard.explain_trace(&self.contents, &mut trace);
         trace.check_against(self.tracker.findings());
+        if let Some(survey) = self.tunnels.survey(now) {
+            survey.explain(&mut trace, self.tracker.findings());
+        }
         add_key_flags(
             &mut trace.checks,
             self.guard.view().as_ref(),

@@ -201,6 +201,7 @@ fn outage_words(kind: FindingKind) -> Option<&'static str> {
         FindingKind::NorthboundUnreached => "do not reach the northbound database",
         FindingKind::SwitchDeleted | FindingKind::NoSwitch => "have lost a transit switch",
         FindingKind::NoGateway => "lack a gateway",
+        FindingKind::TunnelDown => "have tunnels that are down",
         FindingKind::NoPort => "lack a port",
         FindingKind::SubnetOverlap => "have overlapping subnets",
         FindingKind::WritesRejected => "have their writes rejected",

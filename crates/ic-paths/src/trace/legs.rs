@@ -55,6 +55,7 @@ impl Analysis {
             route_table: entrance.table.clone(),
             switch: entrance.switch.clone(),
             links,
+            tunnel_state: None,
         }
     }
 

@@ -280,6 +280,25 @@ finding_kinds! {
     /// Fix: Change `ovn-encap-type` or `ovn-encap-ip`. For smaller keys, set `options:vxlan_mode=true` in
     /// `IC_NB_Global`. Zones before OVN 25.03 and transit routers need Geneve.
     TunnelMismatch,
+    /// Paths: A [publisher](../alerts.md#watch-the-tunnels) has had no usable answer through a tunnel for 20 s. The path
+    /// has answered before, or the far host is silent too and no zone reaches it.
+    ///
+    /// Fix: Check that the gateway is up, and that firewalls admit the tunnel's UDP port. The finding names the causes
+    /// that remain.
+    TunnelDown,
+    /// Paths: A tunnel has never answered a publisher, although the far gateway seems to be up.
+    ///
+    /// Fix: If a policy admits only pods, or the zones are isolated on purpose, accept the finding. Otherwise check the
+    /// firewalls.
+    TunnelSilent,
+    /// Paths: A tunnel keeps losing at least 5% of a publisher's echoes, or all echoes of one source port.
+    ///
+    /// Fix: Look for a faulty link of a bond or an ECMP route, for congestion and for rate limits.
+    TunnelLoss,
+    /// Paths: A tunnel does not carry packets of 1400 bytes.
+    ///
+    /// Fix: Raise the MTU between the gateways. If the pods' MTU is already low enough, accept the finding.
+    TunnelMtu,
     /// Paths: A row contains a malformed prefix or address, which OVN ignores.
     ///
     /// Fix: Correct or remove the value.

@@ -11,6 +11,7 @@ mod later_versions;
 mod platform;
 mod role;
 mod trace;
+mod tunnels;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,6 +32,9 @@ pub use later_versions::KindName;
 pub use platform::Platform;
 pub use role::Role;
 pub use trace::{Answer, Check, Leg, Link, LinkKind, Trace, Way};
+pub use tunnels::{
+    Figures, MIN_PACKET, PathCounts, PathEnd, PathPair, PathState, TunnelPath, Tunnels, ZoneTunnels,
+};
 
 /// Milliseconds since 1970, UTC.
 pub type Timestamp = u64;
@@ -70,6 +74,9 @@ pub struct View {
     /// When the certificates of the connected `ovn-ic` expire, by common name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub zone_certificates: BTreeMap<String, Timestamp>,
+    /// What the gateways have measured. `None` unless one of them runs `ping --publish`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tunnels: Option<Arc<Tunnels>>,
     /// What is wrong. Critical findings come first, then the oldest.
     pub findings: Vec<Finding>,
     /// What is wrong now, but has not lasted for its delay. These have no number, and count in no exit status.

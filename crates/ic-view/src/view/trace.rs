@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Finding, FindingKind, Severity, Timestamp};
+use super::{Command, Finding, FindingKind, PathState, Severity, Timestamp};
 use crate::text::{Span, Text, text};
 
 /// Whether there is a path.
@@ -151,6 +151,9 @@ pub struct Leg {
     pub switch: String,
     /// Its links, up to the first one that is missing.
     pub links: Vec<Link>,
+    /// What a gateway has measured of its tunnel. `None` unless a gateway runs `ping --publish`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tunnel_state: Option<PathState>,
 }
 
 /// A link of a path.

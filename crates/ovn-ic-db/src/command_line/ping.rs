@@ -16,6 +16,9 @@ pub struct PingFlags {
     /// Keep pinging until you press Ctrl-C
     #[arg(long)]
     pub watch: bool,
+    /// Keep testing the tunnels of this gateway, and send the results to the servers, which show them and raise findings
+    #[arg(long, conflicts_with_all = ["target", "size", "watch", "format"])]
+    pub publish: bool,
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,

@@ -14,9 +14,11 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 /// A version that no release has.
 const OTHER: &str = "0.0.9";
 
+const PUBLISHER: &str = "docker/kubernetes/ovn-ic-db-publisher.yaml";
+
 /// The scripts and the files that they read. Without the other files, a `make-dist.sh` that fails to refuse cannot
 /// build anything.
-const FILES: [&str; 19] = [
+const FILES: [&str; 20] = [
     "Cargo.lock",
     "Cargo.toml",
     "Dockerfile",
@@ -26,6 +28,7 @@ const FILES: [&str; 19] = [
     "compose.yaml",
     "crates/ovn-ic-db/Cargo.toml",
     "docker/compose.yaml",
+    PUBLISHER,
     "docker/kubernetes/ovn-ic-db.yaml",
     "docs/user/install.md",
     "docs/user/kubernetes.md",
@@ -112,6 +115,7 @@ fn file_with_another_version_is_refused_by_name() -> Result<()> {
         ("packaging/chart/values.yaml", "ovn-ic-db:", "latest"),
         ("docker/kubernetes/ovn-ic-db.yaml", "ovn-ic-db:", "latest"),
         ("docker/kubernetes/ovn-ic-db.yaml", "release: \"", VERSION),
+        (PUBLISHER, "image: ovn-ic-db:", VERSION),
         ("UPGRADING.md", "", VERSION),
         ("docs/user/install.md", "ovn-ic-db-server_", &debian),
         ("docs/user/install.md", "tar -xf ovn-ic-db-", VERSION),

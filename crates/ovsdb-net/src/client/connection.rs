@@ -31,6 +31,8 @@ pub struct Client {
     last_id: i64,
     max_message: usize,
     progress: ProgressCallback,
+    /// The notifications that calls have received, until they are taken. `None` if they are ignored.
+    notifications: Option<Vec<Document<Bytes>>>,
 }
 
 /// Called with the number of bytes received so far of the current message.
@@ -82,6 +84,7 @@ impl Client {
             last_id: 0,
             max_message: DEFAULT_MAX_REPLY,
             progress: ProgressCallback(Box::new(|_| {})),
+            notifications: None,
         }
     }
 
@@ -93,6 +96,12 @@ impl Client {
     /// Sets a callback that gets the number of bytes received so far of the current message.
     pub fn on_progress(&mut self, callback: impl Fn(usize) + Send + 'static) {
         self.progress = ProgressCallback(Box::new(callback));
+    }
+
+    /// Returns the notifications that have preceded the replies since the last call of this function. Until its first
+    /// call, they are ignored. A server sends a monitor's pending updates before any reply, so an `echo` fetches them.
+    pub fn take_notifications(&mut self) -> Vec<Document<Bytes>> {
+        self.notifications.replace(Vec::new()).unwrap_or_default()
     }
 
     /// Calls a method and waits for its reply. `params` is a JSON array. Returns the result as JSON text.
@@ -110,6 +119,7 @@ impl Client {
             params.as_bytes(),
         );
         self.stream.write_all(&request).await?;
+        let mut kept = 0;
         loop {
             let document = self.receive().await?;
             let message = Message::parse(document.root()).map_err(CallError::Protocol)?;
@@ -130,7 +140,17 @@ impl Client {
                         (None, None) => Ok(b"null".to_vec()),
                     };
                 }
-                // Notifications and late replies are ignored.
+                Message::Notification { .. } => {
+                    if let Some(notifications) = &mut self.notifications {
+                        kept += document.root().source().len();
+                        if kept > self.max_message {
+                            let why = format!("over {} bytes of notifications", self.max_message);
+                            return Err(CallError::Protocol(why));
+                        }
+                        notifications.push(document);
+                    }
+                }
+                // Late replies are ignored.
                 _ => {}
             }
         }

@@ -4,14 +4,27 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::path::PathBuf;
 
+use ic_ping::host::{Host, Vswitch};
+use ic_tunnels::causes::Bypass;
+
 /// Drivers that hand a PCI device to a program.
 const USER_SPACE_DRIVERS: [&str; 3] = ["vfio-pci", "igb_uio", "uio_pci_generic"];
+
+/// Returns this host, without its flows.
+pub fn this_host(vswitch: Result<Vswitch, String>) -> Host<'static> {
+    Host {
+        has_address: &has_address,
+        source_for: &source_for,
+        vswitch,
+        output_ports: Default::default(),
+    }
+}
 
 /// Returns whether this host has an address.
 ///
 /// Binding alone would not tell, as hosts with virtual addresses permit it for any address. But IPv4 has no route from a
 /// foreign address, and IPv6 picks an own address as the source for itself.
-pub fn has_address(address: IpAddr) -> bool {
+fn has_address(address: IpAddr) -> bool {
     let source = match address {
         IpAddr::V4(_) => look_up_route(address, address),
         IpAddr::V6(_) => source_for(address),
@@ -20,7 +33,7 @@ pub fn has_address(address: IpAddr) -> bool {
 }
 
 /// Returns the source address that the route to a target selects, or `None` if there is no route.
-pub fn source_for(target: IpAddr) -> Option<IpAddr> {
+fn source_for(target: IpAddr) -> Option<IpAddr> {
     match target {
         IpAddr::V4(_) => look_up_route(Ipv4Addr::UNSPECIFIED.into(), target),
         IpAddr::V6(_) => look_up_route(Ipv6Addr::UNSPECIFIED.into(), target),
@@ -34,16 +47,8 @@ fn look_up_route(from: IpAddr, to: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip())
 }
 
-/// Returns whether this network namespace has a device.
-pub fn has_device(name: &str) -> bool {
-    // Unlike /sys, this file follows the namespace of the process.
-    let devices = fs::read_to_string("/proc/self/net/dev").unwrap_or_default();
-    let mut lines = devices.lines().filter_map(|it| it.split_once(':'));
-    lines.any(|(device, _)| device.trim() == name)
-}
-
 /// Returns what may take tunnel packets before the kernel sees them. `None` if there is no sign of such a thing.
-pub fn bypass() -> Option<&'static str> {
+pub fn bypass() -> Option<Bypass> {
     let entries = |folder: String| {
         fs::read_dir(folder)
             .into_iter()
@@ -57,11 +62,9 @@ pub fn bypass() -> Option<&'static str> {
         .flat_map(|it| entries(format!("/sys/bus/pci/drivers/{it}")));
     // This is the class of network controllers.
     if devices.any(|it| read(it.join("class")).starts_with("0x02")) {
-        return Some("DPDK");
+        return Some(Bypass::Dpdk);
     }
     // A card that switches by itself has ports such as pf0vf1, which represent its virtual functions.
     let mut ports = entries("/sys/class/net".to_owned()).map(|it| read(it.join("phys_port_name")));
-    ports
-        .any(|it| it.contains("vf"))
-        .then_some("hardware offload")
+    ports.any(|it| it.contains("vf")).then_some(Bypass::Offload)
 }

@@ -1,6 +1,7 @@
 //! `ovn-ic-db ping`: sends echoes through the tunnels to the routers of other zones.
 
 mod host;
+mod publish;
 mod rounds;
 mod sockets;
 mod vswitch;
@@ -10,7 +11,6 @@ use std::time::Duration;
 
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::ViewQuery;
-use ic_ping::host::Host;
 use ic_ping::plan::plan;
 use ic_ping::report::Report;
 use ic_terminal::names::sentence;
@@ -33,11 +33,12 @@ const LOCKED_OUT: &str = "If the guard is enforcing, it must admit this gateway.
 pub fn main(flags: &PingFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(&flags.query)?;
     let run = async {
-        if flags.watch {
+        if flags.watch || flags.publish {
             let mut signals = StopSignals::catch().map_err(|error| error.to_string())?;
             return tokio::select! {
                 () = signals.received() => Ok(ExitCode::SUCCESS),
-                status = watch(&query, flags) => status,
+                status = watch(&query, flags), if flags.watch => status,
+                why = publish::run(&query), if flags.publish => Err(why),
             };
         }
         let report = ping(&query, flags).await?;
@@ -76,25 +77,11 @@ async fn watch(query: &ViewQuery, flags: &PingFlags) -> Result<ExitCode, String>
 async fn ping(query: &ViewQuery, flags: &PingFlags) -> Result<Report, String> {
     let all = query.interconnection().await;
     let all = all.map_err(|failure| failure.with_guard_advice(LOCKED_OUT))?;
-    let mut host = Host {
-        output_ports: Default::default(),
-        vswitch: vswitch::read_tunnels(query.limit).await,
-        has_address: &host::has_address,
-        source_for: &host::source_for,
-    };
+    let mut host = host::this_host(vswitch::read_tunnels(query.limit).await);
     host.output_ports = vswitch::read_output_ports(&all, &host, query.limit).await;
     let plan = plan(&all, &host, flags.target.as_deref()).map_err(|why| sentence(&why, &[]))?;
     let observations = rounds::run(&plan, flags.size).await;
-    let observations = observations.map_err(|error| match error.kind() {
-        std::io::ErrorKind::PermissionDenied => {
-            "reading the answers needs the capability CAP_NET_RAW: run the command as root; with Kube-OVN, in the pod kube-ovn-cni"
-                .to_owned()
-        }
-        _ => format!(
-            "cannot use a packet socket: {}",
-            ovsdb_util::text::os_error_text(&error)
-        ),
-    })?;
+    let observations = observations.map_err(|error| rounds::explain(&error))?;
     Ok(Report::new(
         &plan,
         &observations,

@@ -2,9 +2,10 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::ops::Range;
 use std::time::Duration;
 
-use ic_ping::echoes::{Echoes, Observation};
+use ic_ping::echoes::{Echoes, Observation, Round};
 use ic_ping::packet::{Mark, read_reply};
 use ic_ping::plan::Plan;
 use ovsdb_util::text::os_error_text;
@@ -18,45 +19,76 @@ const BURST: usize = 10;
 const PAUSE: Duration = Duration::from_millis(5);
 /// The lowest source port. The ports of a run are within the range that Open vSwitch uses.
 const FIRST_PORT: u16 = 49152;
-
-struct Run<'a> {
-    token: [u8; 8],
-    start: Instant,
-    listener: Listener,
-    echoes: Echoes<'a>,
-}
+/// Maximum number of packets that are read after a round's time is up.
+const MAX_QUEUED: usize = 10_000;
 
 /// Pings the targets, and returns what was seen of each.
 pub async fn run(plan: &Plan<'_>, size: Option<u16>) -> io::Result<Vec<Observation>> {
-    let token = RandomState::new().hash_one(0).to_be_bytes();
-    let mut run = Run {
-        token,
-        start: Instant::now(),
-        listener: Listener::open(token)?,
-        echoes: Echoes::new(plan, size),
-    };
-    while let Some((numbers, timeout)) = run.echoes.next_round() {
-        for number in numbers {
-            let now = run.start.elapsed();
-            let error = run.send(number).err();
-            run.echoes
-                .sent(number, now, error.as_ref().map(os_error_text));
-            if (number + 1).is_multiple_of(BURST) {
-                run.receive(PAUSE, |_| false).await?;
-            }
-        }
-        run.receive(timeout, Echoes::is_round_complete).await?;
+    let (wire, mut echoes) = (Wire::open(Instant::now())?, Echoes::new(plan, size));
+    while let Some((numbers, timeout)) = echoes.next_round() {
+        wire.play(&mut echoes, numbers, timeout).await?;
     }
-    Ok(run.echoes.observations)
+    Ok(echoes.observations)
 }
 
-impl<'a> Run<'a> {
-    fn send(&self, number: usize) -> io::Result<()> {
+/// Returns the message for a failure of the packet socket.
+pub fn explain(error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            "reading the answers needs the capability CAP_NET_RAW: run the command as root; with Kube-OVN, in the pod kube-ovn-cni"
+                .to_owned()
+        }
+        _ => format!("cannot use a packet socket: {}", os_error_text(error)),
+    }
+}
+
+/// The packet socket, and the token by which it knows the answers.
+pub struct Wire {
+    token: [u8; 8],
+    start: Instant,
+    listener: Listener,
+}
+
+impl Wire {
+    /// Opens the socket. Times count from `start`.
+    pub fn open(start: Instant) -> io::Result<Wire> {
+        let token = RandomState::new().hash_one(0).to_be_bytes();
+        Ok(Wire {
+            token,
+            start,
+            listener: Listener::open(token)?,
+        })
+    }
+
+    /// Sends the echoes of a round, and waits until they are answered or the time is up.
+    pub async fn play<R: Round>(
+        &self,
+        round: &mut R,
+        numbers: Range<usize>,
+        timeout: Duration,
+    ) -> io::Result<()> {
+        for (count, number) in (1_usize..).zip(numbers) {
+            let now = self.start.elapsed();
+            let error = self.send(round, number).err();
+            round.sent(number, now, error.as_ref().map(os_error_text));
+            // A near gateway answers before the burst is sent, which must not count as its round trip.
+            self.take_queued(round);
+            if count.is_multiple_of(BURST) {
+                self.receive(round, PAUSE, |_| false).await?;
+            }
+        }
+        self.receive(round, timeout, R::is_complete).await?;
+        // If this process was stalled, the answers may have come in time.
+        self.take_queued(round);
+        Ok(())
+    }
+
+    fn send(&self, round: &impl Round, number: usize) -> io::Result<()> {
         let mark = Mark {
             token: self.token,
             number: number as u32,
         };
-        match self.echoes.request(number) {
+        match round.request(number) {
             (tunnel, Some(probe)) => {
                 // Each run has other ports, so that repeated runs cover more links.
                 let port = FIRST_PORT + 16 * u16::from(self.token[7]) + probe.flow as u16;
@@ -70,23 +102,37 @@ impl<'a> Run<'a> {
     }
 
     /// Takes answers for some time, or until `is_done`.
-    async fn receive(
-        &mut self,
+    async fn receive<R: Round>(
+        &self,
+        round: &mut R,
         time: Duration,
-        is_done: fn(&Echoes<'a>) -> bool,
+        is_done: fn(&R) -> bool,
     ) -> io::Result<()> {
         let (end, mut buffer) = (Instant::now() + time, [0; SNAP_LENGTH]);
-        while Instant::now() < end && !is_done(&self.echoes) {
+        while Instant::now() < end && !is_done(round) {
             let Ok(length) = timeout_at(end, self.listener.receive(&mut buffer)).await else {
                 break;
             };
-            if let Some((mark, outer)) = read_reply(&buffer[..length?])
-                && mark.token == self.token
-            {
-                self.echoes
-                    .received(mark.number as usize, outer, self.start.elapsed());
-            }
+            self.take(round, &buffer[..length?]);
         }
         Ok(())
+    }
+
+    fn take_queued(&self, round: &mut impl Round) {
+        let mut buffer = [0; SNAP_LENGTH];
+        for _ in 0..MAX_QUEUED {
+            let Some(length) = self.listener.receive_queued(&mut buffer) else {
+                break;
+            };
+            self.take(round, &buffer[..length]);
+        }
+    }
+
+    fn take(&self, round: &mut impl Round, packet: &[u8]) {
+        if let Some((mark, outer)) = read_reply(packet)
+            && mark.token == self.token
+        {
+            round.received(mark.number as usize, outer, self.start.elapsed());
+        }
     }
 }

@@ -5,6 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use ic_ping::packet::{Tunnel, token_offsets};
 use ic_ping::search::FLOWS;
+use nix::sys::socket::setsockopt;
+use nix::{libc, setsockopt_impl, sockopt_impl};
+use rustix::net::RecvFlags;
 use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery, Ipv6PathMtuDiscovery};
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 use tokio::net::UdpSocket;
@@ -20,13 +23,26 @@ const LOAD: u16 = 0x20;
 const JUMP_IF_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
 
-/// Receives the packets of all devices that have a token.
+sockopt_impl!(
+    /// Keeps the kernel from copying each packet that it sends, which it does before it asks the filter.
+    IgnoreOutgoing, SetOnly, libc::SOL_PACKET, libc::PACKET_IGNORE_OUTGOING, bool
+);
+
+/// Checks that this process may open the listener, without opening it.
+pub fn check_permission() -> io::Result<()> {
+    Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::ICMPV4)).map(drop)
+}
+
+/// Receives the incoming packets of all devices that have a token. Answers may arrive on any of them: a member of a
+/// bond, a port of a bridge, or with IPsec only the tunnel's own device.
 pub struct Listener(UdpSocket);
 
 impl Listener {
     pub fn open([a, b, c, d, ..]: [u8; 8]) -> io::Result<Listener> {
         let protocol = Protocol::from(i32::from(ALL_PROTOCOLS.to_be()));
         let socket = Socket::new(Domain::PACKET, Type::DGRAM.nonblocking(), Some(protocol))?;
+        // Linux before 4.20 lacks the option, and only works a little harder.
+        let _ = setsockopt(&socket, IgnoreOutgoing, &true);
         // Without a filter, the traffic of a busy gateway would push the answers out of the buffer.
         let tests = token_offsets().into_iter().flat_map(|offset| {
             [
@@ -48,6 +64,15 @@ impl Listener {
     /// Waits for an IP packet, and returns its length in `buffer`.
     pub async fn receive(&self, buffer: &mut [u8]) -> io::Result<usize> {
         self.0.recv(buffer).await
+    }
+
+    /// Returns the length of a packet that has already arrived, even if the runtime has not noticed it yet.
+    pub fn receive_queued(&self, buffer: &mut [u8]) -> Option<usize> {
+        Some(
+            rustix::net::recv(&self.0, buffer, RecvFlags::DONTWAIT)
+                .ok()?
+                .0,
+        )
     }
 }
 

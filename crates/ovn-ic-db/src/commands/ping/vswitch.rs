@@ -1,11 +1,13 @@
 //! Reads the tunnels and the flows of the local Open vSwitch. Nothing is changed there.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use ic_ping::flows::{self, OutputPorts};
 use ic_ping::host::{Host, Vswitch};
 use ic_zones::interconnection::Interconnection;
+use nix::net::if_::if_nametoindex;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::Client;
 use ovsdb_net::connect::{ConnectTimeouts, connect_from};
@@ -13,8 +15,6 @@ use ovsdb_util::text::os_error_text;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
-
-use super::host::has_device;
 
 /// Maximum length of a reply of Open vSwitch in bytes, which is over 100,000 tunnels. A longer one is not read.
 const MAX_REPLY: usize = 32 << 20;
@@ -34,7 +34,7 @@ pub async fn read_tunnels(limit: Duration) -> Result<Vswitch, String> {
         let reply = client.call("transact", &Vswitch::request()).await;
         let vswitch = Vswitch::from_reply(&reply.map_err(|error| error.to_string())?)?;
         // A container can have the host's socket without the host's network.
-        if has_device(vswitch.bridge()) {
+        if if_nametoindex(vswitch.bridge()).is_ok() {
             Ok(vswitch)
         } else {
             Err("its integration bridge is not in this network namespace".to_owned())
@@ -57,14 +57,17 @@ pub async fn read_output_ports(
     let read = async {
         let socket = socket_path(&format!("{}.mgmt", host.vswitch.as_ref().ok()?.bridge()));
         let gateway = all.gateways.iter().find(|it| host.is_gateway(it))?;
+        let own = all
+            .ports_of(&gateway.zone)
+            .filter(|it| all.gateway(it) == Some(gateway));
+        let switches: BTreeSet<i64> = own
+            .filter_map(|it| all.switch_keys.get(&it.switch).copied())
+            .collect();
+        switches.first()?;
         let mut stream = UnixStream::connect(socket).await.ok()?;
         stream.write_all(&flows::HELLO).await.ok()?;
-        for port in all
-            .ports_of(&gateway.zone)
-            .filter(|it| all.gateway(it) == Some(gateway))
-        {
-            let request = flows::request(*all.switch_keys.get(&port.switch)?);
-            stream.write_all(&request).await.ok()?;
+        for switch in switches {
+            stream.write_all(&flows::request(switch)).await.ok()?;
             read_flows(&mut stream, &mut ports).await?;
         }
         Some(())

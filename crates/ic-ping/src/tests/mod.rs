@@ -1,18 +1,21 @@
-//! Runs the scripts in `testdata`. Each line runs a whole ping through a model of the network, and its arguments select
+//! Runs the scripts in `testdata/once`. Each line runs a whole ping through a model of the network, and its arguments select
 //! the faults to inject.
 //!
 //! Zone N has the gateways azNa, azNb and azNc at 192.168.N.1 to .3. The second is active for `ts1`, and the first for
 //! `ts0` and `ts2`.
 
+mod watching;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ic_rows::row::Row;
+use ic_tunnels::causes::Bypass;
 use ic_zones::interconnection::Interconnection;
 use ovsdb_testkit::{Line, check_directory};
 use serde_json::json;
 
-use crate::echoes::Echoes;
+use crate::echoes::{Echoes, Round};
 use crate::host::{Host, Vswitch};
 use crate::packet::{OuterHeaders, Tunnel};
 use crate::plan::plan;
@@ -153,8 +156,8 @@ fn ping(line: Line) -> String {
         for number in numbers {
             let (tunnel, probe) = echoes.request(number);
             let error = (!(host.has_address)(tunnel.outer.0)).then(|| "no such address".into());
-            echoes.sent(number, Duration::ZERO, error);
             let outer = probe.and_then(|it| reply(line, own, tunnel, it));
+            echoes.sent(number, Duration::ZERO, error);
             if line.has("down")
                 || lost.contains(&(number as u64))
                 || (probe.is_some() && outer.is_none())
@@ -170,7 +173,7 @@ fn ping(line: Line) -> String {
         &plan,
         &echoes.observations,
         size,
-        line.has("dpdk").then_some("DPDK"),
+        line.has("dpdk").then_some(Bypass::Dpdk),
     );
     let output = if line.has("json") {
         format!("{:#}", json!(report)["results"])
@@ -192,9 +195,12 @@ fn ping(line: Line) -> String {
 
 #[test]
 fn scripts() {
-    check_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"), |line| {
-        let output = ping(line);
-        let lines = output.lines().filter(|it| !it.is_empty());
-        lines.map(str::to_owned).collect()
-    });
+    check_directory(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/once"),
+        |line| {
+            let output = ping(line);
+            let lines = output.lines().filter(|it| !it.is_empty());
+            lines.map(str::to_owned).collect()
+        },
+    );
 }

@@ -1,0 +1,126 @@
+//! Tells lasting loss from a stray lost echo, and from a single outage such as a failover.
+
+use std::collections::VecDeque;
+
+use crate::search::FLOWS;
+
+/// Number of turns over which loss is counted. Their single echoes cover all flows.
+const WINDOW: usize = FLOWS;
+/// Loss lasts if it has begun anew in this many turns, which span [`MIN_SPAN`] turns, and reaches [`LOSSY`] percent.
+const MIN_EVENTS: usize = 3;
+const MIN_SPAN: usize = 5;
+const LOSSY: usize = 5;
+/// It also needs this many lost echoes, as a few do not tell 5% from 1%.
+const MIN_LOST: usize = 6;
+/// The percentage below which it has ended. The gap keeps a finding from coming and going.
+const CLEAN: usize = 3;
+/// Number of echoes in a row that a flow must lose, while others answer, to count as a dead link.
+const DEAD_FLOW: u8 = 3;
+
+/// The small echoes of one turn, as sets of flows.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Sample {
+    pub sent: u32,
+    pub answered: u32,
+}
+
+impl Sample {
+    pub fn is_burst(self) -> bool {
+        self.sent.count_ones() as usize == FLOWS
+    }
+
+    pub fn lost(self) -> usize {
+        (self.sent & !self.answered).count_ones() as usize
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Turn {
+    sent: usize,
+    lost: usize,
+    /// Whether it has lost an echo next to an answer, which an outage does only at its beginning.
+    is_event: bool,
+    is_outage: bool,
+}
+
+/// The recent losses of one target.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Losses {
+    turns: VecDeque<Turn>,
+    /// The number of echoes in a row that each flow has lost.
+    misses: [u8; FLOWS],
+    pub is_lasting: bool,
+}
+
+impl Losses {
+    /// Adds a turn. In an outage, no flow answers.
+    pub fn add(&mut self, sample: Sample, is_outage: bool) {
+        let had_answer = self.turns.back().is_none_or(|it| it.lost < it.sent);
+        let (sent, lost) = (sample.sent.count_ones() as usize, sample.lost());
+        let is_event = lost > 0 && (had_answer || lost < sent);
+        if is_outage {
+            if let Some(first_loss) = self.turns.back_mut().filter(|_| !had_answer) {
+                first_loss.is_outage = true;
+            }
+            // The retries would outweigh the time that the outage has taken.
+            self.turns.push_back(Turn {
+                sent: 1,
+                lost: 1,
+                is_event,
+                is_outage,
+            });
+            self.misses = [0; FLOWS];
+        } else {
+            self.turns.push_back(Turn {
+                sent,
+                lost,
+                is_event,
+                is_outage,
+            });
+            for (flow, misses) in self
+                .misses
+                .iter_mut()
+                .enumerate()
+                .filter(|it| sample.sent >> it.0 & 1 == 1)
+            {
+                *misses = if sample.answered >> flow & 1 == 1 {
+                    0
+                } else {
+                    misses.saturating_add(1)
+                };
+            }
+        }
+        if self.turns.len() > WINDOW {
+            self.turns.pop_front();
+        }
+        let events: Vec<usize> = (0..self.turns.len())
+            .filter(|it| self.turns[*it].is_event)
+            .collect();
+        let span = events
+            .last()
+            .zip(events.first())
+            .map_or(0, |(last, first)| last - first);
+        let lost: usize = self.turns.iter().map(|it| it.lost).sum();
+        let percent = percent(self.turns.iter());
+        self.is_lasting = self.misses.iter().any(|it| *it >= DEAD_FLOW)
+            || (events.len() >= MIN_EVENTS
+                && span >= MIN_SPAN
+                && percent >= LOSSY
+                && lost >= MIN_LOST)
+            || (self.is_lasting && percent >= CLEAN);
+    }
+
+    /// Returns the loss in percent. An outage that is over counts only if it has been one of several.
+    pub fn percent(&self) -> u8 {
+        percent(
+            self.turns
+                .iter()
+                .filter(|it| self.is_lasting || !it.is_outage),
+        ) as u8
+    }
+}
+
+fn percent<'a>(turns: impl Iterator<Item = &'a Turn>) -> usize {
+    let (sent, lost) = turns.fold((0, 0), |(sent, lost), it| (sent + it.sent, lost + it.lost));
+    (100 * lost + sent / 2) / sent.max(1)
+}

@@ -1,0 +1,317 @@
+//! Watches all targets of a publisher in rounds of about a second, and makes its publication.
+
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+use std::ops::Range;
+use std::time::Duration;
+
+use ic_tunnels::causes::{Bypass, Cause};
+use ic_tunnels::publication::{PathResult, Publication};
+use ic_view::view::{MIN_PACKET, PathState};
+
+use crate::echoes::Round;
+use crate::packet::{OuterHeaders, Tunnel};
+use crate::path::Obstacle;
+use crate::plan::Plan;
+use crate::replies::{EchoState, ReplyCheck};
+use crate::search::{Probe, TIMEOUT};
+use crate::watch::{Purpose, Watch};
+
+/// Minimum length of a round.
+pub const ROUND: Duration = Duration::from_secs(1);
+/// Number of targets that have their turn in one round. As many more can retry after a loss.
+const TURNS: usize = 200;
+/// Maximum number of searches for the largest packet at one time.
+const SEARCHES: usize = 20;
+/// Maximum time to wait for the answers of a distant target.
+const MAX_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A path, by the names of its ports and of the far chassis.
+#[derive(Debug)]
+struct Target {
+    from: String,
+    to: String,
+    gateway: String,
+    /// Whether the port has answered through an earlier tunnel.
+    has_answered: bool,
+    /// Without a watch, the fault on this gateway, if that is why nothing is sent.
+    watch: Result<Watch, Option<Cause>>,
+}
+
+#[derive(Debug)]
+struct Echo {
+    target: usize,
+    tunnel: Tunnel,
+    purpose: Purpose,
+    sent_at: Duration,
+    state: EchoState,
+}
+
+/// The state of a publisher.
+#[derive(Debug, Default)]
+pub struct Watcher {
+    zone: String,
+    gateway: String,
+    zones: usize,
+    bypass: Option<Bypass>,
+    check: ReplyCheck,
+    targets: Vec<Target>,
+    /// The target whose turn is next.
+    cursor: usize,
+    /// The targets that have their turn in this round.
+    playing: Vec<usize>,
+    /// The echoes of the last round, whose answers may be late, and from `current` on those of this one.
+    echoes: Vec<Echo>,
+    current: usize,
+    /// The number of the first of them.
+    first: usize,
+}
+
+impl Watcher {
+    /// Takes new targets, between two rounds. What is known of a tunnel that has not changed stays. `bypass` is what may
+    /// hide answers on this host.
+    pub fn follow(&mut self, plan: &Plan, bypass: Option<Bypass>) {
+        let former = std::mem::take(&mut self.targets).into_iter();
+        let mut former: HashMap<_, _> = former
+            .map(|it| ((it.from.clone(), it.to.clone()), it))
+            .collect();
+        for (place, target) in plan.targets.iter().enumerate() {
+            let (from, to) = (target.own.name.clone(), target.port.name.clone());
+            let former = former.remove(&(from.clone(), to.clone()));
+            let has_answered = former.as_ref().is_some_and(Target::has_answered);
+            let watch = match (&target.path, former.and_then(|it| it.watch.ok())) {
+                (Ok(path), Some(mut watch)) if watch.path.tunnel == path.tunnel => {
+                    watch.path = path.clone();
+                    Ok(watch)
+                }
+                (Ok(path), _) => Ok(Watch::new(path.clone(), place)),
+                (Err(Obstacle::Local(cause)), _) => Err(Some(*cause)),
+                (Err(_), _) => Err(None),
+            };
+            let gateway = plan.all.gateway(target.port).map(|it| it.chassis.clone());
+            self.targets.push(Target {
+                from,
+                to,
+                gateway: gateway.unwrap_or_default(),
+                has_answered,
+                watch,
+            });
+        }
+        (self.zone, self.gateway) = (plan.gateway.zone.clone(), plan.gateway.chassis.clone());
+        (self.zones, self.bypass, self.check) =
+            (plan.all.zones.len(), bypass, ReplyCheck::new(plan));
+        self.forget_echoes(self.echoes.len());
+    }
+
+    fn forget_echoes(&mut self, count: usize) {
+        self.echoes.drain(..count);
+        (self.first, self.current) = (self.first + count, self.echoes.len());
+    }
+
+    /// Returns whether there is anything to send.
+    pub fn is_active(&self) -> bool {
+        self.watches().next().is_some()
+    }
+
+    /// Returns the number of paths that have stopped answering, or that this gateway's Open vSwitch prevents.
+    pub fn broken(&self) -> usize {
+        let is_broken = |target: &&Target| match &target.watch {
+            Ok(watch) => watch.is_down() && target.has_answered(),
+            Err(cause) => cause.is_some(),
+        };
+        self.targets.iter().filter(is_broken).count()
+    }
+
+    fn watches(&self) -> impl Iterator<Item = (usize, &Watch)> {
+        let targets = self.targets.iter().enumerate();
+        targets.filter_map(|(place, it)| Some((place, it.watch.as_ref().ok()?)))
+    }
+
+    /// Returns the numbers of the next echoes, and how long to wait for their answers. The numbers fit 32 bits.
+    pub fn begin_round(&mut self, now: Duration) -> (Range<usize>, Duration) {
+        self.forget_echoes(self.current);
+        if self.first > (u32::MAX / 2) as usize {
+            self.forget_echoes(self.echoes.len());
+            self.first = 0;
+        }
+        let (later, earlier): (Vec<_>, Vec<_>) = self.watches().partition(|it| it.0 >= self.cursor);
+        let all = || later.iter().chain(&earlier);
+        let regular: Vec<usize> = all()
+            .filter(|it| !it.1.wants_burst)
+            .map(|it| it.0)
+            .take(TURNS)
+            .collect();
+        let retrying: Vec<usize> = all()
+            .filter(|it| it.1.wants_burst)
+            .map(|it| it.0)
+            .take(TURNS)
+            .collect();
+        let mut searching: Vec<usize> = all()
+            .filter(|it| it.1.is_searching())
+            .map(|it| it.0)
+            .collect();
+        let mut due: Vec<_> = all()
+            .filter_map(|it| Some((it.1.wants_search(now)?, it.0)))
+            .collect();
+        due.sort_unstable();
+        let running = searching.len();
+        searching.extend(
+            due.into_iter()
+                .map(|it| it.1)
+                .take(SEARCHES.saturating_sub(running)),
+        );
+        let slowest = all().filter_map(|it| it.1.time()).max().unwrap_or_default();
+
+        self.cursor = regular.last().map_or(self.cursor, |it| it + 1);
+        self.playing = [regular, retrying].concat();
+        for target in self.playing.clone() {
+            self.add_echoes(target, Watch::begin_turn);
+        }
+        for target in searching {
+            self.add_echoes(target, |watch| {
+                if !watch.is_searching() {
+                    watch.start_search();
+                }
+                watch.search_step(now)
+            });
+        }
+        let numbers = self.first + self.current..self.first + self.echoes.len();
+        (numbers, (2 * slowest).clamp(TIMEOUT, MAX_TIMEOUT))
+    }
+
+    fn add_echoes(&mut self, target: usize, purposes: impl FnOnce(&mut Watch) -> Vec<Purpose>) {
+        if let Ok(watch) = &mut self.targets[target].watch {
+            self.echoes
+                .extend(purposes(watch).into_iter().map(|purpose| Echo {
+                    target,
+                    tunnel: watch.path.tunnel.clone(),
+                    purpose,
+                    sent_at: Duration::ZERO,
+                    state: EchoState::Unsent,
+                }));
+        }
+    }
+
+    /// Evaluates the round.
+    pub fn end_round(&mut self, now: Duration) {
+        for target in std::mem::take(&mut self.playing) {
+            if let Ok(watch) = &mut self.targets[target].watch {
+                watch.end_turn(now);
+            }
+        }
+    }
+
+    /// Returns the results.
+    pub fn publication(&self) -> Publication {
+        let answering = self
+            .watches()
+            .map(|it| it.1)
+            .filter(|it| it.has_answered && !it.is_down());
+        let answering: HashSet<IpAddr> = answering.map(|it| it.path.tunnel.outer.1).collect();
+        let paths = self.targets.iter().map(|target| {
+            let (state, cause) = match &target.watch {
+                Ok(watch) => self.judge(watch, &answering),
+                Err(Some(cause)) => (PathState::Down, Some(*cause)),
+                Err(None) => (PathState::NotTested, None),
+            };
+            let watch = target
+                .watch
+                .as_ref()
+                .ok()
+                .filter(|_| state != PathState::Inconclusive);
+            PathResult {
+                from: target.from.clone(),
+                to: target.to.clone(),
+                gateway: target.gateway.clone(),
+                state,
+                figures: watch.map(Watch::figures).unwrap_or_default(),
+                cause,
+                has_answered: target.has_answered(),
+                is_host_silent: watch.is_some_and(|it| it.is_down() && !it.host_answers()),
+                is_lossy: watch.is_some_and(Watch::is_lossy),
+            }
+        });
+        Publication::new(
+            self.zone.clone(),
+            self.gateway.clone(),
+            paths.collect(),
+            self.zones,
+        )
+    }
+
+    fn judge(&self, watch: &Watch, answering: &HashSet<IpAddr>) -> (PathState, Option<Cause>) {
+        let (path, is_down) = (&watch.path, watch.is_down());
+        match (watch.fault, self.bypass, path.doubt()) {
+            (Some(fault), ..) if is_down => (PathState::Down, Some(fault)),
+            // A card can begin to take the answers of any flow at any time.
+            (_, Some(by), _) if is_down || watch.is_lossy() => {
+                (PathState::Inconclusive, Some(Cause::Hidden { by }))
+            }
+            _ if is_down && answering.contains(&path.tunnel.outer.1) => {
+                (PathState::Down, Some(Cause::SilentPort))
+            }
+            _ if is_down => (PathState::Down, Some(path.silence(watch.host_answers()))),
+            _ if !watch.has_answered => (PathState::NotTested, None),
+            _ if watch.is_lossy() => (PathState::Loss, None),
+            _ if watch
+                .figures()
+                .largest_packet
+                .is_some_and(|it| it < MIN_PACKET) =>
+            {
+                (PathState::SmallPackets, None)
+            }
+            (.., Some(doubt)) => (PathState::Inconclusive, Some(doubt)),
+            _ => (PathState::Up, None),
+        }
+    }
+}
+
+impl Target {
+    fn has_answered(&self) -> bool {
+        self.has_answered || self.watch.as_ref().is_ok_and(|it| it.has_answered)
+    }
+}
+
+impl Round for Watcher {
+    fn request(&self, number: usize) -> (&Tunnel, Option<Probe>) {
+        let echo = &self.echoes[number - self.first];
+        match echo.purpose {
+            Purpose::Small(probe) | Purpose::Search(probe) | Purpose::Check(probe) => {
+                (&echo.tunnel, Some(probe))
+            }
+            Purpose::Host => (&echo.tunnel, None),
+        }
+    }
+
+    fn sent(&mut self, number: usize, now: Duration, error: Option<String>) {
+        let echo = &mut self.echoes[number - self.first];
+        match (error, echo.purpose, &mut self.targets[echo.target].watch) {
+            (None, ..) => (echo.sent_at, echo.state) = (now, EchoState::Waiting),
+            // A larger packet may just exceed the MTU of the device.
+            (_, Purpose::Small(_), Ok(watch)) => watch.note_fault(watch.path.not_sent()),
+            _ => {}
+        }
+    }
+
+    fn received(&mut self, number: usize, outer: Option<OuterHeaders>, now: Duration) {
+        let place = number.wrapping_sub(self.first);
+        if let Some(echo) = self.echoes.get_mut(place)
+            && let Ok(watch) = &mut self.targets[echo.target].watch
+        {
+            match self.check.take(&mut echo.state, &echo.tunnel, outer) {
+                Some(Ok(())) => watch.answered(
+                    echo.purpose,
+                    now.saturating_sub(echo.sent_at),
+                    place < self.current,
+                ),
+                Some(Err(mismatch)) => watch.note_fault(mismatch),
+                None => {}
+            }
+        }
+    }
+
+    fn is_complete(&self) -> bool {
+        let mut round = self.echoes[self.current..].iter().rev();
+        round.all(|it| it.state != EchoState::Waiting)
+    }
+}

@@ -1,0 +1,19 @@
+//! Keeps what gateways measure with `ping --publish`, and says what it means. This crate does no I/O.
+//!
+//! A gateway sends a [`publication`], in which a failing path has one of the [`causes`] that `ping` knows. The [`store`]
+//! keeps the latest one of each gateway. A [`survey`] compares them with the rows, and gives the view and the findings.
+
+pub mod advice;
+mod blame;
+pub mod causes;
+mod findings;
+pub mod layout;
+pub mod memory;
+pub mod publication;
+pub mod store;
+mod summary;
+pub mod survey;
+mod trace;
+
+#[cfg(test)]
+mod tests;

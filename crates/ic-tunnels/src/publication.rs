@@ -1,0 +1,113 @@
+//! What a gateway sends to a server, and what the members pass on. `docs/dev/methods.md` describes the JSON.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ic_view::view::{Figures, PathCounts, PathState};
+use serde::{Deserialize, Serialize};
+
+use crate::causes::Cause;
+
+/// Time between two publications of a gateway whose paths keep their states.
+pub const INTERVAL: Duration = Duration::from_secs(3);
+/// Maximum number of paths that a gateway lists. The others are counted.
+pub const MAX_LISTED: usize = 100;
+/// Maximum length of the listed paths as JSON, in bytes. A server takes parameters of 64 KiB.
+const MAX_LENGTH: usize = 48 << 10;
+/// Number of paths that are listed although they have never answered, or have no result. Spokes can have many.
+const MAX_DOUBTFUL: usize = 20;
+/// Number of paths that are up, which all zones together list. This bounds the work of a server while all is well.
+const LISTED_UP_BY_ALL: usize = 2000;
+
+/// The results of one gateway.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Publication {
+    pub zone: String,
+    /// The chassis name.
+    pub gateway: String,
+    /// The worst first. Empty on a standby.
+    #[serde(default)]
+    pub paths: Vec<PathResult>,
+    /// The paths that are not listed.
+    #[serde(default)]
+    pub unlisted: PathCounts,
+    /// The worst figures of the paths that are not listed.
+    #[serde(default)]
+    pub unlisted_figures: Figures,
+}
+
+/// The result of one path.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PathResult {
+    /// The names of the gateway's own port and of the far one.
+    pub from: String,
+    pub to: String,
+    /// The chassis name of the far gateway. Empty if the far port has none.
+    pub gateway: String,
+    pub state: PathState,
+    pub figures: Figures,
+    pub cause: Option<Cause>,
+    /// Whether the far port has ever answered this publisher, at any gateway.
+    pub has_answered: bool,
+    /// Whether the far host does not answer a plain ping.
+    pub is_host_silent: bool,
+    /// Whether echoes keep being lost. A path that keeps failing and returning has this while it is down too.
+    pub is_lossy: bool,
+}
+
+impl Publication {
+    /// Lists the worst paths of a gateway, and counts the others. `zones` is the number of all zones.
+    pub fn new(
+        zone: String,
+        gateway: String,
+        mut paths: Vec<PathResult>,
+        zones: usize,
+    ) -> Publication {
+        // A path that has stopped answering must not be pushed out by those that are isolated on purpose.
+        let is_urgent = |it: &PathResult| it.state.is_failing() && it.has_answered;
+        paths.sort_by_key(|it| (!is_urgent(it), it.state.rank()));
+        let urgent = paths.iter().filter(|it| is_urgent(it)).count();
+        let others = paths.iter().filter(|it| it.state != PathState::Up).count() - urgent;
+        let wanted = (urgent + others.min(MAX_DOUBTFUL))
+            .max(LISTED_UP_BY_ALL / zones.max(1))
+            .min(MAX_LISTED);
+        let mut length = 0;
+        let fitting = paths.iter().take(wanted).take_while(|path| {
+            length += serde_json::to_vec(path).map_or(0, |it| it.len() + 1);
+            length <= MAX_LENGTH
+        });
+        let unlisted = paths.split_off(fitting.count());
+        let figures = unlisted.iter().map(|it| it.figures);
+        Publication {
+            zone,
+            gateway,
+            paths,
+            unlisted_figures: figures.fold(Figures::default(), Figures::worst),
+            unlisted: unlisted.iter().map(|it| it.state).collect(),
+        }
+    }
+
+    /// Returns the number of its paths in each state, listed or not.
+    pub fn counts(&self) -> PathCounts {
+        let listed = self.paths.iter().map(|it| it.state).collect();
+        [listed, self.unlisted].into_iter().sum()
+    }
+}
+
+/// A server's reply to a publication.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Receipt {
+    /// Whether the server has a quorum. Otherwise its rows may be outdated, and another server should be tried.
+    pub served: bool,
+}
+
+/// The publications that a member has received itself, for the other members.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Batch {
+    /// The number to ask with for the next batch.
+    pub last: u64,
+    /// Each has its age in milliseconds, as the members' clocks may differ.
+    pub publications: Vec<(u64, Arc<Publication>)>,
+}

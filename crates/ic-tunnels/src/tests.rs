@@ -1,0 +1,400 @@
+//! Runs the scripts in `testdata`. Their lines describe the rows and the network, and `show` lets all publishers send
+//! what they would measure.
+//!
+//! Zone N has the gateways gwN and gwNb. A rule is `WORD FROM TO`, with zone numbers or `*`, and applies to the paths
+//! from FROM to TO, or with `both` also back.
+
+use std::time::Duration;
+
+use ic_rows::row::Row;
+use ic_view::finding::{Issue, MAX_SENTENCES};
+use ic_view::view::{Figures, FindingKind, PathCounts, PathState, Subject, Timestamp};
+use ic_zones::interconnection::Interconnection;
+use ovsdb_testkit::{Line, check_directory};
+
+use crate::causes::{Bypass, Cause};
+use crate::layout::Layout;
+use crate::publication::{Batch, INTERVAL, MAX_LISTED, PathResult, Publication};
+use crate::store::Store;
+
+#[derive(Default)]
+struct Scene {
+    zones: u64,
+    switches: u64,
+    /// Whether the second gateway has the ports of every other switch.
+    is_rotated: bool,
+    /// The zones whose second gateway has all ports.
+    moved: Vec<u64>,
+    stopped: Vec<u64>,
+    rules: Vec<String>,
+    others: Vec<Issue>,
+    store: Store,
+    now: Timestamp,
+}
+
+impl Scene {
+    fn gateway(&self, zone: u64, switch: u64) -> String {
+        let is_second = self.moved.contains(&zone) || (self.is_rotated && switch % 2 == 1);
+        format!("gw{zone}{}", if is_second { "b" } else { "" })
+    }
+
+    fn layout(&self) -> Layout {
+        let mut rows = Vec::new();
+        for switch in 0..self.switches {
+            rows.push(Row::Datapath {
+                switch: format!("ts{switch}"),
+                key: 1 + switch as i64,
+                is_router: false,
+                owner: None,
+            });
+        }
+        for n in 1..=self.zones {
+            let zone = Some(rows.len() as u128);
+            rows.push(Row::Zone {
+                name: format!("az{n}"),
+            });
+            rows.extend(
+                [format!("gw{n}"), format!("gw{n}b")].map(|host| Row::Gateway {
+                    zone,
+                    chassis: host.clone(),
+                    host,
+                    tunnels: Vec::new(),
+                }),
+            );
+            rows.extend((0..self.switches).map(|switch| Row::Port {
+                zone,
+                name: format!("ts{switch}-az{n}"),
+                switch: format!("ts{switch}"),
+                kind: None,
+                gateway: Some(self.gateway(n, switch)),
+                address: String::new(),
+                key: 1,
+                router: String::new(),
+            }));
+        }
+        Layout::new(Interconnection::of_published_ports((0..).zip(rows)))
+    }
+
+    fn result(&self, from: u64, to: u64, switch: u64) -> PathResult {
+        let is =
+            |word: &str, zone: u64| word == "*" || word.split(',').any(|it| it.parse() == Ok(zone));
+        let applies = |line: &Line| {
+            let fits = |from, to| is(line.word(1), from) && is(line.word(2), to);
+            (fits(from, to) || (line.has("both") && fits(to, from)))
+                && line.value("switch").is_none_or(|it| it == switch)
+        };
+        let rule = self
+            .rules
+            .iter()
+            .rev()
+            .map(|it| Line(it))
+            .find(applies)
+            .unwrap_or(Line("up"));
+        let udp_port = 6081;
+        let (state, cause) = match rule.word(0) {
+            "dead" => (PathState::Down, Some(Cause::SilentHost { udp_port })),
+            "filtered" => (PathState::Down, Some(Cause::SilentTunnel { udp_port })),
+            "wrong-port" => (
+                PathState::Down,
+                Some(Cause::ReplyPort {
+                    seen: 7000,
+                    expected: udp_port,
+                }),
+            ),
+            "hidden" => (
+                PathState::Inconclusive,
+                Some(Cause::Hidden {
+                    by: Bypass::Offload,
+                }),
+            ),
+            "lossy" => (PathState::Loss, None),
+            "narrow" => (PathState::SmallPackets, None),
+            _ => (PathState::Up, None),
+        };
+        PathResult {
+            from: format!("ts{switch}-az{from}"),
+            to: format!("ts{switch}-az{to}"),
+            gateway: self.gateway(to, switch),
+            state,
+            figures: Figures {
+                loss_percent: Some(if state == PathState::Loss { 20 } else { 0 }),
+                time_ms: Some(1.0),
+                largest_packet: Some(if state == PathState::SmallPackets {
+                    1242
+                } else {
+                    1442
+                }),
+            },
+            cause,
+            has_answered: state.answers() || rule.has("answered"),
+            is_host_silent: rule.word(0) == "dead",
+            is_lossy: state == PathState::Loss,
+        }
+    }
+
+    fn publication(&self, zone: u64, gateway: &str) -> Publication {
+        let switches = (0..self.switches).filter(|it| self.gateway(zone, *it) == gateway);
+        let paths = switches.flat_map(|switch| {
+            (1..=self.zones)
+                .filter(move |it| *it != zone)
+                .map(move |to| self.result(zone, to, switch))
+        });
+        Publication::new(
+            format!("az{zone}"),
+            gateway.to_owned(),
+            paths.collect(),
+            self.zones as usize,
+        )
+    }
+
+    fn step(&mut self, layout: &Layout) {
+        self.now += INTERVAL.as_millis() as u64;
+        for zone in (1..=self.zones).filter(|it| !self.stopped.contains(it)) {
+            let mut gateways: Vec<_> = (0..self.switches)
+                .map(|it| self.gateway(zone, it))
+                .collect();
+            gateways.sort();
+            gateways.dedup();
+            for gateway in gateways {
+                let publication = self.publication(zone, &gateway);
+                self.store
+                    .publish(self.now, layout, publication)
+                    .expect("a gateway");
+            }
+        }
+        self.store.expire(self.now);
+        self.store.memory = self
+            .store
+            .survey(self.now, layout)
+            .add_issues(&mut Vec::new(), |_| false);
+    }
+
+    fn show(&mut self, line: Line) -> Vec<String> {
+        let layout = self.layout();
+        for _ in 0..line.value("steps").unwrap_or(7) {
+            self.step(&layout);
+        }
+        let survey = self.store.survey(self.now, &layout);
+        let view = survey.view(None);
+        assert!(view.paths.len() <= 1000);
+        let mut lines = vec![view.text.to_string()];
+        lines.extend(
+            view.pairs()
+                .iter()
+                .filter(|_| line.has("pairs"))
+                .map(|pair| {
+                    format!(
+                        "{} {}: {}",
+                        pair.first.from.port,
+                        pair.first.to.port,
+                        pair.words()
+                    )
+                }),
+        );
+        let mut issues = self.others.clone();
+        survey.add_issues(&mut issues, |_| line.has("accepted"));
+        for issue in issues {
+            assert!(issue.remedy.sentences() <= MAX_SENTENCES, "{issue:?}");
+            assert!(issue.key == "other" || issue.grace == Duration::from_secs(20));
+            let age = issue
+                .since
+                .filter(|_| line.has("age"))
+                .map(|it| format!(" ({} s)", (self.now - it) / 1000));
+            lines.push(format!(
+                "{} {}: {}{}",
+                issue.severity.name(),
+                issue.key,
+                issue.what,
+                age.unwrap_or_default()
+            ));
+            let texts = [issue.effect, issue.evidence, issue.remedy].into_iter();
+            lines.extend(
+                texts
+                    .filter(|it| line.has("whole") && !it.is_empty())
+                    .map(|it| format!("  {it}")),
+            );
+        }
+        lines
+    }
+
+    fn handle(&mut self, line: Line) -> Vec<String> {
+        let zones = || line.list("zones").unwrap_or_default();
+        match line.word(0) {
+            "rows" => {
+                *self = Scene {
+                    zones: line.number(1),
+                    switches: line.value("switches").unwrap_or(1),
+                    is_rotated: line.has("rotated"),
+                    ..Scene::default()
+                }
+            }
+            "show" => return self.show(line),
+            "stop" => self.stopped = zones(),
+            "move" => self.moved = zones(),
+            "repair" => self.rules.clear(),
+            "finding" => {
+                let (zone, switch) = (line.word(2).to_owned(), "ts0".to_owned());
+                let (kind, subject) = match line.word(1) {
+                    "address_twice" => (FindingKind::AddressTwice, Subject::Port { zone, switch }),
+                    "zone_twice" => (FindingKind::ZoneTwice, Subject::Zone(zone)),
+                    _ => (FindingKind::ZoneGone, Subject::Zone(zone)),
+                };
+                let mut issue =
+                    Issue::critical(kind, "other".to_owned(), kind.name().into(), "".into());
+                issue.subjects = vec![subject];
+                self.others = vec![issue];
+            }
+            _ => self.rules.push(line.0.to_owned()),
+        }
+        Vec::new()
+    }
+}
+
+#[test]
+fn scripts() {
+    let mut scene = Scene::default();
+    check_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"), |line| {
+        scene.handle(line)
+    });
+}
+
+fn scene(zones: u64) -> (Scene, Layout) {
+    let scene = Scene {
+        zones,
+        switches: 1,
+        ..Scene::default()
+    };
+    let layout = scene.layout();
+    (scene, layout)
+}
+
+#[test]
+fn only_names_of_the_rows_and_possible_numbers_are_taken() {
+    let (mut scene, layout) = scene(3);
+    let own = scene.publication(1, "gw1");
+    for (zone, gateway) in [("az1", "gw2"), ("az9", "gw1"), ("az1", "<b>")] {
+        let (zone, gateway) = (zone.to_owned(), gateway.to_owned());
+        assert!(
+            scene
+                .store
+                .publish(
+                    1,
+                    &layout,
+                    Publication {
+                        zone,
+                        gateway,
+                        ..own.clone()
+                    }
+                )
+                .is_err()
+        );
+    }
+    assert!(!scene.store.has_results(1));
+
+    let figures = Figures {
+        loss_percent: Some(101),
+        time_ms: Some(-1.0),
+        largest_packet: None,
+    };
+    let valid = PathResult {
+        figures,
+        ..scene.result(1, 2, 0)
+    };
+    let paths = vec![
+        valid.clone(),
+        valid.clone(),
+        scene.result(2, 3, 0),
+        scene.result(1, 1, 0),
+        PathResult {
+            to: "<b>".to_owned(),
+            ..valid.clone()
+        },
+        PathResult {
+            gateway: "gw3b".to_owned(),
+            ..scene.result(1, 3, 0)
+        },
+    ];
+    let unlisted = PathCounts {
+        down: usize::MAX,
+        up: usize::MAX,
+        ..PathCounts::default()
+    };
+    scene
+        .store
+        .publish(
+            1,
+            &layout,
+            Publication {
+                paths,
+                unlisted,
+                ..own
+            },
+        )
+        .expect("a gateway");
+    let view = scene.store.survey(1, &layout).view(None);
+    assert_eq!(
+        view.counts,
+        PathCounts {
+            up: 1,
+            not_tested: 5,
+            ..PathCounts::default()
+        }
+    );
+    assert_eq!(
+        Vec::from_iter(view.paths.iter().map(|it| (&*it.to.zone, it.figures))),
+        [("az2", Figures::default())]
+    );
+    assert_eq!(scene.store.batch(1, 0).publications[0].1.paths.len(), 1);
+}
+
+#[test]
+fn list_is_bounded_and_begins_with_what_has_failed() {
+    let (mut scene, _) = scene(300);
+    assert_eq!(scene.publication(1, "gw1").paths.len(), 6);
+    scene.rules = vec!["filtered 1 *".to_owned(), "lossy 1 299".to_owned()];
+    let publication = scene.publication(1, "gw1");
+    assert_eq!(
+        (publication.paths.len(), publication.counts().down),
+        (21, 298)
+    );
+    assert_eq!(publication.paths[0].to, "ts0-az299");
+    scene.rules = vec!["filtered 1 * answered".to_owned()];
+    assert_eq!(scene.publication(1, "gw1").paths.len(), MAX_LISTED);
+
+    let long = PathResult {
+        to: "x".repeat(5000),
+        ..PathResult::default()
+    };
+    let publication = Publication::new(String::new(), String::new(), vec![long; 50], 2);
+    assert!(serde_json::to_string(&publication).expect("JSON").len() < 64 << 10);
+    assert_eq!(publication.counts().total(), 50);
+}
+
+#[test]
+fn members_get_each_publication_once_with_its_age_and_in_bounded_batches() {
+    let (mut scene, layout) = scene(300);
+    scene.rules = vec!["filtered * * answered".to_owned()];
+    scene.step(&layout);
+    let (mut other, mut after, mut batches) = (Store::default(), u64::MAX, 0);
+    loop {
+        let json =
+            serde_json::to_string(&scene.store.batch(scene.now + 1000, after)).expect("JSON");
+        assert!(json.len() < 5 << 20);
+        let batch: Batch = serde_json::from_str(&json).expect("a batch");
+        if batch.publications.is_empty() {
+            break;
+        }
+        (after, batches) = (batch.last, batches + 1);
+        other.take_batch(50_000, &layout, batch);
+    }
+    assert_eq!(batches, 2);
+    assert_eq!(
+        other.survey(50_000, &layout).view(None).counts.down,
+        300 * 299
+    );
+    assert!(
+        other.batch(50_000, 0).publications.is_empty(),
+        "nothing is passed on twice"
+    );
+    assert!(other.has_results(63_999) && !other.has_results(64_000));
+}

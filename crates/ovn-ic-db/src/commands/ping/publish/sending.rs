@@ -1,0 +1,163 @@
+//! Keeps a publisher connected to one of the servers, which sends the rows and takes the results.
+
+use std::convert::Infallible;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use ic_client::PortMonitor;
+use ic_client::view_query::{NoReply, ServerFailure, ViewQuery};
+use ic_protocol::methods::PUBLISH;
+use ic_schemas::IcDatabase;
+use ic_tunnels::publication::{INTERVAL, Publication, Receipt};
+use ovsdb_net::address::Address;
+use ovsdb_net::client::{CallError, Client, keys};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Rows, StateLog};
+use crate::commands::ping::LOCKED_OUT;
+
+/// Pause after all servers have failed.
+const PAUSE: Duration = Duration::from_secs(2);
+/// Time for which a server may lack its quorum, or refuse the results, before the next one is tried. An election takes
+/// less. Each new connection downloads the rows, so the time doubles while no server is of use.
+const PATIENCE: Duration = Duration::from_secs(8);
+const MAX_PATIENCE: Duration = Duration::from_secs(256);
+/// The first download may take this many times as long as a reply.
+const DOWNLOAD_FACTOR: u32 = 6;
+
+struct Sender<'a> {
+    query: &'a ViewQuery,
+    rows: watch::Sender<Rows>,
+    results: watch::Receiver<Option<Publication>>,
+    patience: Duration,
+}
+
+/// Sends for ever. Any member will do, so a change of leader does not matter.
+pub async fn run(
+    query: &ViewQuery,
+    rows: watch::Sender<Rows>,
+    results: watch::Receiver<Option<Publication>>,
+) -> Infallible {
+    let mut servers: Vec<_> = query
+        .servers
+        .of(IcDatabase::Southbound)
+        .iter()
+        .map(|it| (it, StateLog::default()))
+        .collect();
+    // The gateways spread over the members.
+    let first = RandomState::new().hash_one(0) as usize % servers.len().max(1);
+    servers.rotate_left(first);
+    // The service outlives its certificate.
+    if let Some(tls) = servers.iter().find_map(|it| keys::of(it.0)) {
+        tokio::spawn(tls.watch());
+    }
+    let mut sender = Sender {
+        query,
+        rows,
+        results,
+        patience: PATIENCE,
+    };
+    loop {
+        for (server, log) in &mut servers {
+            if let Err(error) = sender.serve(server, log).await {
+                log.set(explain(server, &error));
+            }
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+impl Sender<'_> {
+    /// Uses one server until it fails, or until another one should be tried.
+    async fn serve(&mut self, server: &Address, log: &mut StateLog) -> anyhow::Result<()> {
+        let limit = self.query.limit;
+        let mut client = within(limit, Client::connect(server)).await?;
+        within(limit, client.call(PUBLISH, "[]")).await?;
+        let mut monitor = within(limit * DOWNLOAD_FACTOR, PortMonitor::start(&mut client)).await?;
+        let (mut has_new_rows, mut was_useful) = (true, Instant::now());
+        let has_others = self.query.servers.of(IcDatabase::Southbound).len() > 1;
+        loop {
+            let params = serde_json::to_string(self.results.borrow_and_update().as_slice())?;
+            let has_results = self.results.borrow().is_some();
+            let reply = within(limit, async {
+                anyhow::Ok(client.call(PUBLISH, &params).await)
+            })
+            .await?;
+            let is_served = match reply {
+                Ok(reply) => {
+                    let is_served = serde_json::from_slice::<Receipt>(&reply)?.served;
+                    if has_results {
+                        log.set(format!(
+                            "publishing to {server}{}",
+                            if is_served {
+                                ""
+                            } else {
+                                ", which has no quorum"
+                            }
+                        ));
+                    }
+                    is_served
+                }
+                // The rows of a server and of its gateway differ for a moment after each change.
+                Err(error @ CallError::Rejected(_)) => {
+                    log.set(explain(server, &error.into()));
+                    false
+                }
+                Err(error) => return Err(error.into()),
+            };
+            if monitor.update(&mut client)? | std::mem::take(&mut has_new_rows) {
+                let rows = Some(Arc::from(monitor.rows()));
+                self.rows
+                    .send_if_modified(|former| std::mem::replace(former, rows) != *former);
+            }
+            if is_served {
+                (was_useful, self.patience) = (Instant::now(), PATIENCE);
+            } else if has_others && was_useful.elapsed() >= self.patience {
+                self.patience = (2 * self.patience).min(MAX_PATIENCE);
+                return Ok(());
+            }
+            let _ = timeout(INTERVAL, self.results.changed()).await;
+        }
+    }
+}
+
+async fn within<T, E: Into<anyhow::Error>>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, E>>,
+) -> anyhow::Result<T> {
+    let late = |_| anyhow!("timed out after {} s", limit.as_secs());
+    timeout(limit, call)
+        .await
+        .map_err(late)?
+        .map_err(Into::into)
+}
+
+/// Returns the line for the log about a server's failure.
+fn explain(server: &Address, error: &anyhow::Error) -> String {
+    let why = match (error.downcast_ref(), error.downcast_ref::<std::io::Error>()) {
+        (Some(CallError::UnknownMethod), _) => {
+            return format!(
+                "{server} cannot take results: it must run ovn-ic-db 0.11.0 or later. Waiting for its upgrade."
+            );
+        }
+        (Some(CallError::Rejected(why)), _) => {
+            return format!("{server} refuses the results: {why}");
+        }
+        // A server that closes the connection at once shows as any of several errors.
+        (Some(CallError::Io(error)), _) | (_, Some(error)) if is_reset(error) => {
+            CallError::Closed.to_string()
+        }
+        (_, Some(error)) => ovsdb_util::text::os_error_text(error),
+        _ => error.to_string(),
+    };
+    let server = server.clone();
+    NoReply::Servers(vec![ServerFailure { server, why }]).with_guard_advice(LOCKED_OUT)
+}
+
+fn is_reset(error: &std::io::Error) -> bool {
+    use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+}
