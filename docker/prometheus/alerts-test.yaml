@@ -133,6 +133,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="OvnIcDbCriticalFinding", kind="of_a_later_version"}', value: 1 }
 
+  - name: a dead tunnel fires until it answers again, and one that has always been silent does not
+    interval: 15s
+    input_series:
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_down", severity="critical"}', values: "1x16 0x20" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_silent", severity="warning"}', values: "1x36" }
+    promql_expr_test:
+      - expr: 'count by (alertname, kind) (ALERTS{alertstate="firing"})'
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbCriticalFinding", kind="tunnel_down"}', value: 1 }
+      - { expr: 'ALERTS', eval_time: 6m, exp_samples: [] }
+
   - name: each critical finding about zones has its alert
     interval: 15s
     input_series:

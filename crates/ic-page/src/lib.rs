@@ -14,6 +14,7 @@ mod picture;
 mod policy;
 mod switch_groups;
 mod trace;
+mod tunnels;
 mod verdict;
 mod zone_words;
 mod zones;
@@ -66,7 +67,7 @@ struct FlaggedZone<'a> {
 
 impl<'a> Page<'a> {
     fn new(view: &'a View) -> Page<'a> {
-        let marks = FindingBadges::new(&view.findings);
+        let marks = FindingBadges::new(view);
         let groups = SwitchGroups::new(view);
         let totals = groups
             .groups
@@ -126,6 +127,7 @@ pub fn render(view: &View) -> String {
                     }
                     (findings::pending(view))
                     (acceptances::acceptances(view))
+                    (tunnels::tunnels(view))
                     (trace::form(view))
                     (zones::ZoneTable(&page))
                     (guard::guard(view))
@@ -145,6 +147,7 @@ pub fn render(view: &View) -> String {
 fn header(page: &Page) -> Markup {
     let view = page.view;
     let sections = [
+        ("tunnels", "Tunnels", view.tunnels.is_some()),
         ("trace", "Trace", !view.zones.is_empty()),
         ("zones", "Zones", !view.zones.is_empty()),
         ("guard", "Guard", guard::active(view).is_some()),

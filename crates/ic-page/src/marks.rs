@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 
-use ic_view::view::{Finding, Severity, Subject};
+use ic_view::view::{Finding, Severity, Subject, View};
 use maud::{Markup, html};
 
 use crate::elements::unmarked;
+use crate::zone_words::is_dead_path;
 
 /// Maximum number of findings in the list. Numbers of further ones are shown without a link.
 pub const MAX_LISTED: usize = 100;
@@ -40,12 +41,20 @@ static NO_MARKS: ZoneMarks<'static> = ZoneMarks {
 };
 
 impl<'a> FindingBadges<'a> {
-    /// Sorts findings by their subjects.
-    pub fn new(findings: &'a [Finding]) -> FindingBadges<'a> {
+    /// Sorts findings by their subjects. A dead path is marked while its finding is still pending, once for each zone.
+    pub fn new(view: &'a View) -> FindingBadges<'a> {
         let mut marks = FindingBadges::default();
-        for finding in findings {
+        for finding in &view.findings {
             for subject in &finding.subjects {
                 marks.add(subject, finding);
+            }
+        }
+        for finding in view.pending.iter().filter(|it| is_dead_path(it)) {
+            for zone in finding.subjects.iter().filter_map(Subject::zone) {
+                let own = &mut marks.zones.entry(zone).or_default().own;
+                if own.last().is_none_or(|it| it.number > 0) {
+                    own.push(finding);
+                }
             }
         }
         marks
@@ -118,7 +127,7 @@ pub fn class(severity: Severity) -> &'static str {
     }
 }
 
-/// Returns a finding's number, which leads to the finding.
+/// Returns a finding's number, which leads to the finding. A pending one has a question mark.
 pub fn mark(finding: &Finding) -> Markup {
     let Finding {
         number, severity, ..
@@ -127,7 +136,9 @@ pub fn mark(finding: &Finding) -> Markup {
     let what = unmarked(&finding.what);
     let label = format!("{} {number}: {what}", severity.name());
     html! {
-        @if *number <= MAX_LISTED {
+        @if *number == 0 {
+            a.no.pending.(class) href="#pending" aria-label={ "pending: " (what) } { "?" }
+        } @else if *number <= MAX_LISTED {
             a.no.(class) href={ "#" (anchor(&finding.key)) } aria-label=(label) { (number) }
         } @else {
             span.no.(class) title=(label) { (number) }

@@ -2,7 +2,7 @@
 //! lines between them.
 
 use ic_view::learning::Learned;
-use ic_view::view::{Connection, FindingKind, Port, Subject, Zone};
+use ic_view::view::{Connection, FindingKind, PathState, Port, Subject, Zone};
 use ic_view::{format, learning, protection};
 use maud::{Markup, html};
 
@@ -10,7 +10,7 @@ use crate::Page;
 use crate::elements::{address, list, more, name, name_within, text, utc, visible};
 use crate::layout::{self, Place};
 use crate::marks::{class, mark, marks};
-use crate::zone_words::{has, words};
+use crate::zone_words::{has, is_dead_path, words};
 use crate::zones::{self, hidden_marks, learned_subnets, port_end, shown_subnets};
 
 /// Maximum number of subnets in a card.
@@ -122,7 +122,8 @@ fn card(page: &Page, zone: &Zone, is_below: bool, has_lines: bool) -> Markup {
     let left_out = zone.subnet_count.saturating_sub(shown.len());
     let trouble = own
         .iter()
-        .find_map(|finding| Some((*finding, words(page.view, zone, finding)?)));
+        .filter_map(|finding| Some((*finding, words(page.view, zone, finding)?)))
+        .min_by_key(|(finding, _)| finding.severity);
     let (is_gone, is_twin) = (
         has(own, FindingKind::ZoneGone),
         has(own, FindingKind::ZoneTwice),
@@ -181,12 +182,23 @@ fn line(page: &Page, zone: &Zone, port: &Port) -> Markup {
             && has(&page.marks.zone(&zone.name).own, FindingKind::NoGateway))
         || page.view.databases.iter().any(|database| !database.served);
     let marked = page.marks.zone(&zone.name).port(&port.switch);
+    let dead = dead_class(page, zone, port);
     html! {
-        p.port.{ "i" (switch.unwrap_or(0)) }.off[is_off] {
+        p.port.{ "i" (switch.unwrap_or(0)) }.off[is_off || dead.is_some()].(dead.unwrap_or_default())[dead.is_some()] {
             @for finding in marked.iter().take(1) { (mark(finding)) }
             span { span.sw { (name(&port.switch)) " " } (port_end(port)) }
         }
     }
+}
+
+/// Returns the class of the zone's finding about a dead path, if such a path ends at this port.
+fn dead_class(page: &Page, zone: &Zone, port: &Port) -> Option<&'static str> {
+    let own = &page.marks.zone(&zone.name).own;
+    let finding = own.iter().find(|it| is_dead_path(it))?;
+    let paths = page.view.tunnels.as_ref()?.paths.iter();
+    let mut down = paths.filter(|it| it.state == PathState::Down);
+    down.any(|it| it.from.port == port.name || it.to.port == port.name)
+        .then(|| class(finding.severity))
 }
 
 /// Returns the box of all zones that are on the same switches.

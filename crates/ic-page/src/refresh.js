@@ -25,6 +25,9 @@ const update = (old, now) => {
 /* Milliseconds: between two probes; until a probe or a fetch of the page fails; until the page is fetched without an
    event. The server sends an event each minute, but not to a page in the background. */
 const PROBE_INTERVAL = 3000, PROBE_TIMEOUT = 5000, LOAD_TIMEOUT = 10000, MAX_AGE = 70000;
+/* The figures of tunnels change without an event, so a page that shows them is fetched after this many milliseconds. */
+const MAX_FIGURES_AGE = 8000;
+const maxAge = () => !document.hidden && document.getElementById('tunnels') ? MAX_FIGURES_AGE : MAX_AGE;
 const icon = document.querySelector('link[rel=icon]'), usualIcon = icon.href;
 const isStale = () => document.body.classList.contains('stale');
 let answered = Date.now(), loaded = answered, live, wanted = false, busy = false, probing = false;
@@ -64,7 +67,7 @@ const changed = async () => {
    like the page if the server's view is out of date. It is also sent in the background, where the tab shows the title. */
 const probe = async () => {
   const sent = Date.now();
-  if (isStale() || sent - loaded > MAX_AGE) changed();
+  if (isStale() || sent - loaded > maxAge()) changed();
   if (isStale() || probing) return;
   probing = true;
   try {

@@ -291,6 +291,14 @@ fn named(name: &str) -> View {
     view.members[0].host = owned.clone();
     view.members[0].note = owned.clone();
     view.load[0].name = owned.clone();
+    view.tunnels = examples::tunnels_down().tunnels;
+    let tunnels = Arc::make_mut(view.tunnels.as_mut().expect("tunnels"));
+    let path = &mut tunnels.paths[0];
+    (path.from.zone, path.from.port) = (owned.clone(), owned.clone());
+    (path.to.gateway, path.switch) = (owned.clone(), owned.clone());
+    path.note = text!("{}{:name}", name, name);
+    tunnels.zones[0].zone = owned.clone();
+    tunnels.zones[0].silent_publishers = vec![owned.clone()];
     view.load[0].unit = owned;
     view
 }
@@ -488,4 +496,82 @@ fn card_says_what_its_zone_learns_unless_that_is_everything() {
         prod-us-east-1
         staging: only 10.19.0.0/16",
     );
+}
+
+/// Returns what a reader sees of the section about tunnels.
+fn tunnels_seen(view: &View) -> String {
+    seen(&between(&check(view), "id=\"tunnels\"", "</section>").concat())
+}
+
+#[test]
+fn pairs_are_listed_with_the_worst_first() {
+    assert_lines(
+        &tunnels_seen(&examples::tunnels_down()),
+        "
+        Tunnels
+        6 of 8 paths were tested: 2 are down. An echo ends at the far router, so the way on to the pods is not tested.
+        BetweenAndSwitchStateLossRound tripLargest packetAge
+        az1 az1-worker1 | az3 az3-worker1 | ts | down from az1 | 100% |  |  | 1 s
+        | no answer, and az3-worker1 does not answer a plain ping
+        az2 az2-worker1 | az3 az3-worker1 | ts | down from az2 | 100% |  |  | 2 s
+        | no answer, and az3-worker1 does not answer a plain ping
+        az1 az1-worker1 | az2 az2-worker1 | ts | up | 0% | 6.4 ms | 1442 | 2 s
+        az1 az1-worker1 | az2 az2-worker1 | ts1 | up | 0% | 6.4 ms | 1442 | 2 s
+        2 paths not shown: 2 not tested.
+        Stopped publishing: az3-worker1 in az3.
+        Publishing: az1-worker1 in az1, az1-worker2 in az1, az2-worker1 in az2.
+        ",
+    );
+    let large = tunnels_seen(&examples::tunnels_five_hundred());
+    assert_eq!(large.matches("| down from ").count(), 28);
+    let rest = "249,472 paths not shown: 471 down, 499 not tested and 248,502 up.";
+    assert!(
+        large.contains(rest) && large.contains(" +487.\n"),
+        "{large}"
+    );
+}
+
+#[test]
+fn path_without_a_result_is_neither_up_nor_down() {
+    let html = check(&examples::tunnels_impaired());
+    for state in ["inconclusive", "not tested"] {
+        let cell = format!("<span class=\"soft\">{state}</span>");
+        assert!(html.contains(&cell), "{state}");
+    }
+    let one_sided = tunnels_seen(&examples::tunnels_one_sided());
+    assert!(one_sided.contains("| up from az1 |") && !one_sided.contains("| up |"));
+    assert!(one_sided.contains("No publisher: az2, az3."), "{one_sided}");
+}
+
+#[test]
+fn dead_path_is_marked_while_its_finding_is_pending() {
+    let part = |view: &View, start, end| between(&check(view), start, end).concat();
+    let mut view = examples::tunnels_pending();
+    let card = part(&view, "id=\"card-zone-az3\"", "</figure>");
+    assert!(seen(&card).starts_with("az3 ?\n10.18.0.0/16\ntunnel down\n"));
+    assert!(card.contains("class=\"port i0 off crit\""), "{card}");
+    assert!(seen(&part(&view, "id=\"zone-az3\"", "</tr>")).contains("az3-worker1 tunnel down"));
+    let fact = "<a class=\"crit\" href=\"#tunnels\">2 down, 2 not tested and 4 up</a>";
+    assert!(check(&view).contains(fact));
+    let tiles = part(&examples::tunnels_five_hundred(), "<figure", "</figure>");
+    assert!(seen(&tiles).contains("cluster-3 ? tunnel down\n499 more"));
+
+    // An accepted fault is still in the table, but marks nothing.
+    view.pending.clear();
+    let top = part(&view, "<main", "id=\"tunnels\"");
+    assert!(!top.contains("tunnel down") && !top.contains(fact) && !top.contains("off crit"));
+    assert!(tunnels_seen(&view).contains("down from az1"));
+}
+
+#[test]
+fn page_says_how_to_publish_only_if_there_is_a_tunnel_and_no_publisher() {
+    let says = |view: &View| check(view).contains("--publish");
+    let mut view = healthy();
+    assert!(says(&view) && !check(&view).contains("#tunnels"));
+    assert!(!says(&examples::tunnels_one_sided()));
+    for zone in &mut view.zones[1..] {
+        let ports = &mut Arc::make_mut(zone).ports;
+        ports.iter_mut().for_each(|port| port.gateway = None);
+    }
+    assert!(!says(&view));
 }

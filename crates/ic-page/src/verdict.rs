@@ -65,6 +65,9 @@ fn facts(view: &View) -> Vec<(&'static str, Markup)> {
     if !view.zones.is_empty() {
         facts.push(("Zones connected", html! { (connected(view)) }));
     }
+    if let Some(tunnels) = &view.tunnels {
+        facts.push(("Tunnel paths", crate::tunnels::fact(view, tunnels)));
+    }
     if let Some(quorum) = quorum(&view.databases) {
         facts.push(("Quorum", html! { (quorum) }));
     }

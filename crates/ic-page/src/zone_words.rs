@@ -10,6 +10,23 @@ pub fn has(findings: &[&Finding], kind: FindingKind) -> bool {
     findings.iter().any(|finding| finding.kind == kind)
 }
 
+/// Returns whether a finding says that a tunnel does not answer at all.
+pub fn is_dead_path(finding: &Finding) -> bool {
+    matches!(
+        finding.kind,
+        FindingKind::TunnelDown | FindingKind::TunnelSilent
+    )
+}
+
+/// Returns whether a finding stems from what the gateways have measured.
+pub fn is_about_tunnel(finding: &Finding) -> bool {
+    is_dead_path(finding)
+        || matches!(
+            finding.kind,
+            FindingKind::TunnelLoss | FindingKind::TunnelMtu
+        )
+}
+
 /// Returns the words for a finding about a zone. `None` if its number has to be enough.
 pub fn words(view: &View, zone: &Zone, finding: &Finding) -> Option<Markup> {
     let words = match finding.kind {
@@ -20,6 +37,10 @@ pub fn words(view: &View, zone: &Zone, finding: &Finding) -> Option<Markup> {
         FindingKind::NoSubnet => "no subnet",
         FindingKind::NoPath => "no path",
         FindingKind::TunnelMismatch => "no tunnel",
+        FindingKind::TunnelDown => "tunnel down",
+        FindingKind::TunnelSilent => "tunnel silent",
+        FindingKind::TunnelLoss => "packet loss",
+        FindingKind::TunnelMtu => "small packets",
         FindingKind::InvalidRow => "invalid row",
         FindingKind::OvnIcTooOld => "old ovn-ic",
         FindingKind::UnknownNextHop => "unknown next hop",

@@ -10,8 +10,8 @@ use crate::commands::code;
 use crate::elements::{
     NAME_COLUMNS, address, age, ago, list, more, name, time, utc, visible, whole_name,
 };
-use crate::marks::{ZoneMarks, marks};
-use crate::zone_words::has;
+use crate::marks::{ZoneMarks, class, marks};
+use crate::zone_words::{has, is_about_tunnel, words};
 use crate::{FlaggedZone, MAX_DETAILED_ZONES, Page};
 
 /// Maximum number of ports in a row.
@@ -78,7 +78,7 @@ fn rows(page: &Page, zone: &Zone, has_details: bool) -> Markup {
             tr {
                 th scope="row" { a href={ "#" (anchor) } { (name(&zone.name)) } (marks(marked.own.iter().copied())) }
                 td.health data-is="connection" { (connection(page, zone, marked)) }
-                td data-is="gateways" { (gateways(zone, marked)) }
+                td data-is="gateways" { (gateways(zone, marked)) (tunnel(page, zone, marked)) }
                 td data-is="ports" { (ports(zone, marked)) }
                 td data-is="advertises" { (subnets(zone, marked)) }
                 td.health data-is="changed" {
@@ -130,6 +130,16 @@ fn gateways(zone: &Zone, marked: &ZoneMarks) -> Markup {
         [] if has(&marked.own, FindingKind::NoGateway) => html! { b.crit { "none" } },
         [] => html! { "none" },
         [first, others @ ..] => html! { (name(&first.host)) (more(others.len())) },
+    }
+}
+
+/// Returns the words for the zone's worst finding about a tunnel. Nothing if it has none.
+fn tunnel(page: &Page, zone: &Zone, marked: &ZoneMarks) -> Markup {
+    let findings = marked.own.iter().filter(|it| is_about_tunnel(it));
+    html! {
+        @if let Some(finding) = findings.min_by_key(|it| it.severity) {
+            " " b.tunnel.(class(finding.severity)) { (words(page.view, zone, finding).unwrap_or_default()) }
+        }
     }
 }
 

@@ -17,6 +17,7 @@ mod status_all;
 pub mod style;
 pub mod table;
 mod trace;
+mod tunnels;
 mod width;
 mod wrap;
 mod zone;

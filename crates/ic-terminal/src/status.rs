@@ -8,6 +8,7 @@ use crate::acceptances::write_acceptances;
 use crate::findings::{write_findings, write_pending};
 use crate::names::{name, sentence};
 use crate::style::{BOLD, DIM, PLAIN};
+use crate::tunnels::write_failing;
 use crate::wrap::{write_item, write_paragraph};
 use crate::zones::{finding_numbers, with_findings_first, write_zones};
 
@@ -20,7 +21,7 @@ const MAX_PENDING: usize = 5;
 /// Maximum number of listed findings that are accepted.
 const MAX_ACCEPTED: usize = 5;
 
-/// Returns the screen of `status`: the most important sentence, findings, zones and databases.
+/// Returns the screen of `status`: the most important sentence, findings, zones, tunnels and databases.
 pub fn status(view: &View) -> String {
     let mut out = String::new();
     write_verdict(&mut out, view);
@@ -42,6 +43,10 @@ pub fn status(view: &View) -> String {
     if !view.zones.is_empty() {
         out.push('\n');
         write_some_zones(&mut out, view);
+    }
+    if let Some(tunnels) = &view.tunnels {
+        out.push('\n');
+        write_failing(&mut out, tunnels, view.time);
     }
     if !view.databases.is_empty() {
         out.push('\n');

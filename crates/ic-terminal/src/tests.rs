@@ -154,6 +154,28 @@ fn screens() -> Vec<(&'static str, String)> {
         ("members-large", members(&large)),
         ("status-accepted", status(&accepted())),
         ("doctor-accepted", doctor(&accepted())),
+        ("status-tunnels-up", status(&examples::tunnels_up())),
+        (
+            "status-tunnels-pending",
+            status(&examples::tunnels_pending()),
+        ),
+        ("status-tunnels-names", status(&examples::tunnels_names())),
+        (
+            "status-tunnels-large",
+            status(&examples::tunnels_five_hundred()),
+        ),
+        (
+            "zone-show-tunnels",
+            zone_show(&examples::tunnels_impaired(), "prod-eu-central-1"),
+        ),
+        (
+            "zone-show-tunnels-down",
+            zone_show(&examples::tunnels_down(), "az3"),
+        ),
+        (
+            "zone-show-tunnels-many",
+            zone_show(&examples::tunnels_names(), "אזור-12"),
+        ),
     ]
 }
 
@@ -192,6 +214,7 @@ fn screens_are_as_expected() {
         "status-many",
         "events",
         "members-disk-full",
+        "status-tunnels-pending",
     ];
     let narrow = narrow_screens(50)
         .into_iter()
@@ -215,6 +238,9 @@ fn screens_of_a_received_view_are_the_same() {
         examples::findings(),
         examples::many(),
         large(),
+        examples::tunnels_one_sided(),
+        examples::tunnels_down(),
+        examples::tunnels_names(),
     ] {
         let json = serde_json::to_string(&view).expect("JSON");
         let received: View = serde_json::from_str(&json).expect("a view");
@@ -367,6 +393,14 @@ proptest! {
         view.events.iter_mut().for_each(|event| event.subject.clone_from(&text));
         view.members.iter_mut().for_each(|member| member.note.clone_from(&text));
         let name = view.zones[1].name.clone();
+        view.tunnels = examples::tunnels_impaired().tunnels;
+        let tunnels = Arc::make_mut(view.tunnels.as_mut().expect("tunnels"));
+        tunnels.text = Text::from(text.as_str());
+        for path in &mut tunnels.paths {
+            (path.from.zone, path.to.zone, path.switch) = (name.clone(), text.clone(), text.clone());
+            path.note = Text::from(text.as_str());
+        }
+        (tunnels.zones[0].zone, tunnels.zones[0].silent_publishers) = (name.clone(), vec![text.clone()]);
         let screens = [
             status(&view),
             zone_list(&view),

@@ -9,6 +9,7 @@ use crate::findings::{write_findings, write_pending};
 use crate::names::{name, whole_name};
 use crate::style::{BOLD, DIM};
 use crate::table::{Cell, Table};
+use crate::tunnels::write_of_zone;
 use crate::width;
 use crate::wrap::{paragraph, write_paragraph};
 use crate::zones::{finding_cell, finding_numbers};
@@ -44,6 +45,9 @@ pub fn zone_show(view: &View, name: &str) -> String {
     write_acceptances(&mut out, view, view.acceptances_about(name));
     out.push('\n');
     write_clusters(&mut out, zone, view.time);
+    if let Some(tunnels) = &view.tunnels {
+        write_of_zone(&mut out, tunnels, name, view.time);
+    }
     write_learned(&mut out, view, zone);
     out
 }

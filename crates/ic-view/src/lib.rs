@@ -18,5 +18,6 @@ pub mod name_order;
 pub mod ovn_bugs;
 pub mod protection;
 pub mod text;
+pub mod tunnel_wording;
 pub mod unseen;
 pub mod view;

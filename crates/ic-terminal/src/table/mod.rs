@@ -154,6 +154,13 @@ impl Table {
         out.extend(self.folded_rows(0));
     }
 
+    /// Appends the table like [`Table::write`], with the lines of a note below each row.
+    pub fn write_with_notes(&self, out: &mut String, notes: impl Iterator<Item = String>) {
+        let notes = std::iter::once(String::new()).chain(notes);
+        let rows = self.folded_rows(0).into_iter().zip(notes);
+        out.extend(rows.map(|(row, note)| row + &note));
+    }
+
     /// Returns the lines of the headings, and those of each row.
     fn folded_rows(&self, indent: usize) -> Vec<String> {
         let room = screen_width() - indent;

@@ -8,6 +8,7 @@ mod healthy;
 mod many;
 mod no_quorum;
 mod trace;
+mod tunnels;
 mod without_zones;
 
 use crate::view::{GuardMode, View};
@@ -18,6 +19,10 @@ pub use healthy::healthy;
 pub use many::many;
 pub use no_quorum::no_quorum;
 pub use trace::trace;
+pub use tunnels::{
+    tunnels_down, tunnels_five_hundred, tunnels_impaired, tunnels_names, tunnels_one_sided,
+    tunnels_pending, tunnels_up,
+};
 pub use without_zones::{cloud_members, held, joining};
 
 /// Returns all example views with their names.
@@ -40,6 +45,13 @@ pub fn all() -> Vec<(&'static str, View)> {
         ("cloud-members", cloud_members()),
         ("held", held()),
         ("joining", joining()),
+        ("tunnels-up", tunnels_up()),
+        ("tunnels-one-sided", tunnels_one_sided()),
+        ("tunnels-pending", tunnels_pending()),
+        ("tunnels-down", tunnels_down()),
+        ("tunnels-impaired", tunnels_impaired()),
+        ("tunnels-names", tunnels_names()),
+        ("tunnels-five-hundred", tunnels_five_hundred()),
     ]
 }
 

@@ -81,6 +81,21 @@ catalogue! {
              unknown.";
     }
 
+    tunnels {
+        TUNNEL_PATHS: Gauge "ovn_ic_db_zone_tunnel_paths" ["zone", "state"]
+            "Paths from the zone that are `up`, `down`, `loss`, `small_packets`, `inconclusive` or `not_tested`.";
+        TUNNEL_INBOUND_DOWN: Gauge "ovn_ic_db_zone_tunnel_inbound_down_paths" ["zone"]
+            "Paths to the zone that other zones list as down.";
+        TUNNEL_PUBLISHERS: Gauge "ovn_ic_db_zone_tunnel_publishers" ["zone"]
+            "Gateways of the zone that publish, including standbys.";
+        TUNNEL_LOSS: Gauge "ovn_ic_db_zone_tunnel_loss_ratio" ["zone"]
+            "Highest share of lost echoes on a path from the zone. Omitted if unknown.";
+        TUNNEL_ROUND_TRIP: Gauge "ovn_ic_db_zone_tunnel_round_trip_seconds" ["zone"]
+            "Round-trip time of the slowest path from the zone. Omitted if unknown.";
+        TUNNEL_LARGEST_PACKET: Gauge "ovn_ic_db_zone_tunnel_largest_packet_bytes" ["zone"]
+            "Largest IP packet that passes all measured paths from the zone. Omitted if unknown.";
+    }
+
     guard {
         GUARD_MODE: Gauge "ovn_ic_db_guard_mode" ["mode"]
             "1 for the current mode: `off`, `report` or `enforce`.";

@@ -28,6 +28,9 @@ pub fn add(exposition: &mut Exposition, view: &View) {
     if let Some(guard) = &view.guard {
         super::guard::add_view(exposition, guard);
     }
+    if let Some(tunnels) = &view.tunnels {
+        super::tunnels::add(exposition, tunnels);
+    }
     for kind in FindingKind::ALL {
         let name = kind.name();
         for severity in [Severity::Critical, Severity::Warning] {

@@ -9,6 +9,7 @@ mod guard;
 mod interconnection;
 mod process;
 mod raft;
+mod tunnels;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

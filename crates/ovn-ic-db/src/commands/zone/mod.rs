@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
-use ic_view::view::View;
+use ic_view::view::{Tunnels, View};
 use serde_json::json;
 
 use crate::command_line::{ShowZoneFlags, ZoneCommand};
@@ -45,6 +45,14 @@ fn list(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
     })
 }
 
+/// Returns a zone's summary with the listed paths that begin or end in it.
+fn tunnels_of(tunnels: &Tunnels, name: &str) -> Option<serde_json::Value> {
+    let summary = tunnels.zones.iter().find(|it| it.zone == name)?;
+    let paths = tunnels.paths.iter();
+    let paths = paths.filter(|it| it.from.zone == name || it.to.zone == name);
+    Some(json!({"summary": summary, "paths": Vec::from_iter(paths)}))
+}
+
 fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
     let name = &flags.name;
     let view = view_of_target(&flags.query, Some(name))?;
@@ -58,8 +66,9 @@ fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
                     .collect::<Vec<_>>()
             });
             let accepted = Vec::from_iter(view.acceptances_about(name));
+            let tunnels = view.tunnels.as_deref().and_then(|it| tunnels_of(it, name));
             print_json(&json!({
-                "zone": zone, "findings": findings, "pending": pending, "accepted": accepted
+                "zone": zone, "findings": findings, "pending": pending, "accepted": accepted, "tunnels": tunnels
             }))
         }
     })

@@ -1,0 +1,111 @@
+//! What the gateways have measured: a table of the tunnels between all zones, and who publishes.
+
+use ic_view::tunnel_wording::{self, directions};
+use ic_view::view::{PathEnd, PathPair, PathState, Tunnels, View};
+use maud::{Markup, html};
+
+use crate::commands::code;
+use crate::elements::{age, name, text};
+use crate::marks::class;
+use crate::policy::short_hash;
+use crate::zone_words::is_about_tunnel;
+
+/// Maximum number of rows. All pairs of eight zones on one switch fit.
+const MAX_PAIRS: usize = 28;
+/// The headings of [`tunnel_wording::figures`].
+const FIGURES: [&str; 3] = ["Loss", "Round trip", "Largest packet"];
+
+/// Returns the section. Without a publisher, it is only a line that says how to start one.
+pub fn tunnels(view: &View) -> Markup {
+    let Some(tunnels) = &view.tunnels else {
+        return how_to_publish(view);
+    };
+    let mut pairs = tunnels.pairs();
+    pairs.truncate(MAX_PAIRS);
+    let left_out = tunnel_wording::left_out(tunnels.counts, pairs.iter().flat_map(directions));
+    html! {
+        section.wide.tunnels #tunnels aria-labelledby="tunnels-heading" {
+            h2 #tunnels-heading { "Tunnels" }
+            p { span.health { (text(&tunnels.text)) } " " span.soft { (tunnel_wording::ECHO) } }
+            @if !pairs.is_empty() {
+                table {
+                    thead { tr {
+                        @let headings = ["Between", "And", "Switch", "State"].into_iter().chain(FIGURES);
+                        @for heading in headings.chain(["Age"]) { th scope="col" { (heading) } }
+                    } }
+                    @for pair in &pairs { (rows(view, pair)) }
+                }
+            }
+            @if let Some(left_out) = left_out {
+                p.soft {
+                    span.health { (left_out) }
+                    @if pairs.len() == MAX_PAIRS { " For one zone: " (code("ovn-ic-db zone show NAME")) }
+                }
+            }
+            @for sentence in tunnel_wording::publishers(&tunnels.zones) { p.soft { (text(&sentence)) } }
+        }
+    }
+}
+
+fn how_to_publish(view: &View) -> Markup {
+    let zones = view.zones.iter();
+    let bound = zones.filter(|zone| zone.ports.iter().any(|port| port.gateway.is_some()));
+    html! {
+        @if bound.count() >= 2 {
+            p.soft.untested {
+                "The tunnels are not tested. To watch them, run this on each gateway: "
+                (code("ovn-ic-db ping --publish --host ADDRESS"))
+            }
+        }
+    }
+}
+
+/// Returns a pair's row, and its note below.
+fn rows(view: &View, pair: &PathPair) -> Markup {
+    let path = pair.first;
+    // The script keeps an element with the same ID, so the ID must not depend on which direction is worse.
+    let mut ports = [&path.from.port, &path.to.port];
+    ports.sort();
+    let note = tunnel_wording::note(pair);
+    html! {
+        tbody id={ "pair-" (short_hash(&format!("{ports:?}"))) } {
+            tr {
+                th scope="row" { (end(&path.from)) }
+                td.other { (end(&path.to)) }
+                td data-is="on" { (name(&path.switch)) }
+                td.health.state { span.(state_class(path.state)) { (text(&pair.words())) } }
+                @for (label, figure) in FIGURES.iter().zip(tunnel_wording::figures(pair)) {
+                    td.figure data-is=(label.to_lowercase()) { (figure.unwrap_or_default()) }
+                }
+                td.figure data-is="age" { (age(view, tunnel_wording::measured(pair))) }
+            }
+            @if !note.is_empty() { tr.note { td colspan="8" { (text(&note)) } } }
+        }
+    }
+}
+
+fn end(end: &PathEnd) -> Markup {
+    html! { b { (name(&end.zone)) } " " span.soft.host { (name(&end.gateway)) } }
+}
+
+/// Returns the class that gives a state its sign and its colour.
+fn state_class(state: PathState) -> &'static str {
+    match state {
+        PathState::Down => "crit",
+        PathState::Loss | PathState::SmallPackets => "warn",
+        PathState::Inconclusive | PathState::NotTested => "soft",
+        PathState::Up => "ok",
+    }
+}
+
+/// Returns the fact beside the verdict. Its colour is that of the findings, so an accepted fault has none.
+pub fn fact(view: &View, tunnels: &Tunnels) -> Markup {
+    let findings = view.findings.iter().chain(&view.pending);
+    let severities = findings.filter(|it| is_about_tunnel(it));
+    let severity = severities.map(|it| it.severity).min();
+    html! {
+        a class=[severity.map(class)] href="#tunnels" {
+            @if tunnels.counts.total() == 0 { "none" } @else { (tunnel_wording::states(tunnels.counts)) }
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! What the gateways have measured, in `status` and `zone show`.
+
+use ic_view::format::age;
+use ic_view::text::Text;
+use ic_view::tunnel_wording::{self, directions};
+use ic_view::view::{PathCounts, PathPair, PathState, Subject, Timestamp, Tunnels};
+
+use crate::names::sentence;
+use crate::style::{DIM, PLAIN, RED, YELLOW};
+use crate::table::{Cell, Table};
+use crate::wrap::{write_item, write_paragraph};
+
+/// Maximum number of failing pairs in `status`.
+const MAX_FAILING: usize = 5;
+/// Maximum number of pairs in `zone show`.
+const MAX_OF_ZONE: usize = 20;
+const HEADINGS: [&str; 8] = [
+    "BETWEEN", "AND", "SWITCH", "STATE", "LOSS", "TIME", "LARGEST", "AGE",
+];
+/// Columns that are cut if the table is too wide. The state loses only the name of the first column's zone.
+const FLEXIBLE: [(usize, usize); 8] = [
+    (3, 19),
+    (2, 6),
+    (0, 14),
+    (1, 14),
+    (0, 10),
+    (1, 10),
+    (0, 7),
+    (1, 7),
+];
+
+/// Appends the sentence, the failing pairs, and the publishers that went silent.
+pub fn write_failing(out: &mut String, tunnels: &Tunnels, now: Timestamp) {
+    let names = names(tunnels);
+    write_paragraph(out, &sentence(&tunnels.text, &names), PLAIN);
+    let mut pairs = tunnels.pairs();
+    pairs.retain(|pair| pair.first.state.is_failing());
+    pairs.truncate(MAX_FAILING);
+    write_pairs(out, &pairs, now);
+    let mut failing = PathCounts::default();
+    for state in PathState::ALL.into_iter().filter(|it| it.is_failing()) {
+        failing.add(state, tunnels.counts.of(state));
+    }
+    let left_out = tunnel_wording::left_out(failing, pairs.iter().flat_map(directions));
+    let silent = tunnel_wording::silent_publishers(&tunnels.zones);
+    for text in left_out.map(Text::from).into_iter().chain(silent) {
+        write_paragraph(out, &sentence(&text, &names), PLAIN);
+    }
+}
+
+/// Appends a zone's pairs and publishers after an empty line. Nothing if it has neither a path nor a publisher.
+pub fn write_of_zone(out: &mut String, tunnels: &Tunnels, name: &str, now: Timestamp) {
+    let Some(zone) = tunnels.zones.iter().find(|it| it.zone == name) else {
+        return;
+    };
+    out.push('\n');
+    let mut pairs = tunnels.pairs();
+    pairs.retain(|pair| pair.first.from.zone == name || pair.first.to.zone == name);
+    pairs.truncate(MAX_OF_ZONE);
+    if !pairs.is_empty() {
+        write_paragraph(out, &format!("Tunnels. {}", tunnel_wording::ECHO), DIM);
+    }
+    write_pairs(out, &pairs, now);
+    let shown = pairs.iter().flat_map(directions);
+    let own = shown.filter(|it| it.from.zone == name);
+    if let Some(left_out) = tunnel_wording::left_out(zone.counts, own) {
+        write_paragraph(out, &format!("From this zone, {left_out}"), PLAIN);
+    }
+    let names = names(tunnels);
+    for text in tunnel_wording::publishers(std::slice::from_ref(zone)) {
+        write_paragraph(out, &sentence(&text, &names), PLAIN);
+    }
+}
+
+/// Returns the names that a sentence of the server may contain.
+fn names(tunnels: &Tunnels) -> Vec<Subject> {
+    let zones = tunnels.zones.iter();
+    zones.map(|it| Subject::Zone(it.zone.clone())).collect()
+}
+
+fn write_pairs(out: &mut String, pairs: &[PathPair], now: Timestamp) {
+    let table = Table::of(&HEADINGS, pairs.iter().map(|pair| row(pair, now)));
+    let notes = pairs.iter().map(|pair| {
+        let ends = [&pair.first.from, &pair.first.to].into_iter();
+        let names = ends.flat_map(|end| [&end.zone, &end.gateway]);
+        let names = Vec::from_iter(names.cloned().map(Subject::Zone));
+        let (note, mut lines) = (tunnel_wording::note(pair), String::new());
+        if !note.is_empty() {
+            write_item(&mut lines, "  ", &sentence(&note, &names));
+        }
+        lines
+    });
+    table.flexible(&FLEXIBLE).write_with_notes(out, notes);
+}
+
+fn row(pair: &PathPair, now: Timestamp) -> Vec<Cell> {
+    let path = pair.first;
+    let style = match path.state {
+        PathState::Down => RED,
+        PathState::Loss | PathState::SmallPackets => YELLOW,
+        PathState::Inconclusive | PathState::NotTested => DIM,
+        PathState::Up => PLAIN,
+    };
+    let mut cells =
+        Vec::from([&path.from.zone, &path.to.zone, &path.switch].map(|it| Cell::name(it)));
+    cells.push(Cell::styled(sentence(&pair.words(), &[]), style));
+    let figures = tunnel_wording::figures(pair);
+    cells.extend(figures.map(|it| Cell::new(it.as_deref().unwrap_or("-"))));
+    cells.push(Cell::styled(age(now, tunnel_wording::measured(pair)), DIM));
+    cells
+}

@@ -1,0 +1,215 @@
+//! Interconnections whose gateways publish what they measure.
+
+use std::sync::Arc;
+
+use super::build::{NOW, finding, text};
+use super::{five_hundred, four_zones, healthy, many};
+use crate::text::{Text, text};
+use crate::view::PathState::{self, Down, Inconclusive, Loss, NotTested, SmallPackets, Up};
+use crate::view::{
+    Figures, Finding, FindingKind, PathEnd, Port, Severity, Subject, TunnelPath, Tunnels, Verdict,
+    View, Zone, ZoneTunnels,
+};
+
+/// Maximum number of listed paths, as in a server's view.
+const MAX_PATHS: usize = 1000;
+
+/// Adds the paths between all ports on the same switch. `state` gets the places of two zones, and returns `None` if the
+/// first one has no publisher.
+fn measured(view: View, sentence: &str, state: fn(usize, usize) -> Option<PathState>) -> View {
+    let zones = view.zones.iter().map(Arc::as_ref).enumerate();
+    let ports = zones.flat_map(|(at, zone)| zone.ports.iter().map(move |it| (at, zone, it)));
+    let ports = Vec::from_iter(ports);
+    let zones = view.zones.iter().enumerate().map(|(at, zone)| {
+        let publishing = zone.gateways.iter().filter(|_| state(at, at).is_some());
+        ZoneTunnels {
+            zone: zone.name.clone(),
+            publishers: publishing.map(|it| it.host.clone()).collect(),
+            ..ZoneTunnels::default()
+        }
+    });
+    let mut zones = Vec::from_iter(zones);
+    let mut listed = PathState::ALL.map(|_| Vec::new());
+    for from in &ports {
+        let is_target =
+            |to: &&(usize, &Zone, &Port)| to.0 != from.0 && to.2.switch == from.2.switch;
+        for to in ports.iter().filter(is_target) {
+            let state = state(from.0, to.0);
+            zones[from.0].counts.add(state.unwrap_or_default(), 1);
+            if let Some(state) = state {
+                zones[from.0].figures = zones[from.0].figures.worst(figures(state, to.0));
+                zones[to.0].down_inbound += usize::from(state == Down);
+                listed[state.rank()].push((state, from, to));
+            }
+        }
+    }
+    let paths = listed.into_iter().flatten().take(MAX_PATHS);
+    let paths = paths.map(|(state, from, to)| TunnelPath {
+        switch: from.2.switch.clone(),
+        from: end(from.1, from.2),
+        to: end(to.1, to.2),
+        state,
+        figures: figures(state, to.0),
+        measured: NOW - 1000 * (1 + from.0 as u64 % 3),
+        note: note(state, &end(to.1, to.2).gateway),
+    });
+    let tunnels = Tunnels {
+        text: text(sentence),
+        counts: zones.iter().map(|it| it.counts).sum(),
+        paths: paths.collect(),
+        zones,
+    };
+    View {
+        tunnels: Some(Arc::new(tunnels)),
+        ..view
+    }
+}
+
+fn end(zone: &Zone, port: &Port) -> PathEnd {
+    PathEnd {
+        zone: zone.name.clone(),
+        port: port.name.clone(),
+        gateway: port.gateway.clone().unwrap_or_default(),
+    }
+}
+
+fn figures(state: PathState, target: usize) -> Figures {
+    let largest = if state == SmallPackets { 1342 } else { 1442 };
+    Figures {
+        loss_percent: match state {
+            Down => Some(100),
+            Loss => Some(20),
+            Up | SmallPackets => Some(0),
+            Inconclusive | NotTested => None,
+        },
+        time_ms: state.answers().then_some(0.4 + 6.0 * (target % 5) as f64),
+        largest_packet: state.answers().then_some(largest),
+    }
+}
+
+fn note(state: PathState, gateway: &str) -> Text {
+    match state {
+        Down => text!(
+            "no answer, and {:name} does not answer a plain ping",
+            gateway
+        ),
+        Inconclusive => "no answer, but the network card may handle the tunnel".into(),
+        NotTested => "the gateway has no flow for this port yet".into(),
+        Up | Loss | SmallPackets => Text::new(),
+    }
+}
+
+/// Makes the gateway of the third zone the cause of a finding, and its publisher silent.
+fn with_dead_gateway(mut view: View, since: &str) -> (View, Finding) {
+    let (zone, host) = (&view.zones[2].name, &view.zones[2].gateways[0].host);
+    if let Some(tunnels) = view.tunnels.as_mut().map(Arc::make_mut) {
+        tunnels.zones[2].silent_publishers.push(host.clone());
+    }
+    let dead = finding(
+        Severity::Critical,
+        FindingKind::TunnelDown,
+        &format!("tunnel-down-{zone}"),
+        since,
+        [
+            &format!("No tunnel to gateway {{{host}}} of {{{zone}}} answers"),
+            "Check that the gateway is up, and that firewalls admit UDP port 6081.",
+            &format!("No other zone reaches {{{zone}}}."),
+            "The other zones reach each other, and the gateway has stopped publishing.",
+        ],
+        &[],
+        vec![Subject::Zone(zone.clone())],
+    );
+    (view, dead)
+}
+
+fn third_is_dead(from: usize, to: usize) -> Option<PathState> {
+    (from != 2).then_some(if to == 2 { Down } else { Up })
+}
+
+fn three_with_dead_gateway(since: &str) -> (View, Finding) {
+    let sentence = "6 of 8 paths were tested: 2 are down.";
+    with_dead_gateway(measured(healthy(), sentence, third_is_dead), since)
+}
+
+fn pending((mut view, finding): (View, Finding)) -> View {
+    view.pending.push(finding);
+    view.verdict.text = view.pending_summary().unwrap_or_default();
+    view
+}
+
+/// Returns three zones whose tunnels all answer.
+pub fn tunnels_up() -> View {
+    let sentence = "The tunnels answer: 8 of 8 paths were tested.";
+    measured(healthy(), sentence, |_, _| Some(Up))
+}
+
+/// Returns three zones, of which only the first has a publisher.
+pub fn tunnels_one_sided() -> View {
+    let sentence = "The tunnels answer from {az1}: 3 of 8 paths were tested.";
+    measured(healthy(), sentence, |from, _| (from == 0).then_some(Up))
+}
+
+/// Returns three zones, shortly after the only gateway of the third has died.
+pub fn tunnels_pending() -> View {
+    pending(three_with_dead_gateway("18T14:07:26"))
+}
+
+/// Returns the same zones a minute later.
+pub fn tunnels_down() -> View {
+    let (view, dead) = three_with_dead_gateway("18T14:06:26");
+    View {
+        verdict: Verdict {
+            severity: Some(dead.severity),
+            text: text!("{}.", dead.what),
+        },
+        findings: vec![Finding { number: 1, ..dead }],
+        ..view
+    }
+}
+
+/// Returns 500 zones, shortly after the only gateway of one has died.
+pub fn tunnels_five_hundred() -> View {
+    let sentence = "249,001 of 249,500 paths were tested: 499 are down.";
+    let view = measured(five_hundred(), sentence, third_is_dead);
+    pending(with_dead_gateway(view, "18T14:07:26"))
+}
+
+/// Returns four zones with long host names, and paths in all states but down.
+pub fn tunnels_impaired() -> View {
+    let sentence = "7 of 12 paths were tested: 2 lose echoes, and 1 carries only small packets.";
+    let mut view = measured(four_zones(), sentence, |from, to| match (from, to) {
+        (0, 1) | (1, 0) => Some(Loss),
+        (0, 2) => Some(SmallPackets),
+        (0, 3) => Some(Inconclusive),
+        (1, 3) => Some(NotTested),
+        (3, _) => None,
+        _ => Some(Up),
+    });
+    let warnings = [
+        (FindingKind::TunnelLoss, 1, "loses 20% of the echoes"),
+        (FindingKind::TunnelMtu, 2, "carries only 1342 bytes"),
+    ];
+    for (kind, number, what) in warnings {
+        let [one, other] = [0, number].map(|it| view.zones[it].name.clone());
+        let what = format!("The tunnel between {{{one}}} and {{{other}}} {what}");
+        let texts = [what.as_str(), "Check the network between them.", "", ""];
+        let key = format!("tunnel-{other}");
+        let subjects = [one, other].map(Subject::Zone).into();
+        let since = "18T13:56:12";
+        let warning = finding(Severity::Warning, kind, &key, since, texts, &[], subjects);
+        view.findings.push(Finding { number, ..warning });
+    }
+    view.verdict.severity = Some(Severity::Warning);
+    view.verdict.text = "All 4 zones are connected, with 2 warnings.".into();
+    view
+}
+
+/// Returns forty zones, in which the paths between those with awkward names fail.
+pub fn tunnels_names() -> View {
+    let sentence = "1,692 of 1,692 paths were tested: 2 are down, and 2 carry only small packets.";
+    measured(many(), sentence, |from, to| match (from, to) {
+        (0, 38) | (38, 0) => Some(Down),
+        (38, 39) | (39, 0) => Some(SmallPackets),
+        _ => Some(Up),
+    })
+}

@@ -1,0 +1,114 @@
+//! What the page and the terminal both say about the tunnels.
+
+use crate::format::{count, counted, more, quantity, sentence_list};
+use crate::text::{Text, text};
+use crate::view::{PathCounts, PathPair, PathState, Timestamp, TunnelPath, ZoneTunnels};
+
+/// What an answer does not prove.
+pub const ECHO: &str = "An echo ends at the far router, so the way on to the pods is not tested.";
+/// Maximum number of names in a sentence about publishers. The others are counted.
+const MAX_NAMES: usize = 12;
+
+/// Returns the listed directions of a pair.
+pub fn directions<'a>(pair: &PathPair<'a>) -> impl Iterator<Item = &'a TunnelPath> + use<'a> {
+    std::iter::once(pair.first).chain(pair.back)
+}
+
+/// Returns the loss, the round trip and the largest packet. They are those of the directions that the pair's state is
+/// about, so that a dead path does not get the round trip of its way back.
+pub fn figures(pair: &PathPair) -> [Option<String>; 3] {
+    let alike = directions(pair).filter(|it| it.state == pair.first.state);
+    let worst = alike.fold(pair.first.figures, |all, it| all.worst(it.figures));
+    [
+        worst.loss_percent.map(|it| format!("{it}%")),
+        worst.time_ms.map(|it| format!("{} ms", quantity(it))),
+        worst.largest_packet.map(|it| it.to_string()),
+    ]
+}
+
+/// Returns when the older result of a pair arrived.
+pub fn measured(pair: &PathPair) -> Timestamp {
+    directions(pair).fold(Timestamp::MAX, |time, it| time.min(it.measured))
+}
+
+/// Returns what was seen, and then what the other side has seen if that differs. It may be empty.
+pub fn note(pair: &PathPair) -> Text {
+    let first = pair.first;
+    let adds = |it: &&TunnelPath| {
+        it.state != first.state || !(it.note.is_empty() || it.note == first.note)
+    };
+    let Some(back) = pair.back.filter(adds) else {
+        return first.note.clone();
+    };
+    text!(
+        "{}{}{} from {:name}{}{}",
+        first.note,
+        if first.note.is_empty() { "" } else { "; " },
+        back.state.words(),
+        back.from.zone,
+        if back.note.is_empty() { "" } else { ": " },
+        back.note
+    )
+}
+
+/// Returns the number of paths in each state, the worst first: `2 down and 4 up`.
+pub fn states(counts: PathCounts) -> String {
+    let present = PathState::ALL.into_iter().filter(|it| counts.of(*it) > 0);
+    let parts = present.map(|state| {
+        let is_noun = matches!(state, PathState::Loss | PathState::SmallPackets);
+        let with = if is_noun { "with " } else { "" };
+        let number = count(counts.of(state) as u64);
+        format!("{number} {with}{}", state.words())
+    });
+    sentence_list(&Vec::from_iter(parts))
+}
+
+/// Returns the sentence that counts the paths of `all` that are not shown. `None` if there are none.
+pub fn left_out<'a>(
+    all: PathCounts,
+    shown: impl Iterator<Item = &'a TunnelPath>,
+) -> Option<String> {
+    let shown: PathCounts = shown.map(|it| it.state).collect();
+    let mut rest = PathCounts::default();
+    for state in PathState::ALL {
+        rest.add(state, all.of(state).saturating_sub(shown.of(state)));
+    }
+    let paths = counted(rest.total(), "path");
+    (rest.total() > 0).then(|| format!("{paths} not shown: {}.", states(rest)))
+}
+
+/// Returns the sentence about the gateways that have stopped publishing. `None` if there are none.
+pub fn silent_publishers(zones: &[ZoneTunnels]) -> Option<Text> {
+    names(
+        "Stopped publishing",
+        hosts(zones, |it| &it.silent_publishers),
+    )
+}
+
+/// Returns the sentences that say whose publisher went silent, which zones have none, and who publishes.
+pub fn publishers(zones: &[ZoneTunnels]) -> impl Iterator<Item = Text> + use<> {
+    let lacks = |it: &&ZoneTunnels| it.publishers.is_empty() && it.silent_publishers.is_empty();
+    let lacking = zones.iter().filter(lacks);
+    let sentences = [
+        silent_publishers(zones),
+        names("No publisher", lacking.map(|it| text!("{:name}", it.zone))),
+        names("Publishing", hosts(zones, |it| &it.publishers)),
+    ];
+    sentences.into_iter().flatten()
+}
+
+fn hosts(
+    zones: &[ZoneTunnels],
+    of: fn(&ZoneTunnels) -> &Vec<String>,
+) -> impl Iterator<Item = Text> {
+    zones.iter().flat_map(move |zone| {
+        let hosts = of(zone).iter();
+        hosts.map(|host| text!("{:name} in {:name}", host, zone.zone))
+    })
+}
+
+fn names(label: &str, mut names: impl Iterator<Item = Text>) -> Option<Text> {
+    let first = names.by_ref().take(MAX_NAMES);
+    let list = first.reduce(|list, next| text!("{}, {}", list, next))?;
+    Some(text!("{}: {}{}.", label, list, more(names.count())))
+}
