@@ -8,7 +8,7 @@ for directory in "$1" "$2"; do (cd "$directory" && sha256sum --check --quiet SHA
 for file in "$2"/*; do
     name=${file##*/}
     case $name in
-    SHA256SUMS | *.tgz) continue ;;
+    SHA256SUMS | *.tgz | *.service | *.yaml) continue ;;
     *.cdx.json) name=${name%.cdx.json}-aarch64.cdx.json ;;
     *.tar | *.txt) name=${name%.*}-aarch64.${name##*.} ;;
     esac

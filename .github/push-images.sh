@@ -2,7 +2,8 @@
 # Pushes the images of a release, each for both architectures under one tag: .github/push-images.sh DIRECTORY NAME VERSION
 #
 # DIRECTORY is the result of merge-dist.sh. NAME includes the registry, to which Docker must be logged in.
-# The Helm chart in DIRECTORY gets the pushed image as its default. The working directory must be a clone with all tags.
+# The Helm chart and the publisher's manifest in DIRECTORY get the pushed image as their default. The working directory
+# must be a clone with all tags.
 set -eu
 directory=$1 version=$3
 # Unlike the name of a GitHub repository, that of an image cannot have capitals.
@@ -31,4 +32,6 @@ for kind in '' -minimal; do
         docker manifest push --purge "$tag"
     done
 done
+sed -i "s|^\( *image:\) .*|\1 $name:$version|" "$directory/ovn-ic-db-publisher.yaml"
+# This also updates the checksum of the manifest.
 "$(dirname "$0")/set-chart-image.sh" "$directory/ovn-ic-db-$version.tgz" "$name:$version"

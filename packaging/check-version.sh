@@ -90,7 +90,8 @@ check_sources() {
     done
 
     check_chart packaging/chart "$(cat packaging/chart/Chart.yaml)" "$(cat packaging/chart/values.yaml)"
-    for file in docker/kubernetes/ovn-ic-db.yaml compose.yaml docker/compose.yaml; do
+    for file in docker/kubernetes/ovn-ic-db.yaml docker/kubernetes/ovn-ic-db-publisher.yaml compose.yaml \
+        docker/compose.yaml; do
         check_images "$file: image" "$(values_of image <$file)"
     done
     # The annotation ends in Helm's revision.
@@ -146,6 +147,7 @@ check_release() {
 
     check_chart "$prefix.tgz" "$(tar -xOf "$prefix.tgz" ovn-ic-db/Chart.yaml)" \
         "$(tar -xOf "$prefix.tgz" ovn-ic-db/values.yaml)"
+    check_images "$1/ovn-ic-db-publisher.yaml: image" "$(values_of image <"$1/ovn-ic-db-publisher.yaml")"
     check "$prefix.cdx.json: version" "$(jq -r .metadata.component.version "$prefix.cdx.json")"
 }
 

@@ -79,6 +79,9 @@ done
 tar --create --gzip --file "$name.tgz" --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX \
     --transform 's,^chart,ovn-ic-db,' --directory packaging chart
 
+# A gateway gets these beside the program alone, as the package and the archive set up a server.
+install -m 644 -t dist docker/kubernetes/ovn-ic-db-publisher.yaml packaging/gateway/ovn-ic-db-publisher.service
+
 packaging/make-sbom.sh >"$name.cdx.json"
 packaging/make-notices.sh >"$name-NOTICES.txt"
 

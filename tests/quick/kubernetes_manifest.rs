@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
-use test_harness::kubernetes::Manifest;
+use test_harness::kubernetes::{Manifest, publisher_pod};
 
 const NAME: &str = "ovn-ic-server";
 const NAMESPACE: &str = "kube-system";
@@ -245,5 +245,25 @@ fn probes_tell_readiness_from_liveness() -> Result<()> {
         let command = exec.and_then(|exec| exec.command).unwrap_or_default();
         ensure!(command.join(" ") == wanted, "{command:?}");
     }
+    Ok(())
+}
+
+#[test]
+fn publisher_has_only_the_rights_of_its_unit() -> Result<()> {
+    let pod = publisher_pod()?;
+    ensure!(pod.automount_service_account_token == Some(false) && pod.host_pid.is_none());
+    let volumes = pod.volumes.iter().flatten();
+    let of_host = volumes.filter_map(|it| Some(it.host_path.as_ref()?.path.as_str()));
+    ensure!(of_host.eq(["/run/openvswitch"]));
+    ensure!(pod.containers.len() == 1 && pod.init_containers.is_none());
+    let security = pod.containers[0].security_context.clone();
+    let security = security.context("no security context")?;
+    ensure!(security.privileged.is_none());
+    let capabilities = security.capabilities.unwrap_or_default();
+    ensure!(capabilities.drop.unwrap_or_default() == ["ALL"]);
+    let added = capabilities.add.unwrap_or_default().join(" CAP_");
+    let unit = include_str!("../../packaging/gateway/ovn-ic-db-publisher.service");
+    let line = format!("\nCapabilityBoundingSet=CAP_{added}\n");
+    ensure!(unit.contains(&line), "the unit lacks {line}");
     Ok(())
 }

@@ -79,6 +79,7 @@ fn pages_that_messages_alerts_and_comments_name_exist() -> Result<()> {
 fn each_procedure_is_followed_by_a_test() -> Result<()> {
     let mut tests = texts(Path::new("tests/system"), true)?;
     tests.extend(texts(Path::new("tests/soak/kubernetes"), false)?);
+    tests.extend(texts(Path::new("tests/soak/publisher"), false)?);
     for (page, _) in texts(Path::new("docs/user"), false)? {
         let name = page.file_name().and_then(|name| name.to_str());
         for section in sections(name.context("UTF-8")?)? {

@@ -10,6 +10,7 @@ mod large_database;
 mod node_script;
 mod package;
 mod packets;
+mod publisher;
 mod rollback;
 mod takeover;
 mod upgrade;

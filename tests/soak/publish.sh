@@ -34,6 +34,7 @@ for architecture in amd64 arm64; do
         echo $architecture >"$architecture/$name"
     done
     tar -czf $architecture/ovn-ic-db-1.2.3.tgz --transform 's,^chart,ovn-ic-db,' -C "$repository/packaging" chart
+    cp "$repository"/{docker/kubernetes/ovn-ic-db-publisher.yaml,packaging/gateway/*.service} $architecture/
     for kind in '' -minimal; do
         make_image $architecture "ovn-ic-db:1.2.3$kind" >"$architecture/ovn-ic-db-1.2.3-image$kind.tar"
     done
@@ -41,14 +42,15 @@ for architecture in amd64 arm64; do
 done
 
 "$repository/.github/merge-dist.sh" amd64 arm64
-(cd amd64 && sha256sum --check SHA256SUMS && says '^11 ' wc -l SHA256SUMS)
+(cd amd64 && sha256sum --check SHA256SUMS && says '^13 ' wc -l SHA256SUMS)
 test -e amd64/server_1.2.3.rc.1_arm64.deb
 git init --quiet
 git -c user.name=test -c user.email=test@example.org commit --quiet --allow-empty --message test
 for tag in v1.2.2 v1.2.3 v2.0.0-rc1; do git tag $tag; done
 "$repository/.github/push-images.sh" amd64 $registry/Owner/ovn-ic-db 1.2.3
 says "^image: $registry/owner/ovn-ic-db:1.2.3$" tar -xOf amd64/ovn-ic-db-1.2.3.tgz ovn-ic-db/values.yaml
-(cd amd64 && sha256sum --check SHA256SUMS && says '^11 ' wc -l SHA256SUMS)
+says " image: $registry/owner/ovn-ic-db:1.2.3$" cat amd64/ovn-ic-db-publisher.yaml
+(cd amd64 && sha256sum --check SHA256SUMS && says '^13 ' wc -l SHA256SUMS)
 for tag in 1.2.3 latest 1.2.3-minimal latest-minimal; do
     for architecture in amd64 arm64; do
         docker pull --platform linux/$architecture $registry/owner/ovn-ic-db:$tag

@@ -31,7 +31,8 @@ make_debian() {
 # A local repository has the packages that tests install. So they need no network, and apt does not spend seconds of each
 # command on the list of all of Debian's packages.
 apt-get clean
-apt-get install --yes --quiet=2 --download-only logrotate openvswitch-common ovn-common ovn-ic ovn-ic-db ovn-central
+apt-get install --yes --quiet=2 --download-only logrotate openvswitch-common ovn-common ovn-ic ovn-ic-db ovn-central \
+    openvswitch-switch ovn-host
 mkdir /srv/packages
 cd /srv/packages
 for file in /var/cache/apt/archives/*.deb; do

@@ -51,7 +51,7 @@ const SERVERS: [&str; 3] = [
 /// These exit if the API server is not ready soon enough.
 const CONTROLLERS: [&str; 2] = [
     "kube-controller-manager --kubeconfig=kubeconfig --secure-port=0 --leader-elect=false \
-     --controllers=deployment,replicaset,garbagecollector",
+     --controllers=daemonset,deployment,replicaset,garbagecollector",
     "kube-scheduler --kubeconfig=kubeconfig --secure-port=0 --leader-elect=false",
 ];
 

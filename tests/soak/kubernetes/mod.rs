@@ -1,9 +1,10 @@
-//! The Helm chart on a real Kubernetes control plane.
+//! The Helm chart and the publishers on a real Kubernetes control plane.
 
 mod control_plane;
 mod kubelet;
 mod manual;
 mod neighbours;
+mod publisher;
 mod release;
 mod scenarios;
 

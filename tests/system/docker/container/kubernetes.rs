@@ -26,7 +26,7 @@ fn pod(number: usize) -> String {
 }
 
 /// Returns the options of `docker run` for a container's security context.
-fn security(described: &Described) -> Result<Vec<String>> {
+pub fn security(described: &Described) -> Result<Vec<String>> {
     let security: &SecurityContext = described.security_context.as_ref().context("none")?;
     let mut options = vec![format!("--user={}", security.run_as_user.context("user")?)];
     if security.read_only_root_filesystem == Some(true) {
@@ -43,12 +43,12 @@ fn security(described: &Described) -> Result<Vec<String>> {
     Ok(options)
 }
 
-fn command(words: &Option<Vec<String>>) -> Result<Vec<&str>> {
+pub fn command(words: &Option<Vec<String>>) -> Result<Vec<&str>> {
     let words = words.as_ref().context("no command")?;
     Ok(words.iter().map(String::as_str).collect())
 }
 
-fn strs(words: &[String]) -> Vec<&str> {
+pub fn strs(words: &[String]) -> Vec<&str> {
     words.iter().map(String::as_str).collect()
 }
 

@@ -2,6 +2,6 @@
 
 mod cluster;
 mod compose;
-mod kubernetes;
+pub mod kubernetes;
 mod single;
 mod takeover;

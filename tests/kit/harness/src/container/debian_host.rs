@@ -34,7 +34,19 @@ impl DebianHost {
     /// # Errors
     /// If the host does not start, or the test fails. The error of a test contains the journal of the service.
     pub fn test(base: &str, test: impl FnOnce(&Self) -> Result<()>) -> Result<()> {
-        let host = Self::start(base)?;
+        Self::test_with(base, &[], test)
+    }
+
+    /// Does the same with further options of `docker run`.
+    ///
+    /// # Errors
+    /// See [`DebianHost::test`].
+    pub fn test_with(
+        base: &str,
+        options: &[&str],
+        test: impl FnOnce(&Self) -> Result<()>,
+    ) -> Result<()> {
+        let host = Self::start(base, options)?;
         test(&host).with_context(|| {
             let journal = host.run("journalctl --unit=ovn-ic-db --lines=40 --no-pager");
             let journal = journal.unwrap_or_else(|error| format!("{error:#}"));
@@ -42,7 +54,7 @@ impl DebianHost {
         })
     }
 
-    fn start(base: &str) -> Result<Self> {
+    fn start(base: &str, further: &[&str]) -> Result<Self> {
         let image = base_image(base)?;
         let packages = format!("--volume={}:/mnt:ro", packages()?.display());
         let owner = Owner::new();
@@ -57,6 +69,7 @@ impl DebianHost {
         options.extend(["--tmpfs=/run", "--tmpfs=/run/lock", "--tmpfs=/tmp"]);
         options.extend(["--tmpfs=/var/log/journal", "--tmpfs=/var/cache/apt"]);
         options.extend(privileged()?);
+        options.extend(further);
         options.extend([&image, "sh", "-c", INIT]);
         docker(&options)?;
         let container = Container { name };
@@ -67,6 +80,12 @@ impl DebianHost {
         };
         host.wait_for_boot()?;
         Ok(host)
+    }
+
+    /// Returns the host's container.
+    #[must_use]
+    pub fn container(&self) -> &Container {
+        &self.container
     }
 
     /// Kills all processes and boots again, with an empty `/run`.

@@ -1,4 +1,4 @@
-//! `docker/kubernetes/ovn-ic-db.yaml`, parsed as Kubernetes parses it.
+//! The files in `docker/kubernetes`, parsed as Kubernetes parses them.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{Container, PodSpec, ServiceAccount};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
@@ -14,7 +14,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// The documents of the file, one of each kind.
+/// The file with the publishers' DaemonSet, in the repository.
+pub const PUBLISHER_MANIFEST: &str = "docker/kubernetes/ovn-ic-db-publisher.yaml";
+
+/// The documents of `ovn-ic-db.yaml`, one of each kind.
 #[derive(Clone, Debug)]
 pub struct Manifest {
     /// The pods of the nodes.
@@ -36,9 +39,7 @@ impl Manifest {
     /// If it is not valid YAML, has a field that Kubernetes does not know, or does not have exactly one document of
     /// each kind.
     pub fn read() -> Result<Self> {
-        let path = crate::repository().join("docker/kubernetes/ovn-ic-db.yaml");
-        let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-        let mut documents: Vec<Value> = serde_saphyr::from_multiple(&text)?;
+        let mut documents = read_documents("docker/kubernetes/ovn-ic-db.yaml")?;
         let manifest = Self {
             deployment: take(&mut documents, "apps/v1", "Deployment")?,
             budget: take(&mut documents, "policy/v1", "PodDisruptionBudget")?,
@@ -91,6 +92,23 @@ impl Manifest {
             others => anyhow::bail!("{others:?}"),
         }
     }
+}
+
+/// Returns the specification of the publishers' pods.
+///
+/// # Errors
+/// If the file is not valid YAML, has a field that Kubernetes does not know, or has anything but one DaemonSet.
+pub fn publisher_pod() -> Result<PodSpec> {
+    let mut documents = read_documents(PUBLISHER_MANIFEST)?;
+    let set: DaemonSet = take(&mut documents, "apps/v1", "DaemonSet")?;
+    ensure!(documents.is_empty(), "unexpected documents: {documents:?}");
+    let pod = set.spec.and_then(|spec| spec.template.spec);
+    pod.context("no spec of the pods")
+}
+
+fn read_documents(file: &str) -> Result<Vec<Value>> {
+    let text = fs::read_to_string(crate::repository().join(file)).context(file.to_owned())?;
+    Ok(serde_saphyr::from_multiple(&text)?)
 }
 
 /// Removes the only document of a kind and parses it. Then writes it serialized to find fields that Kubernetes does not
