@@ -13,4 +13,5 @@ mod packets;
 mod publisher;
 mod rollback;
 mod takeover;
+mod tunnels;
 mod upgrade;

@@ -33,6 +33,7 @@ fn demo() -> Result<std::convert::Infallible> {
     let options = options()?;
     println!("Starting three zones with OVN and Open vSwitch, in namespaces of their own...");
     let world = World::start(&options)?;
+    world.run("internet", "start_publishers")?;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let page = listener.local_addr()?;
     let is_sudo = std::env::var_os("SUDO_USER").is_some();
@@ -40,7 +41,7 @@ fn demo() -> Result<std::convert::Infallible> {
     let on = format!("{sudo}nsenter {}", world.sandbox().entry());
     println!(
         "
-The pods of az1, az2 and az3 reach each other. The page: http://{page}/
+The pods of az1, az2 and az3 reach each other, and their gateways run ping --publish. The page: http://{page}/
 
 Type in another terminal:
 
@@ -50,11 +51,13 @@ Type in another terminal:
      {on} az2 ovn-nbctl lrp-del-gateway-chassis az2-ts gw-az2
   3. Ask where the path ends.
      {on} db1 ovn-ic-db trace 10.16.0.2 10.17.0.2
-  4. Give the gateway back, and make az2's link too small. Only packets through the tunnels show that.
+  4. Give the gateway back, and make az2's link too small. The gateways publish that within a minute.
      {on} az2 ovn-nbctl lrp-set-gateway-chassis az2-ts gw-az2 10
      {on} internet ip link set wan2 mtu 1300
      {on} az1 ovn-ic-db ping --host 198.51.100.101
-  5. Let az2 learn no routes. Only its own databases show that.
+  5. Cut az3's gateway off. The page marks its tunnels within 10 s, and names the gateway 20 s later.
+     {on} internet ip link set wan3 down
+  6. Let az2 learn no routes. Only its own databases show that.
      {on} az2 ovn-nbctl set NB_Global . options:ic-route-learn=false
      {on} db1 ovn-ic-db doctor --zone-nb unix:../az2/ovnnb_db.sock --zone-sb unix:../az2/ovnsb_db.sock
 

@@ -12,8 +12,9 @@ use ic_guard::rules::Rules;
 use ic_paths::analysis::Analysis;
 use ic_rows::row::Row;
 use ic_rows::testing::rows::changes;
+use ic_tunnels::publication::{PathResult, Publication};
 use ic_view::acceptance::StoredAcceptance;
-use ic_view::view::{Finding, FindingKind, Refusal, RefusalKind, Role};
+use ic_view::view::{Finding, FindingKind, PathState, Refusal, RefusalKind, Role};
 
 use crate::observer::Observer;
 use crate::reports::guard::{GuardClient, GuardReport};
@@ -182,6 +183,34 @@ fn of_unconfined_zones() -> Vec<Finding> {
     )
 }
 
+/// Returns the findings of a minute in which the gateway of az1 publishes this about az2.
+fn of_tunnel(state: PathState, has_answered: bool) -> Vec<Finding> {
+    let mut observer = Observer::new("a".to_owned());
+    let rows =
+        changes("switch ts\ndatapath ts 1\njoin az1 41 10.16.0.1/16\njoin az2 42 10.17.0.1/16");
+    let (time, origin) = (0, None);
+    observer.commit(Commit { time, origin, rows });
+    observer.tick(0);
+    let zones = observer.view(0).zones;
+    let chassis = |zone: usize| zones[zone].gateways[0].chassis.clone();
+    let path = PathResult {
+        from: "ts-az1".to_owned(),
+        to: "ts-az2".to_owned(),
+        gateway: chassis(1),
+        state,
+        has_answered,
+        ..PathResult::default()
+    };
+    let publication = Publication::new("az1".to_owned(), chassis(0), vec![path], 2);
+    for time in (0..=60_000).step_by(5_000) {
+        observer
+            .publish(time, publication.clone())
+            .expect("a gateway");
+        observer.tick(time);
+    }
+    observer.view(60_000).findings
+}
+
 /// Returns the findings of the set-ups, by their names. Scripts take long, so only the wanted ones run.
 fn all_findings(
     testdata: &Path,
@@ -197,6 +226,10 @@ fn all_findings(
             )),
         ),
         ("guard", of_guard()),
+        ("down", of_tunnel(PathState::Down, true)),
+        ("silent", of_tunnel(PathState::Down, false)),
+        ("loss", of_tunnel(PathState::Loss, true)),
+        ("mtu", of_tunnel(PathState::SmallPackets, true)),
         ("unconfined", of_unconfined_zones()),
         ("removed", of_members(|_, raft| raft.has_left = true)),
         (

@@ -8,7 +8,7 @@ use test_harness::packets::{Options, Ovn, World, in_parallel};
 
 use crate::root::packets::entry::{Class, Entry, Manager, Script, catalogue};
 use crate::root::packets::production::Scenario;
-use crate::root::packets::{evidence, judge};
+use crate::root::packets::{evidence, judge, tunnels};
 
 /// One entry or a pair, and its world.
 pub struct Round<'a> {
@@ -50,8 +50,21 @@ impl<'a> Round<'a> {
         }
         let script = Script::of(&self.entries, self.manager)?;
         World::start(&self.options)?.with_logs(|world| {
+            // Publishers go through the changes of a healthy entry. Of the others, the rows are judged alone.
+            let is_healthy = self.entries.iter().all(|it| it.class == Class::Healthy);
+            if is_healthy {
+                world.run("internet", "start_publishers")?;
+            }
             let keys = judge::play(world, &script)?;
             evidence::check(world, &script)?;
+            match &script.publishers_see[..] {
+                [] if is_healthy => tunnels::wait_seen(world, "nothing")?,
+                [kind] if !script.has_finding() => tunnels::wait_seen(world, kind)?,
+                _ => ensure!(
+                    self.entries.len() > 1 || script.has_finding(),
+                    "the entry lacks publishers-see"
+                ),
+            }
             Ok(keys)
         })
     }

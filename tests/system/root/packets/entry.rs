@@ -106,6 +106,8 @@ pub struct Script {
     pub placeholders: Vec<(String, String)>,
     /// Whether the remedy's commands only look, so that pings and findings must stay as they are.
     pub only_looks: bool,
+    /// For each entry that says so, the kind of finding that publishers raise, or `nothing`.
+    pub publishers_see: Vec<String>,
     /// What the operator does by hand after commands that only look.
     pub mends: Vec<Step>,
 }
@@ -208,6 +210,7 @@ impl Script {
                     "tenant" => self.tenant = Some(rest.to_owned()),
                     "spares" => self.bystanders.push(two_words(rest)?),
                     "fill" => self.placeholders.push(two_words(rest)?),
+                    "publishers-see" => self.publishers_see.push(rest.to_owned()),
                     "remedy" if rest == "looks" => self.only_looks = true,
                     "mend" => self.mends.push(Step::parse(rest)?),
                     _ => self.steps.push(Step::parse(line)?),

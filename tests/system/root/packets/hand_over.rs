@@ -37,7 +37,7 @@ fn check_lock_has_one_owner(world: &World) -> Result<()> {
 }
 
 /// Returns the options of three nodes. With a directory of keys they use TLS, also between each other.
-fn three_nodes(keys: Option<&Path>) -> Options {
+pub fn three_nodes(keys: Option<&Path>) -> Options {
     let variables = keys.into_iter().flat_map(|keys| {
         let path = |file: &str| keys.join(file).display().to_string();
         [

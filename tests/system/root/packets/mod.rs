@@ -14,4 +14,5 @@ mod scenarios;
 mod sessions;
 mod shut_out;
 pub mod traffic;
+pub mod tunnels;
 pub mod zones;

@@ -99,6 +99,21 @@ start_ic() {
     daemon ovn-ic ovn-ic -vovsdb_cs:file:dbg --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB" ${IC_KEYS-}
 }
 
+# At a gateway. It reaches the servers as the zone's ovn-ic does.
+start_publisher() {
+    # shellcheck disable=SC2086 # IC_KEYS is a list of options.
+    setsid ovn-ic-db ping --publish --nb "$OVN_IC_NB_DB" --sb "$OVN_IC_SB_DB" ${IC_KEYS-} </dev/null >>publisher.log 2>&1 &
+    echo $! >publisher.pid
+}
+
+# Starts a publisher on each host with a running Open vSwitch that has none.
+start_publishers() {
+    local link
+    for link in /run/hosts/*-gw; do
+        on "$(readlink "$link")" bash -ec 'is_running publisher || ! is_running ovs-vswitchd || start_publisher'
+    done
+}
+
 is_running() {
     [ -e "$HOME/$1.pid" ] && kill -0 "$(<"$HOME/$1.pid")" 2>/dev/null
 }
