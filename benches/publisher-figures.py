@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what `ping --publish` costs a gateway and a server, and the gateway's forwarding rate.
 
-As root, with an optimized program and iperf3: unshare -mn benches/publisher-figures.py target/release/ovn-ic-db
+As root, with an optimized program: unshare -mn benches/publisher-figures.py target/release/ovn-ic-db
 
 One real publisher tests all other zones. A single process plays their routers, and another one their publishers. Times
 are those of the measured process alone. The kernel forwards between veth devices, which are so fast that the publisher's
@@ -22,9 +22,10 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
-ZONES = (3, 100, 1000)
-SECONDS = int(os.environ.get("SECONDS_EACH", "60"))
-ROUNDS = 9
+ZONES = [int(it) for it in os.environ.get("ZONES", "3 100 1000").split()]
+SECONDS = int(os.environ.get("SECONDS_EACH", "30"))
+ROUNDS = int(os.environ.get("ROUNDS", "15"))
+PACKETS = 200_000
 INTERVAL = 3
 IP_PKTINFO = 8
 PROGRAM = os.path.realpath(sys.argv[1])
@@ -38,6 +39,7 @@ ip address add 198.18.0.1/32 dev wan; ip address add 192.0.2.1/24 dev wan; ip ad
 ip route add 198.18.0.0/16 via 192.0.2.2 src 198.18.0.1; sysctl -q net.ipv4.ip_forward=1
 ip -n far address add 192.0.2.2/24 dev wan; ip -n far route add default via 192.0.2.1
 for n in $(seq 2 1000); do echo "route add local 198.18.$((n >> 8)).$((n & 255)) dev lo"; done | ip -n far -batch -
+ip neighbour add 192.0.2.9 lladdr 02:00:00:00:00:09 dev wan
 ip -n pod address add 203.0.113.2/24 dev lan; ip -n pod route add default via 203.0.113.1
 """
 
@@ -63,7 +65,16 @@ def request(method: str, *params: object) -> bytes:
     return json.dumps({"id": 0, "method": method, "params": params}, separators=(",", ":")).encode()
 
 
-def add_zones(work: str, zones: int) -> None:
+def call(method: str, *params: object) -> bytes:
+    with socket.create_connection(("127.0.0.1", 6646)) as server:
+        server.sendall(request(method, *params))
+        reply = server.recv(1 << 24)
+        while reply.count(b"{") != reply.count(b"}"):
+            reply += server.recv(1 << 24)
+        return reply
+
+
+def add_zones(zones: int) -> None:
     rows: list[tuple[str, str, dict[str, object]]] = [("Datapath_Binding", "ts", {"transit_switch": "ts", "tunnel_key": 7})]
     for n in range(1, zones + 1):
         zone, host = ["named-uuid", f"z{n}"], f"{n >> 8}.{n & 255}"
@@ -78,13 +89,8 @@ def add_zones(work: str, zones: int) -> None:
                                 "ip_prefix": f"10.{host}.0/24", "nexthop": f"169.254.{host}"}),
         ]
     operations = [{"op": "insert", "table": table, "uuid-name": key, "row": row} for table, key, row in rows]
-    with socket.socket(socket.AF_UNIX) as server:
-        server.connect(f"{work}/ovn_ic_sb_db.sock")
-        server.sendall(request("transact", "OVN_IC_Southbound", *operations))
-        reply = server.recv(1 << 24)
-        while reply.count(b"{") != reply.count(b"}"):
-            reply += server.recv(1 << 24)
-        assert b'"details"' not in reply, reply[-300:]
+    reply = call("transact", "OVN_IC_Southbound", *operations)
+    assert b'"details"' not in reply, reply[-300:]
 
 
 async def publish_as(zone: int, zones: int) -> None:
@@ -134,7 +140,8 @@ def wait_until(is_done: Callable[[], object]) -> None:
 
 
 def paths_up() -> int:
-    return json.loads(output(PROGRAM, "status", "--json")).get("tunnels", {}).get("counts", {}).get("up", 0)
+    view = json.loads(call("ovn_ic_db.interconnection"))["result"]
+    return view.get("tunnels", {}).get("counts", {}).get("up", 0)
 
 
 def cpu_seconds(pid: int) -> float:
@@ -153,22 +160,33 @@ def costs(*pids: int) -> list[str]:
     return lines
 
 
+def send_traffic() -> None:
+    """Prints thousands of small UDP packets a second that it can send. The kernel forwards each within the call."""
+    sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    sender.connect(("192.0.2.9", 9))
+    start, payload = time.monotonic(), bytes(128)
+    for _ in range(PACKETS):
+        sender.send(payload)
+    print(PACKETS / (time.monotonic() - start) / 1000)
+
+
 def forwarding_rate() -> float:
-    """Returns thousands of small UDP packets a second that arrive through the gateway."""
-    client = ("iperf3", "--json", "--udp", "--client", "192.0.2.2", "--bitrate", "0", "--length", "64", "--time", "3")
-    received = json.loads(output("ip", "netns", "exec", "pod", *client))["end"]["sum"]
-    return (received["packets"] - received["lost_packets"]) / received["seconds"] / 1000
+    def passed() -> int:
+        return json.loads(output("ip", "-j", "-s", "link", "show", "wan"))[0]["stats64"]["tx"]["packets"]
+
+    before = passed()
+    rate = output("ip", "netns", "exec", "pod", "taskset", "-c", "1", sys.executable, __file__, PROGRAM, "traffic")
+    assert passed() - before >= 0.99 * PACKETS
+    return float(rate)
 
 
 def compare_forwarding(publisher: tuple[str, ...]) -> None:
     rates: dict[str, list[float]] = {"without": [], "with": []}
-    with started("ip", "netns", "exec", "far", "iperf3", "--server"):
-        time.sleep(1)
-        for _ in range(ROUNDS):
-            rates["without"].append(forwarding_rate())
-            with started(*publisher):
-                wait_until(lambda: "ovn-ic-db" in output("ss", "-0p"))
-                rates["with"].append(forwarding_rate())
+    for _ in range(ROUNDS):
+        rates["without"].append(forwarding_rate())
+        with started("taskset", "-c", "0", *publisher):
+            wait_until(lambda: "ovn-ic-db" in output("ss", "-0p"))
+            rates["with"].append(forwarding_rate())
     for name, values in rates.items():
         print(f"  forwarding {name} a publisher: {statistics.median(values):.0f} kpps ({min(values):.0f} to {max(values):.0f})")
 
@@ -180,7 +198,7 @@ def measure(zones: int) -> None:
         os.environ.update(OVN_DBDIR=work, OVN_RUNDIR=work, OVN_LOGDIR=work, OVS_RUNDIR=work, TS_NAME="ts")
         server = stack.enter_context(started(PROGRAM, "run", "--quiet"))
         wait_until(lambda: subprocess.run([PROGRAM, "health"], capture_output=True, check=False).returncode == 0)
-        add_zones(work, zones)
+        add_zones(zones)
         time.sleep(5)
         print(f"{zones} zones\n  server without publishers: {costs(server)[0]}")
         others = multiprocessing.Process(target=publish_as_others, args=(zones,))
@@ -190,16 +208,19 @@ def measure(zones: int) -> None:
             wait_until(lambda: paths_up() == zones * (zones - 1))
             print("  server with publishers: {}\n  gateway: {}".format(*costs(server, gateway)), flush=True)
             assert paths_up() == zones * (zones - 1)
-        if zones == 100:
+        others.terminate()
+        if zones == 100 and ROUNDS:
             compare_forwarding(publisher)
 
 
 if __name__ == "__main__":
     if sys.argv[2:] == ["routers"]:
         answer_echoes()
-    if "state UP" in output("ip", "-o", "link") or os.readlink("/proc/self/ns/mnt") == os.readlink("/proc/1/ns/mnt"):
+    if sys.argv[2:] == ["traffic"]:
+        sys.exit(send_traffic())
+    if any(os.path.samefile(f"/proc/self/ns/{it}", f"/proc/{os.getppid()}/ns/{it}") for it in ("mnt", "net")):
         sys.exit("run it with unshare -mn")
     subprocess.run(["bash", "-ec", NETWORK], check=True)
-    with started("ip", "netns", "exec", "far", sys.executable, __file__, PROGRAM, "routers"):
+    with started("taskset", "-c", "0", "ip", "netns", "exec", "far", sys.executable, __file__, PROGRAM, "routers"):
         for count in ZONES:
             measure(count)

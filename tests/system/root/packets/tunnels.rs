@@ -199,7 +199,7 @@ pub fn dead_gateway(watched: &Watched) -> Result<()> {
             "{trace}"
         );
         world.run("db1", "ovn-ic-db status | grep 'down from az1'")?;
-        let zone = world.json("db1", "ovn-ic-db zone show az2 --json")?;
+        let zone = world.json("db1", "ovn-ic-db zone show az2 --format json")?;
         ensure!(zone["tunnels"]["paths"][0]["state"] == "down", "{zone:#}");
         let request = format!(
             "exec 3<>/dev/tcp/127.0.0.1/{HTTP_PORT}; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3"
@@ -291,7 +291,10 @@ fn guard(watched: &Watched) -> Result<()> {
 fn rows_and_sessions(watched: &Watched) -> Result<()> {
     let world = watched.world;
     world.run("az2", "stop ovn-ic")?;
-    world.run_until_ok("db1", "ovn-ic-db zone show az2 --json | grep '\"gone\"'")?;
+    world.run_until_ok(
+        "db1",
+        "ovn-ic-db zone show az2 --format json | grep '\"gone\"'",
+    )?;
     let records = "grep -c '^OVSDB' ovn_ic_sb_db.db";
     eventually(|| {
         let before = (world.run("db1", records)?, view(world, "db1")?.time);
