@@ -207,7 +207,7 @@ pub fn dead_gateway(watched: &Watched) -> Result<()> {
         let metrics = world.run("db1", &request)?;
         for sample in [
             r#"ovn_ic_db_findings{kind="tunnel_down",severity="critical"} 1"#,
-            r#"ovn_ic_db_zone_tunnel_paths{state="down",zone="az1"} 1"#,
+            r#"ovn_ic_db_zone_tunnel_paths{zone="az1",state="down"} 1"#,
         ] {
             ensure!(
                 metrics.lines().any(|it| it == sample),
