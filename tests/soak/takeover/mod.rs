@@ -29,11 +29,11 @@ fn known_set_ups_keep_their_clients() -> Result<()> {
 #[ignore = "too slow for make test: make migration-test"]
 fn rows_keep_serving_addresses_that_may_move() -> Result<()> {
     check_table(
-        "KEPT     | ptcp:PORT:192.0.2.1 nb/ptcp:6645:192.0.2.2    |           | 3 | may move
-        KEPT      | pssl:PORT:192.0.2.1                           | nb/a sb/b | 2 | may move
-        KEPT      | nb/pssl:6645:192.0.2.1 sb/ptcp:6646:192.0.2.1 | a         | 2 | may move
-        KEPT KEYS | pssl:PORT:192.0.2.1                           |           | 2 | may move
-        KEPT KEYS | pssl:PORT:192.0.2.1 ptcp:PORT:192.0.2.2       |           | 4 | may move",
+        "KEPT     | ptcp:PORT:192.0.2.1 nb/ptcp:6645:192.0.2.2    |           | 3 |
+        KEPT      | pssl:PORT:192.0.2.1                           | nb/a sb/b | 2 |
+        KEPT      | nb/pssl:6645:192.0.2.1 sb/ptcp:6646:192.0.2.1 | a         | 2 |
+        KEPT KEYS | pssl:PORT:192.0.2.1                           |           | 2 |
+        KEPT KEYS | pssl:PORT:192.0.2.1 ptcp:PORT:192.0.2.2       |           | 4 |",
     )
 }
 
@@ -45,7 +45,7 @@ fn other_set_ups_start_after_the_printed_command() -> Result<()> {
         INSECURE -- --sync-from=unix:none         |                                         |   | 0 | --sync-from
         -- --ca-cert=@b/cacert                    | pssl:PORT                               | a | 6 | --ca-cert
         KEYS --ovn-ic-sb-db-ssl-ca-cert=@b/cacert | pssl:PORT                               |   | 6 | trusted the CA
-        KEYS                                      | nb/pssl:6645 sb/ptcp:6646               |   | 6 | differ
+        KEYS                                      | nb/pssl:6645 sb/ptcp:6646               |   | 6 |
         --db-ic-DB-use-remote-in-db=no            | ptcp:PORT                               |   | 0 | ignored its row
                                                   | nb/pssl:6645                            | a | 3 | no TCP port
                                                   | pssl:PORT                               |   | 0 | keys are unknown
@@ -59,8 +59,8 @@ fn containers_of_kube_ovn_keep_their_clients() -> Result<()> {
     check_table(
         "RUNNING INSECURE                           |                     |   | 6 |
         RUNNING INSECURE --db-ic-DB-addr=[::]       |                     |   | 8 |
-        STOPPED INSECURE --db-ic-DB-addr=[::]       |                     |   | 8 |
-        STOPPED INSECURE --db-ic-DB-addr=[::]       | pssl:1PORT          | a | 8 |
+        STOPPED INSECURE --db-ic-DB-addr=[::]       |                     |   | 8 | addresses are unknown
+        STOPPED INSECURE --db-ic-DB-addr=[::]       | pssl:1PORT          | a | 8 | addresses are unknown
         RUNNING INSECURE                            | ptcp:PORT           |   | 6 |
         RUNNING INSECURE --db-ic-DB-addr=192.0.2.1  |                     |   | 2 |
         RUNNING INSECURE --db-ic-DB-addr=192.0.2.1  | ptcp:PORT:192.0.2.2 |   | 4 |

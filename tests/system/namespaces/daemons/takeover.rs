@@ -18,7 +18,8 @@ const KEYS: &str = "--ovn-ic-DB-db-ssl-key=@a/key --ovn-ic-DB-db-ssl-cert=@a/cer
 /// After `RUNNING` or `STOPPED`, the options are those in the script of Kube-OVN's container, which the take-over cannot
 /// read. The word says how it finds the container. With `SILENT` as well, its probe reaches no socket.
 ///
-/// With `LATE`, the servers get their rows while they run. With `KEPT`, the refusal's first command shuts out no client.
+/// With `LATE`, the servers get their rows while they run. With `KEPT`, the take-over or the refusal's first command
+/// shuts out no client, and may add loopback.
 pub fn check_table(table: &str) -> Result<()> {
     table
         .lines()
@@ -108,7 +109,9 @@ fn check(line: &str, units: Option<&Path>) -> Result<()> {
             before.contains(client) || before.contains(&format!("{place} plaintext"))
         };
         let is_right = match cause {
-            "" => after.lines().all(could_write) && before.lines().all(|it| after.contains(it)),
+            "" if !are_clients_kept => {
+                after.lines().all(could_write) && before.lines().all(|it| after.contains(it))
+            }
             _ => {
                 !after.is_empty()
                     && after
