@@ -52,25 +52,25 @@ fn all_faults(zones: u8, nodes: u8) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
+#[ignore = "waits for minutes of real time: make soak"]
 fn two_zones_on_one_node() -> Result<()> {
     all_faults(2, 1)
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
+#[ignore = "waits for minutes of real time: make soak"]
 fn two_zones_on_three_nodes() -> Result<()> {
     all_faults(2, 3)
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
+#[ignore = "waits for minutes of real time: make soak"]
 fn three_zones_on_one_node() -> Result<()> {
     all_faults(3, 1)
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
+#[ignore = "waits for minutes of real time: make soak"]
 fn three_zones_on_three_nodes() -> Result<()> {
     all_faults(3, 3)
 }
@@ -106,21 +106,21 @@ fn silent_on_purpose(host: &str, step: &str, key: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
+#[ignore = "waits for minutes of real time: make soak"]
 fn policy_admits_only_pods() -> Result<()> {
     let policy = "ovn-nbctl --wait=hv acl-add ts to-lport 100 'outport == \"ts-az2\" && ip4 && ip4.src != 10.0.0.0/8' drop";
     silent_on_purpose("az2", policy, "gateway-silent-az2")
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
+#[ignore = "waits for minutes of real time: make soak"]
 fn spokes_are_isolated() -> Result<()> {
     let firewall = "drop 'ip saddr { 192.0.2.2, 192.0.2.3 } ip daddr { 192.0.2.2, 192.0.2.3 }'";
     silent_on_purpose("internet", firewall, "path-silent-az2-az3")
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
+#[ignore = "waits for minutes of real time: make soak"]
 fn rotated_gateways_fail_over() -> Result<()> {
     World::start_production(&Options::default())?.with_logs(|world| {
         let watched = Watched {
