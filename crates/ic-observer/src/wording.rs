@@ -1,4 +1,4 @@
-//! Helpers for formatting times and lists.
+//! Helpers for formatting times, counts and authors.
 
 use ic_view::format::{count, utc};
 use ic_view::text::{Text, text};
@@ -23,21 +23,6 @@ pub fn entries(number: u64) -> String {
         1 => "1 entry".to_owned(),
         _ => format!("{} entries", count(number)),
     }
-}
-
-/// Appends texts as a list, such as `a, b and c`.
-pub fn list(mut text: Text, items: impl IntoIterator<Item = Text>, conjunction: &str) -> Text {
-    let items: Vec<Text> = items.into_iter().collect();
-    let count = items.len();
-    for (i, item) in items.into_iter().enumerate() {
-        text = match i {
-            0 => text,
-            _ if i + 1 == count => text!("{} {} ", text, conjunction),
-            _ => text!("{}, ", text),
-        };
-        text.0.extend(item.0);
-    }
-    text
 }
 
 /// Cuts a text after a number of characters, with `…` in place of the rest.

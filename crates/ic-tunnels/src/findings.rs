@@ -405,10 +405,5 @@ pub(crate) fn named(items: impl ExactSizeIterator<Item = Text>, plural: &str) ->
     let all = items.len();
     let shown = if all > MAX_NAMED { MAX_NAMED - 1 } else { all };
     let others = (all > shown).then(|| text!("{} other {}", count((all - shown) as u64), plural));
-    let mut items: Vec<Text> = items.take(shown).chain(others).collect();
-    let last = items.pop().unwrap_or_default();
-    match items.into_iter().reduce(|all, it| text!("{}, {}", all, it)) {
-        Some(first) => text!("{} and {}", first, last),
-        None => last,
-    }
+    Text::new().with_list(items.take(shown).chain(others), "and")
 }

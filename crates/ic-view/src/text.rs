@@ -55,6 +55,22 @@ impl Text {
             .count()
     }
 
+    /// Appends texts as a list, such as `a, b and c`.
+    #[must_use]
+    pub fn with_list(mut self, items: impl IntoIterator<Item = Text>, conjunction: &str) -> Text {
+        let items: Vec<Text> = items.into_iter().collect();
+        let count = items.len();
+        for (i, item) in items.into_iter().enumerate() {
+            match i {
+                0 => {}
+                _ if i + 1 == count => self.0.push(Span::Plain(format!(" {conjunction} "))),
+                _ => self.0.push(Span::Plain(", ".to_owned())),
+            }
+            self.0.extend(item.0);
+        }
+        self
+    }
+
     /// Fills the placeholders of a format. See [`text!`], which checks their number.
     #[doc(hidden)]
     pub fn fill<const N: usize>(format: &str, arguments: [Text; N]) -> Text {

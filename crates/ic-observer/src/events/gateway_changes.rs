@@ -5,8 +5,6 @@ use std::collections::HashMap;
 use ic_view::text::{Text, text};
 use ic_view::view::{Gateway, Port, Zone};
 
-use crate::wording;
-
 /// Returns the differences between two states of a zone's gateways, as events.
 pub fn gateway_events(before: &Zone, after: &Zone) -> Vec<Text> {
     let (former, present) = (by_chassis(before), by_chassis(after));
@@ -26,7 +24,7 @@ pub fn gateway_events(before: &Zone, after: &Zone) -> Vec<Text> {
         let mut what = text!("{}{}", named(gateway), what);
         if !gateway.addresses.is_empty() {
             let addresses = gateway.addresses.iter().map(|it| text!("{:address}", it));
-            what = wording::list(text!("{}, at ", what), addresses, "and");
+            what = text!("{}, at ", what).with_list(addresses, "and");
         }
         events.push(what);
     }

@@ -11,7 +11,6 @@ use ic_view::view::{Subnet, Timestamp, Zone};
 use super::gateway_changes::gateway_events;
 use crate::guard::GuardObserver;
 use crate::time::Time;
-use crate::wording;
 
 /// A zone's batch of changes counts as complete after this time without a change.
 const QUIET_TIME: Duration = Duration::from_secs(2);
@@ -216,10 +215,10 @@ fn networks(text: Text, networks: &[&str]) -> Text {
         let more = networks.len() - shown;
         items.push(text!("{} more subnets", more));
     }
-    wording::list(text, items, "and")
+    text.with_list(items, "and")
 }
 
 fn names(text: Text, names: &[&str]) -> Text {
     let names = names.iter().map(|name| text!("{:name}", name));
-    wording::list(text, names, "and")
+    text.with_list(names, "and")
 }

@@ -10,7 +10,6 @@ use crate::reports::clients::{HostFailure, Side};
 use crate::sessions::presence::{MAX_INTERRUPTION, Northbound, ZonePresence};
 use crate::sessions::shortages::Shortage;
 use crate::sessions::zone_list::{ZoneList, row_id};
-use crate::wording;
 
 /// The key prefix of the finding that a zone is not connected.
 pub const GONE: &str = "gone";
@@ -206,7 +205,7 @@ pub fn listed(items: &[String], text: impl Fn(&str) -> Text, conjunction: &str) 
     let shown = items.iter().take(MAX_NAMES).map(|item| text(item));
     let hidden = items.len().saturating_sub(MAX_NAMES);
     let more = (hidden > 0).then(|| text!("{} more", hidden));
-    wording::list(Text::new(), shown.chain(more), conjunction)
+    Text::new().with_list(shown.chain(more), conjunction)
 }
 
 /// Returns a critical issue about one zone.

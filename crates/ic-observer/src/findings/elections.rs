@@ -82,7 +82,7 @@ impl Elections {
         let counts = counts.iter();
         let counts = counts.map(|(name, count)| text!("{} for {}", count, name));
         let evidence = Text::from("Number of elections, not counting leadership transfers: ");
-        issue.evidence = text!("{}.", wording::list(evidence, counts, "and"));
+        issue.evidence = text!("{}.", evidence.with_list(counts, "and"));
         let events = format!("ovn-ic-db events --since {WINDOW_MINUTES}m");
         issue.commands = vec![Command::new("", events)];
         Some(issue)

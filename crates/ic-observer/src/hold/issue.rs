@@ -10,7 +10,6 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Subject};
 
 use crate::findings::disconnected_zones::listed;
-use crate::wording;
 
 /// The key of the finding about held zones.
 pub const HELD_KEY: &str = "empty-database";
@@ -65,7 +64,7 @@ impl HeldHosts {
                 .take(MAX_HOSTS)
                 .map(|it| text!("{:address}", it));
             let more = (hosts.len() > MAX_HOSTS).then(|| text!("{} more", hosts.len() - MAX_HOSTS));
-            let hosts = wording::list(Text::new(), shown.chain(more), "and");
+            let hosts = Text::new().with_list(shown.chain(more), "and");
             let space = if evidence.is_empty() { "" } else { " " };
             evidence = text!("{}{}The ovn-ic at {} {}.", evidence, space, hosts, reason);
         }

@@ -6,7 +6,6 @@ use ic_view::view::{Command, FindingKind, Role, Subject, Timestamp};
 
 use super::{Members, RESTART_TIME};
 use crate::reports::member::{MemberReport, MemberSwitches};
-use crate::wording;
 
 fn leads_northbound(report: &MemberReport) -> bool {
     let raft = report.databases.first().and_then(|it| it.raft.as_ref());
@@ -28,7 +27,7 @@ pub(super) fn issue(members: &Members, now: Timestamp) -> Option<Issue> {
     let (leader, blocked) = leaders.find_map(|it| Some((it, it.blocked_deletion.as_ref()?)))?;
     let setting = format!("TS_NUM={}", blocked.count);
     let what = text!("Transit switches beyond {} are not deleted: ", setting);
-    let what = wording::list(what, blocked.members.iter().map(describe), "and");
+    let what = what.with_list(blocked.members.iter().map(describe), "and");
     let remedy = text!(
         "To keep the switches, raise `TS_NUM` on all nodes. To delete them with the zones' ports, run every member with \
          {:code}, or remove one that is gone for good.",
@@ -39,7 +38,7 @@ pub(super) fn issue(members: &Members, now: Timestamp) -> Option<Issue> {
     issue.effect = Text::from("The leader deletes the switches as soon as every member agrees.");
     let evidence = text!("The leader {:address} keeps ", leader.host);
     let switches = blocked.switches.iter().map(|it| text!("{:code}", it));
-    issue.evidence = text!("{}.", wording::list(evidence, switches, "and"));
+    issue.evidence = text!("{}.", evidence.with_list(switches, "and"));
     for member in &blocked.members {
         issue.subjects.push(Subject::Member(member.host.clone()));
         issue.details.push(format!("{setting} {}", member.host));

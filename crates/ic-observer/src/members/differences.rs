@@ -9,7 +9,6 @@ use ic_view::text::{Text, text};
 use ic_view::view::{FindingKind, Subject, Timestamp};
 
 use super::{Members, RESTART_TIME};
-use crate::wording;
 
 /// Smaller clock differences are ignored, because a report takes some time to arrive.
 pub const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_secs(2);
@@ -28,7 +27,7 @@ pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
         return None;
     }
     let all = programs.iter().map(|program| Text::from(*program));
-    let what = wording::list(Text::from("Members run "), all, "and");
+    let what = Text::from("Members run ").with_list(all, "and");
     let remedy = Text::from("Upgrade all members to the same version.");
     let key = "versions".to_owned();
     let mut issue = Issue::warning(FindingKind::MixedVersions, key, what, remedy);

@@ -7,8 +7,6 @@ use ic_view::finding::{Issue, key, key_name};
 use ic_view::text::{Text, text};
 use ic_view::view::{Database, FindingKind, Severity, Subject};
 
-use crate::wording;
-
 /// How long an election or a restart may take.
 pub(super) const ELECTION_TIME: Duration = Duration::from_secs(10);
 
@@ -30,7 +28,7 @@ pub(super) fn issue(
 
 pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
     let hosts = hosts.iter().map(|host| text!("{:address}", host));
-    wording::list(text, hosts, conjunction)
+    text.with_list(hosts, conjunction)
 }
 
 /// Orders databases by their margin. They can differ in their number of voters, as after the loss of only one file.

@@ -99,7 +99,7 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
             text!("{}{:code}", text, flags)
         }
     });
-    let what = wording::list(Text::from("Schema settings differ: "), each, "and");
+    let what = Text::from("Schema settings differ: ").with_list(each, "and");
     let remedy = text!(
         "Give all nodes the same `OVN_IC_DB_SCHEMA` and `OVN_IC_DB_SCHEMA_UPGRADE`, and restart \
          one node at a time."

@@ -157,13 +157,13 @@ fn other_problems(text: Text, findings: &[Finding]) -> Text {
     match hosts.len() {
         1 if all_members => {
             let hosts = hosts.iter().map(|host| text!("{:address}", host));
-            let text = wording::list(text!("{}member ", text), hosts, "and");
+            let text = text!("{}member ", text).with_list(hosts, "and");
             text!("{} has {} problems", text, count)
         }
         2..=MAX_NAMES if all_members => {
             let text = text!("{}{} members have problems: ", text, hosts.len());
             let hosts = hosts.iter().map(|host| text!("{:address}", host));
-            wording::list(text, hosts, "and")
+            text.with_list(hosts, "and")
         }
         _ => text!("{}there are {} other problems", text, count),
     }
@@ -191,7 +191,7 @@ fn problem_zones(problems: &[&str], all: usize, tracker: &Tracker) -> Text {
         };
     }
     let names = problems.iter().map(|name| text!("{:name}", name));
-    text!("{}.", wording::list(text!("{}: ", text), names, "and"))
+    text!("{}.", text!("{}: ", text).with_list(names, "and"))
 }
 
 /// Returns what several zones with findings of a kind have in common. `None` if a finding's own sentence has to say it.
