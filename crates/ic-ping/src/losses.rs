@@ -1,6 +1,7 @@
 //! Tells lasting loss from a stray lost echo, and from a single outage such as a failover.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use crate::search::FLOWS;
 
@@ -16,6 +17,10 @@ const MIN_LOST: usize = 6;
 const CLEAN: usize = 3;
 /// Number of echoes in a row that a flow must lose, while others answer, to count as a dead link.
 const DEAD_FLOW: u8 = 3;
+/// Number of turns after which an outage gets a finding of its own.
+pub(crate) const LONG_OUTAGE: usize = 20;
+/// Number of turns within which [`MIN_EVENTS`] shorter outages count as lasting loss.
+const FLAP_WINDOW: usize = 180;
 
 /// The small echoes of one turn, as sets of flows.
 #[derive(Debug, Clone, Copy, Default)]
@@ -117,6 +122,29 @@ impl Losses {
                 .iter()
                 .filter(|it| self.is_lasting || !it.is_outage),
         ) as u8
+    }
+}
+
+/// The turns of the last short outages. They can be too far apart for [`Losses`], which also forgets each one that is over.
+#[derive(Debug, Default)]
+pub(crate) struct Flaps(VecDeque<Range<usize>>);
+
+impl Flaps {
+    pub fn add(&mut self, outage: Range<usize>) {
+        if outage.len() < LONG_OUTAGE {
+            self.0.push_back(outage);
+        }
+        if self.0.len() > MIN_EVENTS {
+            self.0.pop_front();
+        }
+    }
+
+    /// Returns the loss in percent while the outages keep coming, which is until two of them have failed to.
+    pub fn percent(&self, turn: usize) -> Option<u8> {
+        let (first, last) = (self.0.front()?, self.0.get(MIN_EVENTS - 1)?);
+        let span = last.end - first.end;
+        let lost: usize = self.0.iter().skip(1).map(Range::len).sum();
+        (span <= FLAP_WINDOW && turn - last.end <= span).then(|| (100 * lost).div_ceil(span) as u8)
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ic_tunnels::causes::Cause;
 use ic_view::view::{Figures, MIN_PACKET};
 
-use crate::losses::{Losses, Sample};
+use crate::losses::{Flaps, LONG_OUTAGE, Losses, Sample};
 use crate::packet::MIN_SIZE;
 use crate::path::Path;
 use crate::search::{FLOWS, Probe, Search};
@@ -27,8 +27,6 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(300);
 const SEARCH_RETRY: Duration = Duration::from_secs(30);
 /// Number of turns over which the shortest round trip is taken.
 const TIME_TURNS: usize = 8;
-/// Number of turns for which a target that is down still counts as losing packets. Its own finding follows then.
-const FLAP_TURNS: usize = 20;
 
 /// Why an echo is sent.
 #[derive(Debug, Clone, Copy)]
@@ -70,6 +68,7 @@ pub(crate) struct Watch {
     /// The number of plain pings that may still be lost before the host is silent.
     host_credit: usize,
     losses: Losses,
+    flaps: Flaps,
     times: [Option<Duration>; TIME_TURNS],
     search: Option<Search>,
     search_due: Duration,
@@ -91,6 +90,7 @@ impl Watch {
             fault: None,
             host_credit: 0,
             losses: Losses::default(),
+            flaps: Flaps::default(),
             times: [None; TIME_TURNS],
             search: None,
             search_due: Duration::ZERO,
@@ -207,7 +207,9 @@ impl Watch {
             None => self.host_credit,
         };
         if turn.has_answer {
-            self.down_since = None;
+            if let Some(start) = self.down_since.take().filter(|_| self.has_answered) {
+                self.flaps.add(start..self.turns);
+            }
         } else if sample.is_burst() {
             // The fault may have changed the way, and with it the MTU.
             (self.down_since, self.search, self.search_due, self.largest) =
@@ -245,10 +247,10 @@ impl Watch {
 
     /// Returns whether echoes keep being lost, or did until a moment ago.
     pub fn is_lossy(&self) -> bool {
-        self.losses.is_lasting
+        (self.losses.is_lasting || self.flaps.percent(self.turns).is_some())
             && self
                 .down_since
-                .is_none_or(|it| self.turns - it < FLAP_TURNS)
+                .is_none_or(|it| self.turns - it < LONG_OUTAGE)
     }
 
     /// Returns the shortest recent round trip.
@@ -262,7 +264,11 @@ impl Watch {
             loss_percent: if self.is_down() {
                 Some(100)
             } else {
-                is_up.then(|| self.losses.percent())
+                is_up.then(|| {
+                    self.losses
+                        .percent()
+                        .max(self.flaps.percent(self.turns).unwrap_or(0))
+                })
             },
             time_ms: self
                 .time()

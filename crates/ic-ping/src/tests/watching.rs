@@ -59,9 +59,9 @@ impl Scene {
             self.watcher
                 .received(number, None, self.now + delay.saturating_sub(ROUND));
         }
-        let flaps = line
-            .value("flap")
-            .is_some_and(|it| (self.now.as_secs() / it).is_multiple_of(2));
+        let flaps = line.value("flap").is_some_and(|down| {
+            self.now.as_secs() % line.value("every").unwrap_or(2 * down) < down
+        });
         for number in numbers {
             let (tunnel, probe) = self.watcher.request(number);
             small += usize::from(probe.is_some_and(|it| it.size == MIN_SIZE));
