@@ -23,16 +23,14 @@ pub(crate) struct Group<'a> {
     /// The zone of these gateways, or else the zones at the ends.
     pub zones: BTreeSet<usize>,
     pub paths: Vec<Listed<'a>>,
+    /// Whether there is evidence against one of the gateways now, and not only a moment ago.
+    pub is_evident: bool,
 }
 
 impl<'a> Survey<'a> {
     /// Returns the zones of a path, the lower one first.
     pub(crate) fn zones_of(&self, path: &Listed) -> (usize, usize) {
-        let (from, to) = (
-            self.layout.ends[path.from].zone,
-            self.layout.ends[path.to].zone,
-        );
-        (from.min(to), from.max(to))
+        self.layout.zones_of(path.from, path.to)
     }
 
     /// Returns each gateway of a path with its own zone and the other one.
@@ -52,7 +50,9 @@ impl<'a> Survey<'a> {
         paths: &[Listed<'a>],
         memory: &mut Memory,
     ) -> Vec<Group<'a>> {
-        let mut blamed = self.blamed(paths);
+        let paths = &self.without_latecomers(fault, paths, memory);
+        let evident = self.blamed(paths);
+        let mut blamed = evident.clone();
         let involved: BTreeSet<usize> = paths
             .iter()
             .flat_map(|it| self.sides(it))
@@ -82,6 +82,7 @@ impl<'a> Survey<'a> {
             for (gateway, zone, _) in sides {
                 let group = by_zone.entry(zone).or_default();
                 group.gateways.insert(gateway);
+                group.is_evident |= evident.contains(&gateway);
                 group.zones.insert(zone);
                 group.paths.push(*path);
             }

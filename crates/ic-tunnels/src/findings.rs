@@ -14,7 +14,7 @@ use crate::memory::Memory;
 use crate::survey::{Listed, Survey};
 
 /// Time for which a fault must last. A gateway's failover takes less.
-const GRACE: Duration = Duration::from_secs(20);
+pub(crate) const GRACE: Duration = Duration::from_secs(20);
 /// Maximum number of items that a list names. The others are counted.
 const MAX_NAMED: usize = 4;
 
@@ -49,6 +49,21 @@ impl Fault {
             Fault::Silent => FindingKind::TunnelSilent,
             Fault::Loss => FindingKind::TunnelLoss,
             Fault::Mtu => FindingKind::TunnelMtu,
+        }
+    }
+
+    /// Returns whether its finding names gateways, which then are part of the fingerprint. What may be on purpose stays
+    /// accepted after a failover.
+    pub fn names_gateways(self) -> bool {
+        matches!(self, Fault::Down | Fault::Loss)
+    }
+
+    /// Returns whether a path in this state is known to be free of it.
+    pub fn is_over(self, state: PathState) -> bool {
+        match self {
+            Fault::Down | Fault::Silent => state.answers(),
+            Fault::Loss => state.answers() && state != PathState::Loss,
+            Fault::Mtu => state == PathState::Up,
         }
     }
 
@@ -145,24 +160,17 @@ impl<'a> Survey<'a> {
         ];
         let mut issues = Vec::new();
         for (fault, groups) in groups {
-            for group in groups {
-                // The delay belongs to the zones, so that a fault does not begin anew when it is grouped otherwise.
-                let since = group.paths.iter().map(|path| {
-                    let (one, other) = self.zones_of(path);
-                    let key = (
-                        fault,
-                        self.layout.zone_hashes[one],
-                        self.layout.zone_hashes[other],
-                    );
-                    *memory
-                        .failing
-                        .entry(key)
-                        .or_insert_with(|| *self.former.failing.get(&key).unwrap_or(&self.now))
-                });
-                let issue = Issue {
+            for (group, former) in self.with_identities(fault, groups) {
+                let since = group.paths.iter().map(|it| self.since(fault, it, memory));
+                let mut issue = Issue {
                     since: since.min(),
                     ..self.issue(fault, &group)
                 };
+                former.inspect(|it| it.apply_to(&mut issue));
+                let identity = former
+                    .cloned()
+                    .or_else(|| self.identity(fault, &group, &issue));
+                memory.identities.extend(identity);
                 issues.push((
                     issue,
                     group.paths.iter().map(|it| (it.from, it.to)).collect(),
@@ -180,9 +188,7 @@ impl<'a> Survey<'a> {
             || (path.result.is_host_silent && far.is_some_and(|it| !self.is_reached(it)))
     }
 
-    fn issue(&self, fault: Fault, group: &Group) -> Issue {
-        let (word, verb) = fault.words();
-        let zones = group.zones.iter().map(|it| self.layout.zone(*it));
+    pub(crate) fn key(&self, fault: Fault, group: &Group) -> String {
         let names = group
             .zones
             .iter()
@@ -193,9 +199,13 @@ impl<'a> Survey<'a> {
         } else {
             "gateway"
         };
-        // Names in this sentence are part of the fingerprint. What may be on purpose stays accepted after a failover.
-        let names_gateways = matches!(fault, Fault::Down | Fault::Loss);
-        let what = text!("The tunnels {} {}", self.place(group, names_gateways), verb);
+        key(&format!("{about}-{}", fault.words().0), &names)
+    }
+
+    fn issue(&self, fault: Fault, group: &Group) -> Issue {
+        let zones = group.zones.iter().map(|it| self.layout.zone(*it));
+        let place = self.place(group, fault.names_gateways());
+        let what = text!("The tunnels {} {}", place, fault.words().1);
         let severity = if fault == Fault::Down {
             Severity::Critical
         } else {
@@ -204,7 +214,7 @@ impl<'a> Survey<'a> {
         let mut issue = Issue::new(
             fault.kind(),
             severity,
-            key(&format!("{about}-{word}"), &names),
+            self.key(fault, group),
             what,
             Text::new(),
         );

@@ -82,6 +82,16 @@ impl Layout {
             .ok()
     }
 
+    pub(crate) fn find_port(&self, name: &str) -> Option<usize> {
+        self.by_name.get(name).copied()
+    }
+
+    /// Returns the zones of two ports, the lower one first.
+    pub(crate) fn zones_of(&self, from: usize, to: usize) -> (usize, usize) {
+        let (from, to) = (self.ends[from].zone, self.ends[to].zone);
+        (from.min(to), from.max(to))
+    }
+
     /// Returns the gateway with a chassis name, if it belongs to the zone.
     pub(crate) fn find_gateway(&self, zone: &str, chassis: &str) -> Option<usize> {
         let gateways = &self.all.gateways;
@@ -92,10 +102,7 @@ impl Layout {
     /// Returns the ports of a result, if the rows have that path from this gateway. A result for the former gateway of
     /// either port says nothing about the present tunnel.
     pub(crate) fn find_path(&self, gateway: usize, result: &PathResult) -> Option<(usize, usize)> {
-        let (from, to) = (
-            *self.by_name.get(&result.from)?,
-            *self.by_name.get(&result.to)?,
-        );
+        let (from, to) = (self.find_port(&result.from)?, self.find_port(&result.to)?);
         let far = self.ends[to]
             .gateway
             .map_or("", |it| &self.gateway(it).chassis);

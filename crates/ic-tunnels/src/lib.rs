@@ -6,6 +6,7 @@
 pub mod advice;
 mod blame;
 pub mod causes;
+mod continuity;
 mod findings;
 pub mod layout;
 pub mod memory;

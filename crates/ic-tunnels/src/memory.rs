@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use ic_view::view::Timestamp;
 
+use crate::continuity::Identity;
 use crate::findings::Fault;
 
 /// The history of the present faults.
@@ -15,6 +16,7 @@ pub struct Memory {
     pub(crate) failing: HashMap<(Fault, u128, u128), Timestamp>,
     /// When there last was evidence against a gateway, by chassis name.
     pub(crate) blamed: HashMap<(Fault, String), Timestamp>,
+    pub(crate) identities: Vec<Identity>,
 }
 
 /// A gateway whose publisher has shown that a silent host is up.

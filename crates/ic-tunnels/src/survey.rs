@@ -151,8 +151,11 @@ impl<'a> Survey<'a> {
             .iter()
             .filter(|it| it.result.is_host_silent && !it.result.has_answered);
         let silent: BTreeSet<usize> = silent.filter_map(|it| ends[it.to].gateway).collect();
+        // The testimony of a stopped publisher cannot be had again, so it also stays while nothing needs it.
+        let mut witnesses = self.former.witnesses.clone();
+        witnesses.retain(|_, it| self.has_stopped_later(it));
         if silent.is_empty() {
-            return HashMap::new();
+            return witnesses;
         }
         let mut listing: HashMap<usize, usize> = HashMap::new();
         for path in self.listed.iter().filter(|it| it.result.state.answers()) {
@@ -178,19 +181,16 @@ impl<'a> Survey<'a> {
             let listed = listing.get(&gateway).copied().or(counts);
             listed.or_else(|| ends[*counting.iter().find(reaches)?].gateway)
         };
-        let witnesses = silent.into_iter().filter_map(|gateway| {
+        witnesses.extend(silent.into_iter().filter_map(|gateway| {
             let chassis = &self.layout.gateway(gateway).chassis;
             let former = self.former.witnesses.get(chassis);
-            let witness = match witness(gateway) {
-                Some(witness) => Witness {
-                    chassis: self.layout.gateway(witness).chassis.clone(),
-                    since: former.map_or(self.now, |it| it.since),
-                },
-                None => former.filter(|it| self.has_stopped_later(it))?.clone(),
+            let witness = Witness {
+                chassis: self.layout.gateway(witness(gateway)?).chassis.clone(),
+                since: former.map_or(self.now, |it| it.since),
             };
             Some((chassis.clone(), witness))
-        });
-        witnesses.collect()
+        }));
+        witnesses
     }
 
     fn has_stopped_later(&self, witness: &Witness) -> bool {

@@ -107,6 +107,7 @@ impl Scene {
                     by: Bypass::Offload,
                 }),
             ),
+            "untested" => (PathState::NotTested, None),
             "lossy" => (PathState::Loss, None),
             "narrow" => (PathState::SmallPackets, None),
             _ => (PathState::Up, None),
@@ -171,7 +172,7 @@ impl Scene {
 
     fn show(&mut self, line: Line) -> Vec<String> {
         let layout = self.layout();
-        for _ in 0..line.value("steps").unwrap_or(7) {
+        for _ in 0..line.value("steps").unwrap_or(8) {
             self.step(&layout);
         }
         let survey = self.store.survey(self.now, &layout);

@@ -1,0 +1,152 @@
+//! Keeps a lasting finding as it is during a failover, and when publishers stop.
+//!
+//! An acceptance covers one key and one wording. If either followed each path that fails for a moment or is no longer
+//! tested, such an event would raise an accepted finding again.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use ic_view::finding::Issue;
+use ic_view::text::Text;
+use ic_view::view::{Subject, Timestamp};
+
+use crate::blame::Group;
+use crate::findings::{Fault, GRACE};
+use crate::memory::Memory;
+use crate::survey::{Listed, Survey};
+
+/// Time within which all paths of one cause begin to fail, in milliseconds.
+const ONSET: u64 = 10_000;
+
+/// How a finding was named, and what it was about then.
+#[derive(Debug, Clone)]
+pub(crate) struct Identity {
+    fault: Fault,
+    key: String,
+    what: Text,
+    subjects: Vec<Subject>,
+    /// The names of the ports of each path.
+    paths: Vec<(String, String)>,
+    /// The chassis names at the ends of these paths.
+    gateways: BTreeSet<String>,
+}
+
+impl Identity {
+    pub fn apply_to(&self, issue: &mut Issue) {
+        issue.key.clone_from(&self.key);
+        issue.what.clone_from(&self.what);
+        issue.subjects.clone_from(&self.subjects);
+    }
+}
+
+impl<'a> Survey<'a> {
+    /// Returns since when the zones of a path have had a fault. It thus does not begin anew when it is grouped otherwise.
+    pub(crate) fn since(&self, fault: Fault, path: &Listed, memory: &mut Memory) -> Timestamp {
+        let ((one, other), hashes) = (self.zones_of(path), &self.layout.zone_hashes);
+        let key = (fault, hashes[one], hashes[other]);
+        let former = || *self.former.failing.get(&key).unwrap_or(&self.now);
+        *memory.failing.entry(key).or_insert_with(former)
+    }
+
+    /// Leaves out the paths that have begun to fail long after a lasting fault, until they have lasted too.
+    pub(crate) fn without_latecomers(
+        &self,
+        fault: Fault,
+        paths: &[Listed<'a>],
+        memory: &mut Memory,
+    ) -> Vec<Listed<'a>> {
+        let starts = Vec::from_iter(paths.iter().map(|it| self.since(fault, it, memory)));
+        let has_lasted =
+            |it: &&Timestamp| u128::from(self.now.saturating_sub(**it)) >= GRACE.as_millis();
+        let last = starts.iter().filter(has_lasted).max();
+        let timely = paths
+            .iter()
+            .zip(&starts)
+            .filter(|it| last.is_none_or(|last| *it.1 <= last + ONSET));
+        timely.map(|it| *it.0).collect()
+    }
+
+    /// Returns `None` for a gateway that is only still blamed, which must not last.
+    pub(crate) fn identity(&self, fault: Fault, group: &Group, issue: &Issue) -> Option<Identity> {
+        let ports = |it: &Listed| (it.result.from.clone(), it.result.to.clone());
+        (group.is_evident || group.gateways.is_empty()).then(|| Identity {
+            fault,
+            key: issue.key.clone(),
+            what: issue.what.clone(),
+            subjects: issue.subjects.clone(),
+            paths: group.paths.iter().map(ports).collect(),
+            gateways: self.chassis(group).into_iter().cloned().collect(),
+        })
+    }
+
+    fn chassis(&self, group: &Group) -> HashSet<&'a String> {
+        let sides = group.paths.iter().flat_map(|it| self.sides(it));
+        sides.map(|it| &self.layout.gateway(it.0).chassis).collect()
+    }
+
+    /// Merges the groups that are only what is still known of a former finding, and gives them its identity.
+    pub(crate) fn with_identities(
+        &self,
+        fault: Fault,
+        groups: Vec<Group<'a>>,
+    ) -> Vec<(Group<'a>, Option<&'a Identity>)> {
+        let keys = HashSet::<String>::from_iter(groups.iter().map(|it| self.key(fault, it)));
+        let pairs = Vec::from_iter(
+            groups
+                .iter()
+                .map(|it| HashSet::from_iter(it.paths.iter().map(|it| self.zones_of(it)))),
+        );
+        let mut places: HashMap<(usize, usize), usize> = HashMap::new();
+        for (place, pairs) in pairs.iter().enumerate() {
+            places.extend(pairs.iter().map(|it| (*it, place)));
+        }
+        let mut groups = Vec::from_iter(groups.into_iter().map(Some));
+        let mut merged = Vec::new();
+        for former in self.former.identities.iter().filter(|it| it.fault == fault) {
+            let Some(own) = self.unrecovered_pairs(former) else {
+                continue;
+            };
+            let parts: BTreeSet<usize> = own
+                .iter()
+                .filter_map(|it| places.get(it).copied())
+                .collect();
+            let is_remnant = |place: &usize| {
+                groups[*place].as_ref().is_some_and(|group| {
+                    let has_same_gateways = || {
+                        self.chassis(group)
+                            .iter()
+                            .all(|it| former.gateways.contains(*it))
+                    };
+                    !group.is_evident
+                        && own.is_superset(&pairs[*place])
+                        && (!fault.names_gateways() || has_same_gateways())
+                })
+            };
+            let has_key = |place: &usize| {
+                groups[*place]
+                    .as_ref()
+                    .is_some_and(|it| self.key(fault, it) == former.key)
+            };
+            let is_key_free = !keys.contains(&former.key) || parts.iter().any(has_key);
+            if !parts.is_empty() && parts.iter().all(is_remnant) && is_key_free {
+                let mut whole = Group::default();
+                for part in parts.into_iter().filter_map(|it| groups[it].take()) {
+                    whole.zones.extend(part.zones);
+                    whole.paths.extend(part.paths);
+                }
+                merged.push((whole, Some(former)));
+            }
+        }
+        let others = groups.into_iter().flatten().map(|it| (it, None));
+        others.chain(merged).collect()
+    }
+
+    /// Returns the pairs of zones of a former finding, or `None` if one of its paths has recovered or is gone.
+    fn unrecovered_pairs(&self, former: &Identity) -> Option<HashSet<(usize, usize)>> {
+        let pair = |(from, to): &(String, String)| {
+            let (from, to) = (self.layout.find_port(from)?, self.layout.find_port(to)?);
+            let has_recovered = former.fault.is_over(self.state(from, to));
+            (!has_recovered).then(|| self.layout.zones_of(from, to))
+        };
+        former.paths.iter().map(pair).collect()
+    }
+}
