@@ -58,7 +58,13 @@ impl<'a> Round<'a> {
             let keys = judge::play(world, &script)?;
             evidence::check(world, &script)?;
             match &script.publishers_see[..] {
-                [] if is_healthy => tunnels::wait_seen(world, "nothing")?,
+                [] if is_healthy => {
+                    tunnels::wait_seen(world, "nothing")?;
+                    // A machine that stalls would cause a true alarm, so only the slow tests ask.
+                    if self.options.is_guarded {
+                        tunnels::check_no_past_alarm(world)?;
+                    }
+                }
                 [kind] if !script.has_finding() => tunnels::wait_seen(world, kind)?,
                 _ => ensure!(
                     self.entries.len() > 1 || script.has_finding(),

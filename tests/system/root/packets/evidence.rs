@@ -11,7 +11,7 @@ use crate::root::packets::entry::{Answer, Probe, Script};
 pub const ZONES: &str = "$(for z in 1 2 3; do \
     echo --zone-nb unix:../az$z/ovnnb_db.sock --zone-sb unix:../az$z/ovnsb_db.sock; done)";
 /// The command at a gateway.
-pub const PING: &str = "ovn-ic-db ping --host 198.51.100.101";
+pub const PING: &str = "ovn-ic-db ping --host 198.51.100.101 ${IC_KEYS-}";
 
 /// Checks that each loss is seen, and that nothing is raised if there is none.
 pub fn check(world: &World, script: &Script) -> Result<()> {

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use test_harness::packets::{Options, World, ZONES, host_address};
+use test_harness::packets::{Options, World, ZONES, host_address, tls_variables};
 use test_harness::process::output_of;
 use test_harness::programs::{Program, executable};
 
@@ -38,18 +38,9 @@ fn check_lock_has_one_owner(world: &World) -> Result<()> {
 
 /// Returns the options of three nodes. With a directory of keys they use TLS, also between each other.
 pub fn three_nodes(keys: Option<&Path>) -> Options {
-    let variables = keys.into_iter().flat_map(|keys| {
-        let path = |file: &str| keys.join(file).display().to_string();
-        [
-            ("ENABLE_SSL", "true".to_owned()),
-            ("OVN_IC_DB_PRIVATE_KEY", path("key")),
-            ("OVN_IC_DB_CERTIFICATE", path("cert")),
-            ("OVN_IC_DB_CA_CERT", path("cacert")),
-        ]
-    });
     Options {
         nodes: 3,
-        variables: variables.collect(),
+        variables: keys.into_iter().flat_map(tls_variables).collect(),
         ..Options::default()
     }
 }

@@ -2,18 +2,13 @@
 //! that is critical.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ic_view::view::{Finding, FindingKind, PathState, Severity, Tunnels, View};
 use test_harness::packets::{HTTP_PORT, Options, World, host_address};
-use test_harness::process::output_of;
-use test_harness::programs::{Program, executable, require};
+use test_harness::programs::require;
 use test_harness::wait::eventually;
-
-use crate::root::packets::hand_over::three_nodes;
-use crate::root::packets::traffic::{connect_zone, nodes};
 
 /// A part of a finding's delay. Results that are fresher than this outlast a step of the clock by as much.
 const SKIP: Duration = Duration::from_secs(6);
@@ -72,43 +67,42 @@ pub fn wait_seen(world: &World, kind: &str) -> Result<()> {
     })
 }
 
-/// Plays scenarios with two or three zones, under TLS and the enforcing guard.
-pub fn play(zones: u8, node_count: u8, scenarios: &[fn(&Watched) -> Result<()>]) -> Result<()> {
+/// Returns the options of a world under TLS and the enforcing guard.
+pub fn guarded(nodes: u8) -> Options {
+    Options {
+        nodes,
+        is_guarded: true,
+        ..Options::default()
+    }
+}
+
+/// Calls `scenario` in a guarded world with two or three zones, in which no publisher runs yet.
+pub fn in_world(zones: u8, nodes: u8, scenario: impl FnOnce(&Watched) -> Result<()>) -> Result<()> {
     require("nft", "nftables")?;
-    let directory = tempfile::tempdir()?;
-    let keys = directory.path().join("keys");
-    let names = (1..=zones).map(|zone| format!("--client=az{zone}"));
-    output_of(
-        Command::new(executable(Program::OvnIcDb)?)
-            .arg("pki")
-            .arg(&keys)
-            .args(names),
-    )?;
-    let options = Options {
-        nodes: node_count,
-        ..three_nodes(Some(&keys))
-    };
-    World::start(&options)?.with_logs(|world| {
+    World::start(&guarded(nodes))?.with_logs(|world| {
         if zones == 2 {
             world.run("az3", "stop ovn-ic; stop ovs-vswitchd")?;
             world.run_until_ok("db1", "ovn-ic-db zone remove az3 --yes --force")?;
         }
-        let keys = keys.display();
-        for zone in 1..=zones {
-            world.run(&format!("az{zone}"), &format!("remember IC_KEYS='-p {keys}/az{zone}.key -c {keys}/az{zone}.cert -C {keys}/cacert'"))?;
-            connect_zone(world, zone, &nodes(&Vec::from_iter(1..=node_count)))?;
-            world.run("db1", &format!("ovn-ic-db guard zone az{zone} --certificate az{zone} --prefixes 10.{}.0.0/16", 15 + zone))?;
-        }
-        world.run_until_ok("db1", "ovn-ic-db guard enforce")?;
-        world.run("internet", "start_publishers")?;
-        let watched = Watched { world, nodes: node_count, zones };
+        scenario(&Watched {
+            world,
+            nodes,
+            zones,
+        })
+    })
+}
+
+/// Plays scenarios that begin and end with tunnels that answer.
+pub fn play(zones: u8, nodes: u8, scenarios: &[fn(&Watched) -> Result<()>]) -> Result<()> {
+    in_world(zones, nodes, |watched| {
+        watched.world.run("internet", "start_publishers")?;
         watched.wait_all_answer()?;
-        scenarios.iter().try_for_each(|scenario| scenario(&watched))
+        scenarios.iter().try_for_each(|scenario| scenario(watched))
     })
 }
 
 impl Watched<'_> {
-    fn nodes(&self) -> impl Iterator<Item = String> {
+    pub fn nodes(&self) -> impl Iterator<Item = String> {
         (1..=self.nodes).map(|it| format!("db{it}"))
     }
 
@@ -164,7 +158,7 @@ impl Watched<'_> {
     }
 
     /// Returns the key of a finding about az2. With two zones, it is not known at which end the fault is.
-    fn about_az2(&self, word: &str) -> String {
+    pub fn about_az2(&self, word: &str) -> String {
         match self.zones {
             2 => format!("path-{word}-az1-az2"),
             _ => format!("gateway-{word}-az2"),
@@ -341,13 +335,19 @@ pub fn restart_of_all_servers(watched: &Watched) -> Result<()> {
     watched.wait_all_answer()
 }
 
-/// Returns the keys of the critical findings about tunnels that a node has ever had.
+/// Returns the events of all critical findings about tunnels that a node has ever had.
 pub fn past_alarms(world: &World) -> Result<BTreeSet<String>> {
     let events = view(world, "db1")?.events;
     let texts = events.iter().map(|it| it.what.to_string());
     Ok(texts
         .filter(|it| it.starts_with("finding") && it.contains("-down-"))
         .collect())
+}
+
+pub fn check_no_past_alarm(world: &World) -> Result<()> {
+    let alarms = past_alarms(world)?;
+    ensure!(alarms.is_empty(), "{alarms:#?}");
+    Ok(())
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod programs;
 mod sandbox;
 
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -30,6 +31,8 @@ const ELECTION_TIMER_MS: u32 = 5000;
 pub const ZONES: [u8; 3] = [1, 2, 3];
 /// The port of the page, on the loopback address of each node.
 pub const HTTP_PORT: u16 = 6649;
+/// The directory of a guarded world's keys, at each host.
+const KEYS: &str = "/run/world/keys";
 
 /// What a world is made of.
 #[derive(Clone, Debug)]
@@ -39,6 +42,8 @@ pub struct Options {
     pub nodes: u8,
     /// Further variables of the nodes. With `TS_NUM` the switch `ts` is Kube-OVN's, otherwise that of a plain OVN.
     pub variables: Vec<(&'static str, String)>,
+    /// Whether zones and nodes use TLS, and an enforcing guard knows `az1` to `az3` by their certificates.
+    pub is_guarded: bool,
 }
 
 impl Default for Options {
@@ -47,6 +52,7 @@ impl Default for Options {
             ovn: Ovn::Installed,
             nodes: 1,
             variables: Vec::new(),
+            is_guarded: false,
         }
     }
 }
@@ -93,6 +99,18 @@ pub fn in_parallel<I: Sync, T: Send>(
     })
 }
 
+/// Returns the variables of a node that uses the keys of `ovn-ic-db pki` in a directory, also towards other nodes.
+#[must_use]
+pub fn tls_variables(keys: &Path) -> [(&'static str, String); 4] {
+    let path = |file: &str| keys.join(file).display().to_string();
+    [
+        ("ENABLE_SSL", "true".to_owned()),
+        ("OVN_IC_DB_PRIVATE_KEY", path("key")),
+        ("OVN_IC_DB_CERTIFICATE", path("cert")),
+        ("OVN_IC_DB_CA_CERT", path("cacert")),
+    ]
+}
+
 /// Returns a shell's assignments of variables, one a line.
 fn assignments(variables: &[(&str, String)]) -> String {
     let line = |(name, value): &(_, String)| format!("{name}='{}'\n", value.replace('\'', r"'\''"));
@@ -120,6 +138,7 @@ impl World {
             let remotes: Vec<_> = nodes.iter().map(|ip| format!("tcp:{ip}:{port}")).collect();
             variables.push((name, remotes.join(",")));
         }
+        variables.extend(options.is_guarded.then(|| ("KEYS", KEYS.to_owned())));
         let sandbox = Sandbox::create()?;
         sandbox.write("variables", &assignments(&variables))?;
         sandbox.link("ovn-ic-db", executable(Program::OvnIcDb)?)?;
@@ -130,6 +149,9 @@ impl World {
         world.with_logs(|world| {
             let networks = "for name in mgmt wan; do ip link add $name up type bridge; done";
             world.run("internet", networks)?;
+            if options.is_guarded {
+                world.run("internet", "ovn-ic-db pki $KEYS --client=az{1,2,3}")?;
+            }
             world.start_nodes(&nodes, options)
         })?;
         Ok(world)
@@ -146,6 +168,9 @@ impl World {
                 variables.push(("NODE_IPS", addresses.join(",")));
                 variables.push(("LOCAL_IP", address.clone()));
             }
+            if options.is_guarded {
+                variables.extend(tls_variables(Path::new(KEYS)));
+            }
             variables.extend(options.variables.iter().cloned());
             let node = format!("db{number}");
             self.add_host(&node, 100 + number)?;
@@ -154,6 +179,11 @@ impl World {
         }
         for number in 1..=addresses.len() {
             self.run(&format!("db{number}"), "await ovn-ic-db health")?;
+        }
+        if options.is_guarded {
+            let rules =
+                "for zone in az{1,2,3}; do ovn-ic-db guard zone $zone --certificate $zone; done";
+            self.run("db1", &format!("{rules}; await ovn-ic-db guard enforce"))?;
         }
         let switch = r#"[ "${TS_NUM-}" ] || add_switch ts"#;
         self.run("db1", switch).map(drop)

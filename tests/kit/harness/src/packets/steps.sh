@@ -13,6 +13,13 @@ export OVN_RUNDIR=$HOME OVN_DBDIR=$HOME OVN_LOGDIR=$HOME OVN_SYSCONFDIR=$HOME
 export OVS_SYSLOG_METHOD=null
 # At a node, the tools use its Unix sockets.
 [[ $HOST == db* ]] || OVN_IC_NB_DB=$NB_REMOTES OVN_IC_SB_DB=$SB_REMOTES
+# Under the guard, the hosts of a zone have its certificate, and leave the administration of the databases to a node.
+if [[ ${KEYS-} && $HOST == az* ]]; then
+    OVN_IC_NB_DB=${NB_REMOTES//tcp:/ssl:} OVN_IC_SB_DB=${SB_REMOTES//tcp:/ssl:}
+    IC_KEYS="-p $KEYS/${HOST:0:3}.key -c $KEYS/${HOST:0:3}.cert -C $KEYS/cacert"
+    ovn-ic-nbctl() { on db1 ovn-ic-nbctl --no-leader-only "$@"; }
+    ovn-ic-sbctl() { on db1 ovn-ic-sbctl --no-leader-only "$@"; }
+fi
 [ ! -e "$HOME/variables" ] || . "$HOME/variables"
 set +a
 [[ $- != *i* ]] || PS1="$HOST\$ "
