@@ -438,7 +438,7 @@ impl fmt::Display for ClusterConflict {
             ConflictAction::Outlive(old) => {
                 return write!(
                     out,
-                    "cluster {old}, which `cluster recover` has replaced, still runs on {nodes}. Run `ovn-ic-db status` there: they keep serving if they run an earlier version, or if this node was not their member. Then stop the nodes whose data you do not want, and move their database files away"
+                    "cluster {old}, which `cluster recover` has replaced, still runs on {nodes}. Run `ovn-ic-db status` there: they keep serving if they run ovsdb-server, or if this node was not their member. Then stop the nodes whose data you do not want, and move their database files away"
                 );
             }
             ConflictAction::Replaced(new) => {

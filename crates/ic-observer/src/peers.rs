@@ -35,7 +35,7 @@ struct Peer {
     /// The time of its last report. `None` if it is lost.
     reported: Option<Timestamp>,
     sightings: Vec<Sighting>,
-    /// `None` if it is lost, or runs the first 0.1.0 release.
+    /// `None` if it is lost.
     clients: Option<ClientReport>,
     findings: Vec<FindingStart>,
     /// The number of the last change that it has reported.

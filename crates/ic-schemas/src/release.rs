@@ -34,7 +34,7 @@ const LATEST_CKSUM: &str = "4014616205 10519";
 /// The `cksum` of the southbound schema of [`Release::Compatible`].
 const COMPATIBLE_CKSUM: &str = "14941316 10505";
 
-/// The other name of [`Release::Compatible`], and the only one that version 0.4 knows.
+/// The other name of [`Release::Compatible`], which the manual shows.
 pub(crate) const INCUS: &str = "incus";
 
 macro_rules! schema_file {

@@ -29,7 +29,7 @@ pub struct Trace {
     pub from: String,
     pub to: String,
     pub answer: Answer,
-    /// Whether the answer is [`Answer::Path`]. Version 0.1.0 has only this.
+    /// Whether the answer is [`Answer::Path`]. The manual shows it to scripts.
     pub has_path: bool,
     /// The result, as a sentence.
     pub text: Text,

@@ -322,8 +322,8 @@ impl OldCluster {
         format!(
             "  WARNING: these members will stop serving once they learn of the new cluster:\n{stopping}  \
              Run `ovn-ic-db status` on them before you start this server. They keep serving if they have removed this \
-             node, or run ovsdb-server or a version before 0.4.0. To let them join the new cluster, move their \
-             database files away.\n{rivals}"
+             node, or run ovsdb-server. To let them join the new cluster, move their database files \
+             away.\n{rivals}"
         )
     }
 }
