@@ -155,7 +155,15 @@ fn packages_grow_and_recover() -> Result<()> {
         for host in &hosts[1..] {
             host.apt("install /mnt/0.0.1.deb")?;
         }
-        grow_and_recover(&Packages(hosts))
+        let packages = Packages(hosts);
+        grow_and_recover(&packages)?;
+
+        // Another node replaces a lost settings file, with the directory.
+        hosts[1].run("rm /etc/default/ovn-ic-db")?;
+        hosts[0].run(&packages.here("ovn-ic-db-node copy-to 192.168.65.4 192.168.65.5")?)?;
+        packages.deliver()?;
+        hosts[1].run("systemctl restart ovn-ic-db && ovn-ic-db-node wait")?;
+        check(&packages, &["kept", "restored", "repaired"])
     };
     let on_host = |test: &dyn Fn(&DebianHost) -> Result<()>| DebianHost::test("bookworm-ovn", test);
     on_host(&|a| on_host(&|b| on_host(&|c| test([a, b, c]))))

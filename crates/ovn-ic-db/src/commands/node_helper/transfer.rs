@@ -152,7 +152,17 @@ impl Destination<'_> {
         let from = localize::own_address(sent).context("the received settings lack LOCAL_IP")?;
         let nodes = localize::nodes(sent);
         ensure!(!nodes.is_empty(), "the received settings lack NODE_IPS");
-        let directory = database_directory(present).or_else(|_| database_directory(sent))?;
+        let contents = |directory: &Path| HostFiles::read(directory).contents();
+        // A node that has lost its settings no longer names the directory that it serves.
+        let directory = match (database_directory(present), database_directory(sent)?) {
+            (Ok(own), sent)
+                if contents(&own) != Contents::Nothing
+                    || contents(&sent) != Contents::UsedDatabases =>
+            {
+                own
+            }
+            (_, sent) => sent,
+        };
         let files = ExistingFile::all(&directory);
         let own = self.own_address(&from, &nodes, present, &files)?;
         let is_listed = |host: &Host| nodes.iter().any(|it| names::is_same_host(it, host));
@@ -171,7 +181,7 @@ impl Destination<'_> {
         running::resolve_names(localize::hosts_in(sent, "OVN_IC_DB_LISTEN").iter());
         let mut values = localize::translate(sent, present, (&from, &own), can_listen_at);
         let sent_directory = database_directory(&values)?;
-        let is_in_use = HostFiles::read(&directory).contents() != Contents::Nothing;
+        let is_in_use = contents(&directory) != Contents::Nothing;
         if sent_directory != directory && (is_in_use || has_databases(&sent_directory)) {
             // The node would leave its own directory, or serve files that are outdated or wait for a take-over.
             for name in ["OVN_IC_DB_DB_DIR", "OVN_DBDIR"] {
