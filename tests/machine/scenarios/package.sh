@@ -54,8 +54,15 @@ expect_server ovsdb-server
 reboot_guest
 expect_server ovsdb-server
 
+# A container with later data stops the installer. Without that data, it only loses its restart policy.
+enter 'mkdir /srv/ic && cp /var/lib/ovn/ovn_ic_?b_db.db /srv/ic/ && touch --date=tomorrow /srv/ic/*'
+enter docker create --name=forgotten --restart=always --network=host -v /srv/ic:/etc/ovn ovn-ic-db:latest
 enter apt-get install --yes "./${PACKAGE##*/}"
+expect_said 'the container forgotten does not use'
+expect_no_server
+enter 'touch --date=yesterday /srv/ic/* && dpkg-reconfigure ovn-ic-db-server'
 expect_said 'The databases stay in /var/lib/ovn'
+expect_said 'forgotten had the restart policy always, and now has none'
 expect_refusal 'no installation candidate' apt-get install --yes ovn-ic-db
 expect_server ovn-ic-db
 enter apt-get install --yes --allow-downgrades "./${EARLIER_PACKAGE##*/}"

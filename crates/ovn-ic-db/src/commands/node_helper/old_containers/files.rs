@@ -42,14 +42,20 @@ impl Node<'_> {
             self.rivals().partition(|it| self.has_databases(it));
         // Once our server has used the directory, the files of other containers are the outdated ones.
         let is_first = matches!(self.contents, Contents::Nothing | Contents::NewDatabases);
-        others.retain(|it| {
-            is_first && it.is_running() || self.contents == Contents::Nothing && it.has_files()
-        });
+        others.retain(|it| is_first && it.is_running() || it.has_files() && self.lacks_data_of(it));
         ensure!(others.is_empty(), self.elsewhere(&others));
         if present.is_none() && !self.is_service {
             self.check_names(holders)?;
         }
         Ok(String::new())
+    }
+
+    /// Returns whether our directory is unused, or has only what a distribution's service has left there earlier.
+    fn lacks_data_of(&self, server: &Server<'_>) -> bool {
+        self.contents == Contents::Nothing
+            || self.contents == Contents::NewDatabases
+                && self.directory == Path::new(DISTRIBUTION_DIRECTORY)
+                && server.directory.is_some_and(|it| it.has("is-newer"))
     }
 
     /// Fails if the servers to replace have other names, as only the container `ovn-ic-db` passes its settings on.
@@ -89,7 +95,8 @@ impl Node<'_> {
     /// Returns the refusal for servers whose databases are not in our directory.
     fn elsewhere(&self, servers: &[&Server<'_>]) -> String {
         let directory = shell_word(&self.directory);
-        let is_empty = matches!(self.contents, Contents::Nothing | Contents::OnlyAuxiliary);
+        let is_empty = self.contents == Contents::OnlyAuxiliary
+            || servers.iter().any(|it| self.lacks_data_of(it));
         let copies = |is_temporary| {
             let all = servers
                 .iter()

@@ -7,6 +7,7 @@ describe_directory() {
     identity=$(stat -Lc %d:%i "$1") || return 0
     facts=$(grep -ahoE '"p(tcp|ssl):[^" ]*"' "$1/ovn_ic_nb_db.db" "$1/ovn_ic_sb_db.db" | sort -u | tr '"\n' '  ')
     [ ! -e "$1/ovn_ic_nb_db.db" ] && [ ! -e "$1/ovn_ic_sb_db.db" ] || facts="$facts has-databases"
+    [ -z "$(find -L "$1/ovn_ic_sb_db.db" -newer /var/lib/ovn/ovn_ic_sb_db.db)" ] || facts="$facts is-newer"
     [ ! -e "$1/ovn-ic-db.env" ] || facts="$facts has-settings"
     printf '%s directory %s\n%s\0' "$identity" "$facts" "$1"
 }

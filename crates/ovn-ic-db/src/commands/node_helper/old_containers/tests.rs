@@ -48,10 +48,11 @@ fn container(text: &str) -> String {
         "docker container "
     };
     let files = if has("empty") { "" } else { "has-databases" };
+    let age = if has("newer") { "is-newer" } else { "" };
     let rows = values.get("row").map_or("", String::as_str);
     let directories = mounts
         .iter()
-        .map(|(source, _)| format!("{source} directory {files} {rows}\n{source}\0"));
+        .map(|(source, _)| format!("{source} directory {files} {age} {rows}\n{source}\0"));
     format!(
         "{engine}\n{description}\0{}",
         String::from_iter(directories)
