@@ -3,8 +3,6 @@
 use anyhow::Result;
 use serde_json::json;
 use test_harness::cluster::{Kind, Options};
-use test_harness::fixtures::tls_rows::with_tls_rows;
-use test_harness::keys::create_pki;
 use test_harness::node::Node;
 use test_harness::programs::{Program, earlier_ovn_ic_db, executable};
 
@@ -70,34 +68,6 @@ fn earlier_version_keeps_the_default_schema() -> Result<()> {
     }
     assert_eq!(cksums[1], cksums[2]);
     Ok(())
-}
-
-#[test]
-#[ignore = "needs the program of an earlier version: make upgrade-test"]
-fn upgrade_that_would_shut_out_clients_stops_until_a_setting_keeps_them() -> Result<()> {
-    let (node, nb, sb) = with_tls_rows(r#"{"target":"pssl:PORT"}"#)?;
-    let mut node = node.set("ENABLE_SSL", "false");
-    create_pki(&node.path("keys"))?;
-    node.set_kind(Kind::EarlierOvnIcDb)?;
-    node.start()?;
-    // The commands are those of this version, whatever the node runs.
-    let settings = format!(
-        "OVN_DBDIR=db\nOVN_RUNDIR=run\nOVN_LOGDIR=log\nENABLE_SSL=false\nOVN_IC_DB_LISTEN=127.0.0.1\n\
-         OVN_IC_DB_NB_PORT={nb}\nOVN_IC_DB_SB_PORT={sb}\n"
-    );
-    std::fs::write(node.path("file"), settings)?;
-    let (cli, check) = (
-        node.cli().at(node.folder()),
-        "node-helper file check running",
-    );
-    cli.expect(check, 1, "ovn-ic-db-node set OVN_IC_DB_PLAINTEXT=allow")?;
-    cli.expect(
-        "node-helper file keep-clients ''",
-        0,
-        "now has OVN_IC_DB_PLAINTEXT=allow",
-    )?;
-    cli.expect(check, 0, "")?;
-    node.stop()
 }
 
 #[test]

@@ -366,22 +366,6 @@ fn addresses_of_an_earlier_take_over_are_no_decision() -> Result<()> {
 }
 
 #[test]
-fn installer_keeps_the_clients_of_a_version_with_the_earlier_defaults() -> Result<()> {
-    let mut node = Node::started()?;
-    node.init_with_connection("nb", "ptcp:6645:192.0.2.1")?;
-    node.stop()?;
-    let settings_after = |version: &str, part: &str| -> Result<String> {
-        let said = helper(&node, &format!("keep-clients {version}"))?;
-        ensure!(said.contains(part), "{said}");
-        Ok(std::fs::read_to_string(node.path("file"))?)
-    };
-    ensure!(!settings_after("0.11.0", "")?.contains("OVN_IC_DB_LISTEN"));
-    let kept = settings_after("0.10.0", "ovn-ic-db-node unset OVN_IC_DB_LISTEN")?;
-    ensure!(kept.contains("OVN_IC_DB_LISTEN=::"), "{kept}");
-    Ok(())
-}
-
-#[test]
 fn set_rejects_only_a_misspelled_restriction() -> Result<()> {
     let node = Node::new()?;
     let set = |setting: &str, status, words: &str| {

@@ -1,7 +1,6 @@
 //! `ovn-ic-db config check`: says whether the next start would succeed, and what it would change.
 
 pub mod changes;
-pub mod narrowing;
 mod refused_zones;
 pub mod running;
 
@@ -19,7 +18,6 @@ use ic_settings::{Environment, RunFlags, SettingError, Settings};
 use ovsdb_daemon::program;
 use ovsdb_util::text;
 
-use self::narrowing::{Narrowing, PortRows, has_earlier_defaults};
 use super::run::PROGRAM;
 use crate::command_line::ConfigCommand;
 use crate::lock_file;
@@ -34,8 +32,6 @@ pub struct Forecast {
     pub errors: Vec<String>,
     /// A certificate that has expired or is not valid yet. The server would start, but only plaintext would work.
     pub expiry: Option<String>,
-    /// What the new defaults would take from the clients of the running server, if that is of an earlier version.
-    pub narrowing: Option<Narrowing>,
     /// Whether a server runs that the next one would replace.
     pub has_predecessor: bool,
     /// Whether the settings themselves are valid.
@@ -71,9 +67,7 @@ pub fn main(ConfigCommand::Check(flags): &ConfigCommand) -> ExitCode {
         config,
         replaces_server: false,
     };
-    let mut forecast = start.forecast();
-    let choices = forecast.narrowing.as_ref().map(Narrowing::choices);
-    forecast.warnings.extend(choices);
+    let forecast = start.forecast();
     forecast.print();
     match forecast.changes.as_deref() {
         None if forecast.is_valid => program::print("No running server has told its settings.\n"),
@@ -162,10 +156,6 @@ impl NextStart<'_> {
             let mut after = given(&all, &applied);
             running_settings =
                 with_values(&before, |it| Settings::resolve(&RunFlags::default(), it)).ok();
-            if has_earlier_defaults(&running.program) {
-                let rows = PortRows::of(&files);
-                forecast.narrowing = Narrowing::of(&before, &after, &rows);
-            }
             // A shell on the host lacks the variable that the image or the service will set again.
             if lookup(PRESET.0).is_none() && before.get(PRESET.0).is_some_and(|it| it == PRESET.1) {
                 before.remove(PRESET.0);

@@ -8,7 +8,6 @@ mod container;
 mod databases;
 mod edit;
 mod host_data;
-mod keep_clients;
 mod keys;
 mod localize;
 mod migration;
@@ -90,9 +89,6 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
                 .context("there is no container")?
                 .restart_policy();
             store::write(Path::new(record), policy.as_bytes(), None)
-        }
-        ["keep-clients", replaced, variables @ ..] => {
-            keep_clients::add_settings(path, replaced, variables)
         }
         // The scripts pass how the program is installed, which must not be taken for a variable.
         ["old-units", "block", _, variables @ ..] => reply(&[old_units::block(path, variables)?]),

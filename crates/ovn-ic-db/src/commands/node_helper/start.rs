@@ -83,8 +83,6 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
     }
     super::unmounted_keys::explain(path, &mut forecast);
     super::service::sandbox::check(path, variables, &mut forecast);
-    let choices = forecast.narrowing.as_ref().map(|it| it.choices());
-    forecast.errors.extend(choices);
     forecast.print();
     Ok(match forecast.changes.as_deref() {
         _ if !forecast.errors.is_empty() => ExitCode::FAILURE,
@@ -93,7 +91,7 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
     })
 }
 
-pub fn run_directory(config: &Config) -> Result<PathBuf> {
+fn run_directory(config: &Config) -> Result<PathBuf> {
     with_values(&config.file.values(), |it| {
         Ok(Directories::look_for_run(
             Settings::run_folder(&None, it)?,

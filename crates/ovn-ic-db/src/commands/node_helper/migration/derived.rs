@@ -74,14 +74,6 @@ pub fn is_derived(file: &SettingsFile, name: &str, value: &str) -> bool {
         && !(KEYS.contains(&name) && has_own_tls())
 }
 
-/// Adds a setting for clients that is no decision of the operator, so that a later take-over derives it again.
-pub fn set(file: &mut SettingsFile, name: &str, value: &str) {
-    file.set(name, value);
-    for (_, key) in NOTES.iter().filter(|(its, _)| *its == name) {
-        file.set_note(key, value);
-    }
-}
-
 /// Makes the value of a setting the operator's own.
 pub fn confirm(file: &mut SettingsFile, name: &str) {
     for (_, key) in NOTES.iter().filter(|(its, _)| *its == name) {
