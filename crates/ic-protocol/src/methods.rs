@@ -77,8 +77,6 @@ pub struct AccessReport {
     pub caller: Caller,
     /// See `Guard::members_without_guard`.
     pub members_without_guard: Vec<String>,
-    /// Always true. Without it, the commands of 0.10.0 refuse to store readers and renames.
-    pub knows_later_rules: bool,
     /// See `Guard::unlisted_member_sources`.
     pub unlisted_member_sources: Vec<IpAddr>,
 }

@@ -20,7 +20,6 @@ impl Guard {
                 return json(&AccessReport {
                     caller,
                     members_without_guard: guard.members_without_guard(),
-                    knows_later_rules: true,
                     unlisted_member_sources: guard.unlisted_member_sources(),
                 });
             }

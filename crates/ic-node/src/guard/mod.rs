@@ -26,7 +26,7 @@ use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
-use ovsdb_raft::wire::extension::{GUARD, GUARD_2};
+use ovsdb_raft::wire::extension::GUARD;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use ovsdb_server::locks::SessionId;
@@ -76,10 +76,7 @@ impl std::fmt::Debug for Guard {
 /// Returns the features that this node's members announce to other members.
 pub fn announcement() -> Announcement {
     let mut announcement = ClusteredDatabase::announcement();
-    // Without `GUARD_2`, a member of 0.10.0 refuses readers and renames.
-    announcement
-        .features
-        .extend([GUARD, GUARD_2].map(str::to_owned));
+    announcement.features.insert(GUARD.to_owned());
     announcement
 }
 

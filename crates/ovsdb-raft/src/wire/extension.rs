@@ -20,8 +20,6 @@ pub const EXTENSION_MESSAGES: &str = "own-messages";
 pub const PRE_VOTE: &str = "pre-vote";
 /// Feature: applies the access rules in the database to its own clients, and to transactions that are forwarded to it.
 pub const GUARD: &str = "guard";
-/// Feature: also reads the access rules for readers, for renamed zones, and for certificates with any ID.
-pub const GUARD_2: &str = "guard-2";
 /// Feature: as a leader, serves the sessions that followers hand over. Also the kind of the message that begins one.
 pub const HAND_OVER: &str = "hand-over";
 
