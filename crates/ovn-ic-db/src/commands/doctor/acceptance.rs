@@ -127,12 +127,6 @@ fn find_finding<'a>(view: &'a View, typed: &str) -> Result<&'a Finding, String> 
     let mut findings = view.findings.iter().chain(view.accepted_findings());
     let all: Vec<&str> = findings.clone().map(|it| it.key.as_str()).collect();
     let key = keys::find(&all, typed);
-    match findings.find(|finding| Some(finding.key.as_str()) == key) {
-        None => Err(keys::no_finding(view, &all, typed)),
-        Some(finding) if finding.fingerprint.is_empty() => Err(format!(
-            "{} runs an earlier version, which does not support acceptances: upgrade it first",
-            line(&view.server)
-        )),
-        Some(finding) => Ok(finding),
-    }
+    let found = findings.find(|finding| Some(finding.key.as_str()) == key);
+    found.ok_or_else(|| keys::no_finding(view, &all, typed))
 }
