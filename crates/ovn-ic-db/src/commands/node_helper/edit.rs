@@ -1,7 +1,5 @@
 //! `set` and `unset`. If the existing container was started in another way, each change first imports its settings.
 
-use std::path::Path;
-
 use anyhow::{Context, Result, bail, ensure};
 use ic_settings::config::{CONFIG, Config, with_values};
 use ic_settings::directories::host_data::HostFiles;
@@ -15,7 +13,7 @@ use ovsdb_util::text;
 use super::container::Container;
 use super::migration::derived;
 use super::start::IMAGE;
-use super::{read, warn};
+use super::{ThisHost, warn};
 use crate::screen_output::print_unchanged;
 
 /// Prints the settings, with those that the container will add. Writes nothing.
@@ -42,7 +40,8 @@ pub fn show(mut config: Config, container: Option<&Container>) -> Result<()> {
 
 /// Fails if a change would put a new file, which restricts nothing, in the place of a container's lost one. That was
 /// beside the databases. An existing container decides this itself, as it may have the settings.
-fn check_not_lost(path: &Path, container: Option<&Container>) -> Result<()> {
+fn check_not_lost(host: &ThisHost, container: Option<&Container>) -> Result<()> {
+    let path = &host.settings_file;
     let has_served = || HostFiles::read(&parent_dir(path)).auxiliary_files().count() > 0;
     ensure!(
         container.is_some() || path.symlink_metadata().is_ok() || !has_served(),
@@ -53,21 +52,23 @@ fn check_not_lost(path: &Path, container: Option<&Container>) -> Result<()> {
     Ok(())
 }
 
-pub fn adopt(path: &Path, container: Option<&Container>) -> Result<()> {
-    check_not_lost(path, container)?;
+pub fn adopt(host: &ThisHost, container: Option<&Container>) -> Result<()> {
+    let path = &host.settings_file;
+    check_not_lost(host, container)?;
     store::edit(path, |file| {
         container.map_or(Ok(()), |it| it.add_settings(path, file, &[]))
     })
 }
 
-pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> Result<()> {
+pub fn set(host: &ThisHost, container: Option<&Container>, assignments: &[&str]) -> Result<()> {
+    let path = &host.settings_file;
     let values = assignments
         .iter()
         .map(|it| parse_argument(it))
         .collect::<Result<Values>>()?;
     // A node that has never had a file gets its first one this way, also after a container that was started by hand.
     if store::was_edited(path) {
-        check_not_lost(path, container)?;
+        check_not_lost(host, container)?;
     }
     let names: Vec<_> = values.keys().map(String::as_str).collect();
     store::edit(path, |file| {
@@ -85,7 +86,7 @@ pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> 
         }
         Ok(())
     })?;
-    warn_of_mistakes(&read(path)?);
+    warn_of_mistakes(&host.config()?);
     Ok(())
 }
 
@@ -94,7 +95,8 @@ pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> 
 #[error("nothing to remove")]
 struct NothingToRemove;
 
-pub fn unset(path: &Path, container: Option<&Container>, arguments: &[&str]) -> Result<()> {
+pub fn unset(host: &ThisHost, container: Option<&Container>, arguments: &[&str]) -> Result<()> {
+    let path = &host.settings_file;
     let names = Vec::from_iter(arguments.iter().copied().filter(|it| *it != "--if-exists"));
     let if_exists = names.len() < arguments.len();
     let edited = store::edit(path, |file| {
@@ -116,7 +118,7 @@ pub fn unset(path: &Path, container: Option<&Container>, arguments: &[&str]) -> 
         }
         result => result?,
     }
-    warn_of_mistakes(&read(path)?);
+    warn_of_mistakes(&host.config()?);
     Ok(())
 }
 

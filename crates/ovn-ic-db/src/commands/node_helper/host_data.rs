@@ -13,7 +13,7 @@ use ovsdb_daemon::program;
 
 use super::service::in_place::{OldFiles, is_of_old_servers};
 use super::service::sandbox;
-use super::{SCRIPT, edit, read, start, warn};
+use super::{SCRIPT, ThisHost, edit, warn};
 use crate::lock_file;
 
 /// Returns the files of the host, for a server with these settings. `listing` comes from the script.
@@ -34,13 +34,8 @@ fn is_served(directory: &Path) -> bool {
 /// - `take-over`: the databases are those of other servers, whose options are to be taken over.
 /// - `in-place`: the same, if the databases are in the old service's directory. Only an installer gets this.
 /// - `ask`: the operator should confirm the start, as the server is empty or replaces our container.
-pub fn next_step(
-    path: &Path,
-    caller: &str,
-    variables: &[&str],
-    listing: &[u8],
-) -> Result<&'static str> {
-    let config = read(path)?;
+pub fn next_step(host: &ThisHost, caller: &str, listing: &[u8]) -> Result<&'static str> {
+    let config = host.config()?;
     let starter = if caller == "start" {
         // An invalid line may be the one that names the directory.
         config.check_syntax()?;
@@ -48,10 +43,10 @@ pub fn next_step(
     } else {
         Starter::Installer
     };
-    if let Some(old) = OldFiles::find(path, variables)? {
+    if let Some(old) = OldFiles::find(host)? {
         // The server refuses to start only beside files that it finds, and would otherwise start empty.
-        sandbox::set_waiting(path, variables, !old.is_seen_by_server())?;
-        old.prepare(path)?;
+        sandbox::set_waiting(host, !old.is_seen_by_server())?;
+        old.prepare(host)?;
         return Ok(match starter {
             Starter::Operator => "take-over",
             // The settings of our container may admit fewer clients than those of the old servers.
@@ -59,32 +54,32 @@ pub fn next_step(
             _ => "in-place",
         });
     }
-    let values = start::server_values(&config, variables)?;
+    let values = host.values_with(&config)?;
     let files = files(&values, listing)?;
     // A server with databases always starts, and would serve those of the old servers to all clients.
-    sandbox::set_waiting(path, variables, is_of_old_servers(&files.directory))?;
-    let host = Host {
+    sandbox::set_waiting(host, is_of_old_servers(&files.directory))?;
+    let data = Host {
         is_chosen: with_values(&values, |it| Settings::database_folder(&None, it))?.is_some(),
         // Invalid settings are reported by the check that follows.
         is_cluster: edit::resolve(&values).map_or(true, |it| it.cluster.is_some()),
         is_served: is_served(&files.directory),
         files,
     };
-    match host.decide(starter) {
+    match data.decide(starter) {
         Decision::Refuse(conflict) => bail!("{conflict}"),
         Decision::Warn(conflict) => warn(&conflict.to_string()),
         Decision::Start => {}
     }
-    Ok(match host.files.contents() {
+    Ok(match data.files.contents() {
         Contents::NewDatabases => "take-over",
-        Contents::Nothing if starter == Starter::Operator && !host.is_cluster => {
+        Contents::Nothing if starter == Starter::Operator && !data.is_cluster => {
             let notice = format!(
                 "{} has no databases, so the server starts empty. If it replaces a server with files elsewhere, copy \
                  them there first, or the zones delete their transit switches",
-                host.files.directory.display()
+                data.files.directory.display()
             );
             program::notice_as(SCRIPT, &notice);
-            if host.is_chosen { "serve" } else { "ask" }
+            if data.is_chosen { "serve" } else { "ask" }
         }
         _ => "serve",
     })

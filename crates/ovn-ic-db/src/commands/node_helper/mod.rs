@@ -7,6 +7,7 @@
 mod container;
 mod databases;
 mod edit;
+mod host;
 mod host_data;
 mod keys;
 mod localize;
@@ -27,11 +28,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use ic_settings::config::{Config, database_directory};
 use ic_settings::file::store;
 use ovsdb_daemon::program;
 
 use container::Container;
+use host::{Runner, ThisHost};
 
 pub const NAME: &str = "node-helper";
 const SCRIPT: &str = "ovn-ic-db-node";
@@ -51,6 +52,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let words = words.context("an argument is not UTF-8")?;
     let (path, words) = words.split_first().context(OTHER_VERSION)?;
     let path = Path::new(path);
+    let host = &ThisHost::new(path);
     let container = || Container::parse(&input()?);
     // These verbs would create the file, or act on the defaults.
     if let [
@@ -60,28 +62,29 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     | ["set", _, ..]
     | ["old-units", "block", ..] = words
     {
-        service::lost_settings::check(path)?;
+        service::lost_settings::check(host)?;
     }
     match words {
         ["settings", ..] => Ok(()),
         ["check", state, variables @ ..] => {
-            return start::check(path, *state == "running", variables);
+            return start::check(&host.with_unit(variables), *state == "running");
         }
-        ["wait", flags @ ..] => return start::wait(&read(path)?, flags),
+        ["wait", flags @ ..] => return start::wait(&host.config()?, flags),
         ["old-settings"] => reply(&[migration::OLD_SETTINGS_SCRIPT.to_owned()]),
-        ["migrate"] => migration::from_service(path, &input()?),
+        ["migrate"] => migration::from_service(host, &input()?),
         ["installed", package, unpacked] => {
             let is_installed = service::package::is_installed(package, Path::new(unpacked));
             return Ok(ExitCode::from(u8::from(!is_installed)));
         }
         ["data", caller, variables @ ..] => {
-            reply(&[host_data::next_step(path, caller, variables, &input()?)?.to_owned()])
+            reply(&[
+                host_data::next_step(&host.with_unit(variables), caller, &input()?)?.to_owned(),
+            ])
         }
         ["roll-back", facts, options, variables @ ..] => reply(&roll_back::steps(
-            path,
+            &host.with_unit(variables),
             facts,
             options,
-            variables,
             &input()?,
         )?),
         ["restart-policy", record] => {
@@ -91,67 +94,54 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
             store::write(Path::new(record), policy.as_bytes(), None)
         }
         // The scripts pass how the program is installed, which must not be taken for a variable.
-        ["old-units", "block", _, variables @ ..] => reply(&[old_units::block(path, variables)?]),
+        ["old-units", "block", _, variables @ ..] => {
+            reply(&[old_units::block(&host.with_unit(variables))?])
+        }
         ["old-units", "survey", question] => reply(&[old_units::survey::script(question)?]),
         ["old-units", "judge", question] => {
-            reply(&[old_units::survey::judge(path, question, &input()?)?])
+            reply(&[old_units::survey::judge(host, question, &input()?)?])
         }
         ["old-units", "unblock"] => reply(&[old_units::unblock()]),
         ["unit"] => service::unit::check_not_hidden(),
-        ["sandbox", variables @ ..] => service::sandbox::adapt(path, variables),
-        ["selinux", variables @ ..] => service::selinux::adapt(path, variables),
-        ["access", variables @ ..] => service::access::check(path, variables),
-        ["set"] => edit::show(read(path)?, container()?.as_ref()),
-        ["set", assignments @ ..] => edit::set(path, container()?.as_ref(), assignments),
-        ["unset", names @ ..] => edit::unset(path, container()?.as_ref(), names),
-        ["adopt"] => edit::adopt(path, container()?.as_ref()),
+        ["sandbox", variables @ ..] => service::sandbox::adapt(&host.with_unit(variables)),
+        ["selinux", variables @ ..] => service::selinux::adapt(&host.with_unit(variables)),
+        ["access", variables @ ..] => service::access::check(&host.with_unit(variables)),
+        ["set"] => edit::show(host.config()?, container()?.as_ref()),
+        ["set", assignments @ ..] => edit::set(host, container()?.as_ref(), assignments),
+        ["unset", names @ ..] => edit::unset(host, container()?.as_ref(), names),
+        ["adopt"] => edit::adopt(host, container()?.as_ref()),
         ["options", log_driver] => {
             let container = container()?;
             // This refusal comes first, as the addresses of a container with its own network must not be taken over.
             let options = options::of(
                 container.as_ref(),
                 log_driver,
-                options::old_directory(&directory(path)?),
+                options::old_directory(&host.directory()?),
             )?;
             if let Some(own) = container.as_ref().filter(|it| it.is_own()) {
-                own.check_spelling(&read(path)?.file.values())?;
+                own.check_spelling(&host.config()?.file.values())?;
             }
             // The scripts of both releases call this verb before they replace a container, so none skips the check.
             if let Some(old) = container
                 .as_ref()
                 .filter(|it| !it.is_own() && !it.is_managed())
             {
-                migration::from_container(path, old)?;
+                migration::from_container(host, old)?;
             }
             reply(&options)
         }
-        ["image"] => reply(&start::recorded_image(&read(path)?.file)),
+        ["image"] => reply(&start::recorded_image(&host.config()?.file)),
         ["image", name, id] => start::record_image(path, name, id),
-        ["remember", copy] => start::remember(&read(path)?, Path::new(copy)),
+        ["remember", copy] => start::remember(&host.config()?, Path::new(copy)),
         ["revert", copy] => start::revert(path, Path::new(copy)),
-        ["directory"] => reply(&[directory(path)?.display().to_string()]),
-        ["formats"] => reply(&databases::formats(&directory(path)?)),
-        ["set-aside"] => databases::set_aside(&directory(path)?),
-        ["send", keys] => reply(&[transfer::send(&read(path)?, Path::new(keys))?]),
+        ["directory"] => reply(&[host.directory()?.display().to_string()]),
+        ["formats"] => reply(&databases::formats(&host.directory()?)),
+        ["set-aside"] => databases::set_aside(&host.directory()?),
+        ["send", keys] => reply(&[transfer::send(&host.config()?, Path::new(keys))?]),
         ["receive", keys, flags @ ..] => transfer::receive(path, Path::new(keys), flags, &input()?),
         _ => bail!(OTHER_VERSION),
     }?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// Reads the node's settings. A new node has none.
-fn read(path: &Path) -> Result<Config> {
-    Ok(Config {
-        path: path.to_owned(),
-        file: store::read(path)?.unwrap_or_default(),
-    })
-}
-
-/// Returns the directory of the databases. Fails for any invalid line, which may be the one that names it.
-fn directory(path: &Path) -> Result<PathBuf> {
-    let config = read(path)?;
-    config.check_syntax()?;
-    Ok(database_directory(&config.file.values())?)
 }
 
 fn input() -> Result<Vec<u8>> {

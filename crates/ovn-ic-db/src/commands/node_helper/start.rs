@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use ic_schemas::IcDatabase;
-use ic_settings::config::{Config, PRESET, with_values};
+use ic_settings::config::{Config, with_values};
 use ic_settings::directories::Directories;
 use ic_settings::file::{SettingsFile, Values, store};
 use ic_settings::misspelled::UnknownVariable;
 use ic_settings::{RunFlags, Settings, variables};
 use ovsdb_daemon::program;
 
-use super::migration::sources;
+use super::ThisHost;
 use crate::commands::config::{Forecast, NextStart, running};
 
 /// The note with the name of the node's image.
@@ -29,48 +29,24 @@ const UNCHANGED: u8 = 10;
 const WAIT_TIME: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Returns the variables of the service. Each of `entries` is `NAME=VALUE`, or a line of systemd's `EnvironmentFiles`.
-pub fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
-    let mut values = Values::from([(PRESET.0.to_owned(), PRESET.1.to_owned())]);
-    for entry in entries {
-        if let Some((file, _)) = entry.rsplit_once(" (ignore_errors=") {
-            // An edited copy of an earlier unit may name the settings file itself.
-            if Path::new(file) != path {
-                let bytes = store::read_bytes(Path::new(file))?.unwrap_or_default();
-                values.extend(sources::variables(&String::from_utf8_lossy(&bytes)));
-            }
-        } else if let Some((name, value)) = entry.split_once('=') {
-            values.insert(name.to_owned(), value.to_owned());
-        }
-    }
-    Ok(values)
-}
-
-/// Returns the values of the settings file, overridden by the variables of the service.
-pub fn server_values(config: &Config, variables: &[&str]) -> Result<Values> {
-    let mut values = config.file.values();
-    values.extend(service_variables(&config.path, variables)?);
-    Ok(values)
-}
-
 /// Examines the next start with the variables of the service: the caller's do not reach the server.
-pub fn forecast(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<Forecast> {
-    let variables = service_variables(path, variables)?;
+pub fn forecast(host: &ThisHost, replaces_server: bool) -> Result<Forecast> {
+    let variables = host.unit_variables()?;
     let lookup = |name: &str| variables.get(name).map(OsString::from);
     let start = NextStart {
         flags: &RunFlags::default(),
         variables: &lookup,
         unknown: UnknownVariable::all(variables.iter().map(|(a, b)| (a.into(), b.into()))),
-        config: Some(&Config::read(path)?),
+        config: Some(&Config::read(&host.settings_file)?),
         replaces_server,
     };
     Ok(start.forecast())
 }
 
-pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<ExitCode> {
-    let mut forecast = forecast(path, replaces_server, variables)?;
+pub fn check(host: &ThisHost, replaces_server: bool) -> Result<ExitCode> {
+    let mut forecast = forecast(host, replaces_server)?;
     // The script passes this as a variable, which other versions ignore.
-    let keeps_failing = variables.contains(&"STATUS=restarting");
+    let keeps_failing = host.unit_entries.iter().any(|it| it == "STATUS=restarting");
     // A running server keeps the TLS connections that were opened before the expiry. A stopped one has none to lose.
     match &forecast.expiry {
         Some(expiry) if forecast.has_predecessor && !keeps_failing => forecast.errors.push(format!(
@@ -81,8 +57,8 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
             .push(format!("{expiry}. Until then, only connections without TLS work")),
         None => {}
     }
-    super::unmounted_keys::explain(path, &mut forecast);
-    super::service::sandbox::check(path, variables, &mut forecast);
+    super::unmounted_keys::explain(host, &mut forecast);
+    super::service::sandbox::check(host, &mut forecast);
     forecast.print();
     Ok(match forecast.changes.as_deref() {
         _ if !forecast.errors.is_empty() => ExitCode::FAILURE,

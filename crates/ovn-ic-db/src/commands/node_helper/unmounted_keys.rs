@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use ic_settings::config::{PACKAGE_FILE, database_directory};
+use ic_settings::config::database_directory;
 use ic_settings::file::Values;
 use ovsdb_file::resolve;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text;
 
-use super::{edit, read};
+use super::{ThisHost, edit};
 use crate::commands::config::Forecast;
 use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
@@ -22,13 +22,13 @@ const OF_ENGINE: &str =
 pub const VARIABLES: &str = "OVN_IC_DB_PRIVATE_KEY, OVN_IC_DB_CERTIFICATE and OVN_IC_DB_CA_CERT";
 
 /// Replaces the errors about such files, or warns of them if the server would start nevertheless. Blocks.
-pub fn explain(path: &Path, forecast: &mut Forecast) {
-    if path == Path::new(PACKAGE_FILE) || !MARKS.iter().any(|it| Path::new(it).exists()) {
+pub fn explain(host: &ThisHost, forecast: &mut Forecast) {
+    if host.is_service() || !MARKS.iter().any(|it| Path::new(it).exists()) {
         return;
     }
     if let (Ok(table), Some((files, are_of_rows))) = (
         std::fs::read_to_string("/proc/self/mountinfo"),
-        read(path).ok().and_then(|it| key_files(&it.file.values())),
+        host.server_values().ok().and_then(|it| key_files(&it)),
     ) {
         add_explanation(&files, are_of_rows, &mount_points(&table), forecast);
     }

@@ -32,7 +32,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ic_files::backup::copied;
 use ic_schemas::IcDatabase;
-use ic_settings::config::{PACKAGE_FILE, database_directory, with_values};
+use ic_settings::config::{database_directory, with_values};
 use ic_settings::file::{Values, assignment, store};
 use ic_settings::{tls_enabled, variables};
 use ovsdb_daemon::program;
@@ -51,7 +51,7 @@ pub use self::sources::SCRIPT as OLD_SETTINGS_SCRIPT;
 use super::container::Container;
 use super::service::in_place::OldFiles;
 use super::service::sandbox;
-use super::{read, start, warn};
+use super::{ThisHost, warn};
 use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
@@ -59,24 +59,24 @@ use crate::preflight::files::ExistingFile;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Takes over from a service. `input` has the variables of our unit, and then the output of [`OLD_SETTINGS_SCRIPT`].
-pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
+pub fn from_service(host: &ThisHost, input: &[u8]) -> Result<()> {
     let input = String::from_utf8_lossy(input);
     let own = input
         .lines()
         .take_while(|it| sources::header(it).is_none() && !it.starts_with('['));
-    let own = Vec::from_iter(own);
-    let (present, in_place) = (present_values(path, &own)?, OldFiles::find(path, &own)?);
+    let host = &host.with_unit(&Vec::from_iter(own));
+    let (present, in_place) = (present_values(host)?, OldFiles::find(host)?);
     let directory = database_directory(&present)?;
     let files = old_files(in_place.as_ref().map_or(&directory, |it| &it.directory));
     if !files.is_empty() {
         let (servers, options) = (old_servers(&files), Options::parse(&input));
         let machine = ThisMachine::default();
         let migration = Migration::of(&servers, &options, &present, &machine);
-        apply(path, migration, None, &mut std::io::stdout())?;
+        apply(host, migration, None, &mut std::io::stdout())?;
     }
-    in_place.map_or(Ok(()), |it| it.serve(path))?;
-    if path == Path::new(PACKAGE_FILE) {
-        sandbox::open(path, &own)?;
+    in_place.map_or(Ok(()), |it| it.serve(host))?;
+    if host.is_service() {
+        sandbox::open(host)?;
     }
     Ok(())
 }
@@ -84,14 +84,14 @@ pub fn from_service(path: &Path, input: &[u8]) -> Result<()> {
 /// Takes over from a container that runs another program. Prints nothing to the standard output.
 ///
 /// It does so even if this server has run here before: after a rollback, the container may have been created again.
-pub fn from_container(path: &Path, container: &Container) -> Result<()> {
-    let present = present_values(path, &[])?;
+pub fn from_container(host: &ThisHost, container: &Container) -> Result<()> {
+    let present = present_values(host)?;
     let directory = database_directory(&present)?;
     let (servers, machine) = (old_servers(&old_files(&directory)), ThisMachine::default());
     let words = Vec::from_iter(container.command().into_iter().map(str::to_owned));
     let mut options = match command::kube_ovn_script(&words, container.text("/Config/WorkingDir")) {
         Some(script) => {
-            let old = examine(path, container, &script)?;
+            let old = examine(host, container, &script)?;
             kube_ovn::options(&old, &servers, &present, &machine)
         }
         None => command::options(&words),
@@ -106,7 +106,7 @@ pub fn from_container(path: &Path, container: &Container) -> Result<()> {
         options.is_guess && with_values(&container.variables(), tls_enabled) == Ok(true);
     let migration = Migration::of(&servers, &options, &present, &machine);
     apply(
-        path,
+        host,
         migration,
         Some(container.text("/Id")),
         &mut std::io::stderr(),
@@ -114,8 +114,8 @@ pub fn from_container(path: &Path, container: &Container) -> Result<()> {
 }
 
 /// Looks at a container that runs Kube-OVN's script. Blocks.
-fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldContainer> {
-    let (file, variables) = (read(path)?.file, container.variables());
+fn examine(host: &ThisHost, container: &Container, script: &Path) -> Result<OldContainer> {
+    let (file, variables) = (host.config()?.file, container.variables());
     // Unless it runs in the host's network, any sockets at its ports are those of another program.
     let has_other_network = container.text("/HostConfig/NetworkMode") != "host";
     let sockets = if container.get("/State/Running") == false || has_other_network {
@@ -137,18 +137,18 @@ fn examine(path: &Path, container: &Container, script: &Path) -> Result<OldConta
     })
 }
 
-/// Adds the settings to the file at `path`, and lists them in `output`. Fails for a refusal.
+/// Adds the settings to the settings file, and lists them in `output`. Fails for a refusal.
 fn apply(
-    path: &Path,
+    host: &ThisHost,
     migration: Migration,
     container: Option<&str>,
     output: &mut dyn Write,
 ) -> Result<()> {
-    let mut earlier = derived::tls(&read(path)?.file);
+    let mut earlier = derived::tls(&host.config()?.file);
     earlier.retain(|_, _| migration.may_lack_keys());
     let present = Values::from_iter(earlier.clone().into_iter().chain(migration.present.clone()));
     let migration = &migration.keeping(earlier, &present);
-    store::edit(path, |file| {
+    store::edit(&host.settings_file, |file| {
         migration
             .values
             .iter()
@@ -168,7 +168,7 @@ fn apply(
         let _ = writeln!(
             output,
             "{} now has these settings of the old servers:\n  {lines}",
-            path.display()
+            host.settings_file.display()
         );
     }
     ensure!(!migration.is_refused(), refusal::text(migration));
@@ -181,10 +181,10 @@ fn apply(
 }
 
 /// Returns the operator's settings. An empty value decides nothing.
-pub fn present_values(path: &Path, unit_variables: &[&str]) -> Result<Values> {
-    let config = read(path)?;
+pub fn present_values(host: &ThisHost) -> Result<Values> {
+    let config = host.config()?;
     config.check_syntax()?;
-    let mut values = start::server_values(&config, unit_variables)?;
+    let mut values = host.values_with(&config)?;
     values.retain(|name, value| !value.trim().is_empty() || variables::may_be_empty(name));
     values.retain(|name, value| !derived::is_derived(&config.file, name, value));
     Ok(values)

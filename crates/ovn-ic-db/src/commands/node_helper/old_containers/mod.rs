@@ -19,13 +19,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
-use ic_settings::config::{PACKAGE_FILE, database_directory};
+use ic_settings::config::database_directory;
 use ic_settings::directories::host_data::{
     Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles,
 };
 use ic_settings::file::Values;
 
 use self::server::{NAME, OLD_NAME, Port, Server};
+use super::ThisHost;
 use super::container::Container;
 use super::migration::{present_values, sockets};
 use super::old_units::survey::Record;
@@ -48,10 +49,10 @@ pub struct Node<'a> {
 }
 
 /// Returns the answer to one of the module's questions. Blocks.
-pub fn judge(path: &Path, question: &str, records: &[Record<'_>]) -> Result<String> {
+pub fn judge(host: &ThisHost, question: &str, records: &[Record<'_>]) -> Result<String> {
     let variables = records.iter().filter(|it| it.has("variables"));
     let variables = Vec::from_iter(variables.flat_map(|it| it.text.lines()));
-    let node = Node::read(path, &variables, records)?;
+    let node = Node::read(&host.with_unit(&variables), records)?;
     match question {
         "files" => {
             let size = || {
@@ -71,11 +72,11 @@ pub fn judge(path: &Path, question: &str, records: &[Record<'_>]) -> Result<Stri
 }
 
 impl<'a> Node<'a> {
-    fn read(path: &Path, variables: &[&str], records: &'a [Record<'a>]) -> Result<Node<'a>> {
-        let settings = present_values(path, variables)?;
+    fn read(host: &ThisHost, records: &'a [Record<'a>]) -> Result<Node<'a>> {
+        let settings = present_values(host)?;
         let mut containers = containers(records)?;
         containers.iter_mut().for_each(look_at_sockets);
-        let is_service = path == Path::new(PACKAGE_FILE);
+        let is_service = host.is_service();
         let mut files = HostFiles::read(&database_directory(&settings)?);
         let old = Path::new(DISTRIBUTION_DIRECTORY);
         let present = containers.iter().find(|it| it.name() == NAME);

@@ -16,8 +16,8 @@ use anyhow::{Context, Result};
 use ic_settings::config::database_directory;
 use ic_settings::directories::host_data::{AUXILIARY_PATTERNS, DISTRIBUTION_DIRECTORY};
 
+use super::ThisHost;
 use super::migration::sources;
-use super::{read, start};
 
 const FUNCTIONS: &str = include_str!("install.sh");
 const SERVICE: &str = "ovn-ic-db";
@@ -43,8 +43,8 @@ const UNITS: [(&str, UnitKind); 6] = [
 
 /// Returns the script that writes the drop-ins for a server with these settings. On a host with `dpkg`, Debian's units
 /// get them even while they are absent, as installing them starts them at once.
-pub fn block(path: &Path, variables: &[&str]) -> Result<String> {
-    let values = start::server_values(&read(path)?, variables)?;
+pub fn block(host: &ThisHost) -> Result<String> {
+    let values = host.server_values()?;
     let mut directory: PathBuf = Path::new("/").join(database_directory(&values)?);
     // systemd ignores an assertion whose path has `..`.
     if directory.components().any(|it| it == Component::ParentDir) {

@@ -2,12 +2,10 @@
 //!
 //! The first verb prints a script for the host, and the second reads that script's output.
 
-use std::path::Path;
-
 use anyhow::{Result, bail};
 
 use super::{FUNCTIONS, UNITS, active, operators};
-use crate::commands::node_helper::{OTHER_VERSION, old_containers};
+use crate::commands::node_helper::{OTHER_VERSION, ThisHost, old_containers};
 
 /// A unit, a container or a directory, as `survey.sh` describes it.
 pub struct Record<'a> {
@@ -58,12 +56,12 @@ pub fn script(question: &str) -> Result<String> {
 }
 
 /// Returns the answer to a question, which is empty if there is nothing to say or do.
-pub fn judge(path: &Path, question: &str, survey: &[u8]) -> Result<String> {
+pub fn judge(host: &ThisHost, question: &str, survey: &[u8]) -> Result<String> {
     let survey = String::from_utf8_lossy(survey);
     let records = Record::all(&survey);
     match question {
         "active" => Ok(active::objection(&records).unwrap_or_default()),
         "operators" => Ok(operators::unblock(&records)),
-        _ => old_containers::judge(path, question, &records),
+        _ => old_containers::judge(host, question, &records),
     }
 }

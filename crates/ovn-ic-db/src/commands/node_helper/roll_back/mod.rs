@@ -8,7 +8,7 @@ mod plan;
 #[cfg(test)]
 mod tests;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use ic_guard::judge::RulesCache;
@@ -27,7 +27,7 @@ use super::container::Container;
 use super::migration;
 use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
 use super::migration::settings::{ENABLE_SSL, KEYS};
-use super::{OTHER_VERSION, edit, host_data, read, start};
+use super::{OTHER_VERSION, ThisHost, edit, host_data};
 use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
@@ -35,26 +35,20 @@ use crate::preflight::files::ExistingFile;
 ///
 /// `facts` has the words of [`Services::parse`], and `options` the old settings. The first line of `input` describes
 /// our container, and the rest lists the host's files.
-pub fn steps(
-    path: &Path,
-    facts: &str,
-    options: &str,
-    variables: &[&str],
-    input: &[u8],
-) -> Result<Vec<String>> {
+pub fn steps(host: &ThisHost, facts: &str, options: &str, input: &[u8]) -> Result<Vec<String>> {
     // The minimal image does not update the script, and one without this fact would meet an unknown step only after it
     // has stopped the server.
     let knows_all_steps = facts.split(' ').any(|it| it == "can-unblock=operators");
     ensure!(knows_all_steps, OTHER_VERSION);
     let line_end = input.iter().position(|it| *it == b'\n');
     let (description, listing) = input.split_at(line_end.map_or(0, |it| it + 1));
-    let mut config = read(path)?;
+    let mut config = host.config()?;
     config.check_syntax()?;
     if let Some(container) = Container::parse(description)? {
         // Settings that are lost or contradict each other must not block the way back.
-        let _ = container.add_settings(path, &mut config.file, &[]);
+        let _ = container.add_settings(&config.path, &mut config.file, &[]);
     }
-    let values = start::server_values(&config, variables)?;
+    let values = host.values_with(&config)?;
     let files = host_data::files(&values, listing)?;
     let options = Options::parse(options);
     let old_file = |database| options.get(database, "db-ic-DB-file").map(PathBuf::from);

@@ -1,3 +1,4 @@
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use ic_settings::directories::host_data::{HostFile, HostFiles};

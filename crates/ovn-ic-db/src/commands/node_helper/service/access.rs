@@ -10,11 +10,11 @@ use rustix::fs::{Access, access};
 use rustix::io::Errno;
 
 use super::entries;
-use crate::commands::node_helper::{read, start};
+use crate::commands::node_helper::{ThisHost, start};
 
 /// Returns the directories of the databases, the sockets and the logs.
-pub fn directories(path: &Path, variables: &[&str]) -> Result<[PathBuf; 3]> {
-    let values = start::server_values(&read(path)?, variables)?;
+pub fn directories(host: &ThisHost) -> Result<[PathBuf; 3]> {
+    let values = host.server_values()?;
     with_values(&values, |environment| {
         let named = Settings::for_this_machine(&RunFlags::default(), environment)?.directories;
         Ok([
@@ -26,12 +26,9 @@ pub fn directories(path: &Path, variables: &[&str]) -> Result<[PathBuf; 3]> {
 }
 
 /// Fails with a line for each directory, key or file of the server that is out of reach.
-pub fn check(path: &Path, variables: &[&str]) -> Result<()> {
-    let mut errors = start::forecast(path, true, variables)?.errors;
-    for file in directories(path, variables)?
-        .iter()
-        .flat_map(|it| entries(it))
-    {
+pub fn check(host: &ThisHost) -> Result<()> {
+    let mut errors = start::forecast(host, true)?.errors;
+    for file in directories(host)?.iter().flat_map(|it| entries(it)) {
         if is_opened(&file)
             && access(&file, Access::READ_OK | Access::WRITE_OK) == Err(Errno::ACCESS)
         {

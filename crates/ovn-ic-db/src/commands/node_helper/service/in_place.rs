@@ -10,7 +10,7 @@ use std::process::Command;
 use anyhow::{Context, Result, bail, ensure};
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
-use ic_settings::config::{DOCKER_FILE, PACKAGE_FILE, with_values};
+use ic_settings::config::{DOCKER_FILE, with_values};
 use ic_settings::directories::Directories;
 use ic_settings::directories::host_data::{
     Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles,
@@ -23,7 +23,7 @@ use ovsdb_util::text::{self, shell_word};
 use super::{output_of, run};
 use crate::commands::node_helper::migration::OLD_SETTINGS_SCRIPT;
 use crate::commands::node_helper::migration::options::{FILE, Options};
-use crate::commands::node_helper::{create_dated_directory, read, start, warn};
+use crate::commands::node_helper::{Runner, ThisHost, create_dated_directory, warn};
 use crate::lock_file;
 
 const SETTING: &str = "OVN_DBDIR";
@@ -37,18 +37,16 @@ pub struct OldFiles {
 
 impl OldFiles {
     /// Returns `None` if there are none, or if the node has data or a directory of its own.
-    pub fn find(path: &Path, variables: &[&str]) -> Result<Option<OldFiles>> {
+    pub fn find(host: &ThisHost) -> Result<Option<OldFiles>> {
         let default = HostFiles::read(Path::new(DEFAULT_DIRECTORY));
-        let is_container = path == Path::new(DOCKER_FILE);
-        if !is_container && path != Path::new(PACKAGE_FILE)
-            || default.contents() != Contents::Nothing
-        {
+        let is_container = host.runner == Runner::Container;
+        if host.runner == Runner::Other || default.contents() != Contents::Nothing {
             return Ok(None);
         }
-        let mut config = read(path)?;
+        let mut config = host.config()?;
         let earlier = config.file.values().remove(SETTING).map(PathBuf::from);
         config.file.unset(SETTING);
-        let values = start::server_values(&config, variables)?;
+        let values = host.values_with(&config)?;
         if with_values(&values, |it| Settings::database_folder(&None, it))?.is_some()
             || earlier.as_ref().is_some_and(|it| !is_of_old_servers(it))
         {
@@ -88,8 +86,8 @@ impl OldFiles {
     }
 
     /// Fails with the way out unless the server can take these files. Removes the setting of an earlier migration.
-    pub fn prepare(&self, path: &Path) -> Result<()> {
-        store::edit(path, |file| {
+    pub fn prepare(&self, host: &ThisHost) -> Result<()> {
+        store::edit(&host.settings_file, |file| {
             file.unset(SETTING);
             Ok(())
         })?;
@@ -108,7 +106,7 @@ impl OldFiles {
         });
         ensure!(
             // The container mounts no further directory.
-            self.is_seen_by_server() || self.have_usual_names() && path == Path::new(PACKAGE_FILE),
+            self.is_seen_by_server() || self.have_usual_names() && host.is_service(),
             "the options of the old servers name files that this one cannot serve in place. Copy them with `{}`, and \
              run `ovn-ic-db-node start`",
             Vec::from_iter(copies).join(" && ")
@@ -117,7 +115,7 @@ impl OldFiles {
     }
 
     /// Makes these files the server's databases.
-    pub fn serve(&self, path: &Path) -> Result<()> {
+    pub fn serve(&self, host: &ThisHost) -> Result<()> {
         let directory = text::path(&self.directory);
         match self.copy() {
             Ok(copy) => {
@@ -129,7 +127,7 @@ impl OldFiles {
             // The old servers have stopped, and a conversion keeps the earlier file too.
             Err(error) => warn(&format!("{BACKUPS} has no copy of the databases: {error}")),
         }
-        store::edit(path, |file| {
+        store::edit(&host.settings_file, |file| {
             file.set(SETTING, &self.directory.to_string_lossy());
             Ok(())
         })

@@ -9,14 +9,15 @@ use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, HostFiles};
 use ic_settings::file::store;
 
 use super::{DROP_INS, entries};
+use crate::commands::node_helper::ThisHost;
 use crate::commands::node_helper::migration::sources;
 
-/// Fails if `path` is the service's file, and is missing on a node that has served.
+/// Fails if the service's settings file is missing on a node that has served.
 ///
 /// The file named the directory, so this looks in all that the service may write to. A rebuilt host has lost the
 /// drop-ins too, so the auxiliary files on its volume do not count, and it repeats the take-over.
-pub fn check(path: &Path) -> Result<()> {
-    if path != Path::new(PACKAGE_FILE) || store::read_bytes(path)?.is_some() {
+pub fn check(host: &ThisHost) -> Result<()> {
+    if !host.is_service() || store::read_bytes(&host.settings_file)?.is_some() {
         return Ok(());
     }
     let drop_ins = entries(Path::new(DROP_INS)).into_iter();

@@ -5,14 +5,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use ic_settings::config::{PACKAGE_FILE, database_directory};
+use ic_settings::config::database_directory;
 use ic_settings::directories::{Directories, DirectorySettings};
 use ic_settings::file::store;
 use ovsdb_util::text;
 
 use super::{DIRECTORIES, DROP_INS, UNIT, output_of, reload_units};
 use crate::commands::config::Forecast;
-use crate::commands::node_helper::{edit, read, start, unmounted_keys};
+use crate::commands::node_helper::{ThisHost, edit, unmounted_keys};
 
 /// It is no part of the unit, so that it also serves an earlier version. The uninstallers know this name.
 const DROP_IN: &str = "zz-directories.conf";
@@ -21,18 +21,18 @@ const BEFORE_TAKE_OVER: &str = "# The old servers' databases wait for \"ovn-ic-d
     [Unit]\nAssertFileIsExecutable=!/usr/bin/ovn-ic-db\n";
 
 /// Brings the drop-in up to date, unless the service waits for the take-over.
-pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
+pub fn adapt(host: &ThisHost) -> Result<()> {
     if is_waiting() {
         return Ok(());
     }
-    open(path, variables)
+    open(host)
 }
 
 /// Keeps the service from starting, or ends that. It does nothing for a container.
-pub fn set_waiting(path: &Path, variables: &[&str], must_wait: bool) -> Result<()> {
-    match (path == Path::new(PACKAGE_FILE), must_wait) {
+pub fn set_waiting(host: &ThisHost, must_wait: bool) -> Result<()> {
+    match (host.is_service(), must_wait) {
         (true, true) => write(Some(BEFORE_TAKE_OVER)),
-        (true, false) if is_waiting() => open(path, variables),
+        (true, false) if is_waiting() => open(host),
         _ => Ok(()),
     }
 }
@@ -42,10 +42,10 @@ fn is_waiting() -> bool {
 }
 
 /// Writes, updates or removes the drop-in, and creates the directories that it names. That ends any wait.
-pub fn open(path: &Path, variables: &[&str]) -> Result<()> {
-    let config = read(path)?;
+pub fn open(host: &ThisHost) -> Result<()> {
+    let config = host.config()?;
     config.check_syntax()?;
-    let named = edit::resolve(&start::server_values(&config, variables)?)?.directories;
+    let named = edit::resolve(&host.values_with(&config)?)?.directories;
     let [databases, run, logs] = [named.databases, named.run, named.logs].map(prepare);
     write(drop_in(databases?, [run?, logs?].into_iter().flatten().collect()).as_deref())
 }
@@ -110,9 +110,8 @@ fn drop_in(databases: Option<PathBuf>, others: BTreeSet<PathBuf>) -> Option<Stri
 }
 
 /// Objects to keys and databases that the caller can read, but the service cannot. Blocks.
-pub fn check(path: &Path, variables: &[&str], forecast: &mut Forecast) {
-    let values = read(path).and_then(|it| start::server_values(&it, variables));
-    let (true, Ok(values)) = (path == Path::new(PACKAGE_FILE), values) else {
+pub fn check(host: &ThisHost, forecast: &mut Forecast) {
+    let (true, Ok(values)) = (host.is_service(), host.server_values()) else {
         return;
     };
     let names = "--property=InaccessiblePaths,ProtectHome,PrivateTmp,BindPaths,BindReadOnlyPaths";

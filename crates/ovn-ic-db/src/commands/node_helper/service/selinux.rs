@@ -20,7 +20,7 @@ use ovsdb_file::parent_dir;
 use ovsdb_util::text::shell_word;
 
 use super::{DIRECTORIES, UNIT, access, entries, output_of, reload_units, run};
-use crate::commands::node_helper::{self, NAME, SCRIPT, start};
+use crate::commands::node_helper::{self, NAME, SCRIPT, ThisHost};
 
 /// The name sorts after those of other drop-ins, so that none of them grants the capability again.
 const DROP_IN: &str = "/etc/systemd/system/ovn-ic-db.service.d/zz-selinux.conf";
@@ -31,10 +31,10 @@ const OWN_USER: &str = "ovn-ic-db";
 const OWN_FILES: &str = "( -name *ovn_ic_* -o -name ovsdb-server-ic-* ) -links 1";
 
 /// Writes or updates the drop-in where it is needed. Fails, and leaves the service as it is, if its user lacks access.
-pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
+pub fn adapt(host: &ThisHost) -> Result<()> {
     let drop_in = Path::new(DROP_IN);
     let present = store::read_bytes(drop_in)?;
-    let is_needed = present.is_some() || is_enforcing() && !works_as_it_is(path, variables)?;
+    let is_needed = present.is_some() || is_enforcing() && !works_as_it_is(host)?;
     if !is_needed {
         return Ok(());
     }
@@ -42,7 +42,7 @@ pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
     // The check must see the directories as the unit will leave them.
     let owner = format!("{user}:{group}");
     let mut directories = Vec::from(DIRECTORIES);
-    let values = start::server_values(&node_helper::read(path)?, variables)?;
+    let values = host.server_values()?;
     if database_directory(&values)? == Path::new(DISTRIBUTION_DIRECTORY) {
         directories.push(DISTRIBUTION_DIRECTORY);
     }
@@ -52,7 +52,7 @@ pub fn adapt(path: &Path, variables: &[&str]) -> Result<()> {
     run(Command::new("chown")
         .args(["--from=0", &owner])
         .args(&directories))?;
-    check_access(path, variables, &user, &group)?;
+    check_access(host, &user, &group)?;
     let text = format!(
         "# Written by ovn-ic-db-node for SELinux. Never grant a capability without the unit's InaccessiblePaths.\n\
          [Service]\nUser={user}\nGroup={group}\nCapabilityBoundingSet=\nAmbientCapabilities=\nInaccessiblePaths=\n\
@@ -78,10 +78,10 @@ fn is_enforcing() -> bool {
 
 /// Returns whether the server has run on this host, and systemd may make its mounts. A new installation does not rely on
 /// such a trial, as a forbidden path can appear later.
-fn works_as_it_is(path: &Path, variables: &[&str]) -> Result<bool> {
+fn works_as_it_is(host: &ThisHost) -> Result<bool> {
     let property =
         |name| output_of("systemctl", &["show", name, "--value", UNIT]).unwrap_or_default();
-    let [databases, ..] = access::directories(path, variables)?;
+    let [databases, ..] = access::directories(host)?;
     let has_run = entries(&databases)
         .iter()
         .filter_map(|it| it.file_name()?.to_str())
@@ -141,13 +141,20 @@ fn account() -> Result<(String, String)> {
     Ok((user.to_owned(), group))
 }
 
-fn check_access(path: &Path, variables: &[&str], user: &str, group: &str) -> Result<()> {
+fn check_access(host: &ThisHost, user: &str, group: &str) -> Result<()> {
     let mut check = Command::new("setpriv");
     check.args(["--reuid", user, "--regid", group, "--init-groups"]);
-    check.arg(std::env::current_exe()?).arg(NAME).arg(path);
-    if let Err(error) = run(check.arg("access").args(variables).current_dir("/")) {
+    check
+        .arg(std::env::current_exe()?)
+        .arg(NAME)
+        .arg(&host.settings_file);
+    if let Err(error) = run(check
+        .arg("access")
+        .args(&host.unit_entries)
+        .current_dir("/"))
+    {
         // The keys are in the default directory, even if the databases are not.
-        let mut directories = BTreeSet::from(access::directories(path, variables)?);
+        let mut directories = BTreeSet::from(access::directories(host)?);
         directories.insert(DEFAULT_DIRECTORY.into());
         let directories = Vec::from_iter(directories.iter().map(|it| shell_word(it.join(""))));
         anyhow::bail!(

@@ -17,10 +17,12 @@ const PROGRAMS: &str = r##"
 impl Host {
     fn ask(&self, question: &str) -> Result<String> {
         let output = self.run(&format!("{PROGRAMS}\n{}", survey::script(question)?))?;
-        Ok(
-            survey::judge(Path::new("file"), question, output.as_bytes())
-                .unwrap_or_else(|it| format!("refused: {it}")),
+        Ok(survey::judge(
+            &ThisHost::new(Path::new("file")),
+            question,
+            output.as_bytes(),
         )
+        .unwrap_or_else(|it| format!("refused: {it}")))
     }
 }
 
