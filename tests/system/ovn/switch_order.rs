@@ -3,12 +3,13 @@
 
 use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::cluster::{Kind, Options, Wiring, run};
 use test_harness::node::{Node, debian_database};
 use test_harness::programs::{Program, tool};
 use test_harness::server::{self, Server, Source};
+use test_harness::wait::eventually;
 use test_harness::world::interconnect::Side;
 
 const SWITCHES: u32 = 12;
@@ -73,9 +74,12 @@ fn every_member_of_a_cluster_keeps_the_order() -> Result<()> {
     run(&options, |cluster| {
         cluster.wait_until_whole()?;
         let leader = cluster.wait_for_leader(side, |_| true)?;
-        cluster.node(leader).transact("nb", &inserts())?;
+        // An election can interrupt the write, whose UUIDs make it safe to repeat. It also ends the tool.
+        let before = eventually(|| {
+            let written = cluster.node(leader).transact("nb", &inserts());
+            order(&cluster.node(leader).socket(side)).with_context(|| format!("{written:?}"))
+        })?;
         cluster.wait_until_even()?;
-        let before = order(&cluster.node(leader).socket(side))?;
         // All members migrate, and then one restarts and one is rolled back.
         let migrations = (0..cluster.size()).map(|number| (number, Kind::OvnIcDb));
         for (number, kind) in migrations.chain([(0, Kind::OvnIcDb), (1, Kind::OvsdbServer)]) {
@@ -84,7 +88,8 @@ fn every_member_of_a_cluster_keeps_the_order() -> Result<()> {
             cluster.wait_until_whole()?;
             cluster.wait_until_even()?;
             for socket in cluster.sockets(side) {
-                assert_eq!(order(&socket)?, before, "node {number} as {kind:?}");
+                let found = eventually(|| order(&socket))?;
+                assert_eq!(found, before, "node {number} as {kind:?}");
             }
         }
         Ok(())

@@ -70,8 +70,11 @@ fn old_majority_stops_for_a_recovered_cluster_and_remembers_that() -> Result<()>
         cluster.node_mut(node).launch()?;
     }
     cluster.wait(0, "cluster members", 0, "Quorum: 3 of 3")?;
-    ensure!(cluster.node(2).switches()?.contains("green"));
-    Ok(())
+    // The leader counts a member that has the entries, which applies them later.
+    eventually(|| {
+        ensure!(cluster.node(2).switches()?.contains("green"));
+        Ok(())
+    })
 }
 
 #[test]
@@ -178,6 +181,7 @@ fn leader_and_waiting_nodes_tell_that_most_files_are_lost() -> Result<()> {
     }
     // A leader that still takes the old servers for alive would replace them.
     cluster.wait(0, "cluster members", 1, "No quorum")?;
+    wait_until_zones_are_turned_away(&cluster, 0)?;
     for node in [1, 2] {
         cluster.node_mut(node).launch()?;
     }

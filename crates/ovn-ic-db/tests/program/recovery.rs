@@ -338,8 +338,7 @@ fn mark_that_cannot_be_removed_is_logged_once() -> Result<()> {
     }
     fs::remove_dir(&mark)?;
     node.cli().expect(UNDO, 0, "the recovery is undone")?;
-    node.wait_for_log("nb", "no longer replaced")?;
-    let said = node.said();
+    let said = node.wait_for_output("no longer replaced")?;
     ensure!(said.matches("cannot be removed").count() == 1, "{said}");
     Ok(())
 }
@@ -526,7 +525,10 @@ fn successor_without_tls_stops_only_members_that_allow_plaintext() -> Result<()>
         node.launch()?;
     }
     wait_for_issue(&cluster, 1, REPLACED)?;
-    cluster.node_mut(0).wait_for_log("nb", "quorum available")?;
+    // The log file has this line from the first start too.
+    cluster
+        .node_mut(0)
+        .wait_for_output("quorum available db=nb")?;
     ensure!(!has_mark(&cluster, 0)?);
     Ok(())
 }

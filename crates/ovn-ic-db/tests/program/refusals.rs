@@ -232,7 +232,7 @@ fn unknown_variables_are_warnings() -> Result<()> {
         .set("OVN_IC_DB_CA_CERT", "/x");
     program.start()?;
     program.wait_for_output("OVN_IC_DB_NB_PROT")?;
-    let said = program.wait_for_output("has no effect")?;
+    let said = program.wait_for_output("has no effect without ENABLE_SSL=true")?;
     let warned = |word: &str| {
         let mut lines = said.lines().filter(|line| line.contains("|WARN|"));
         lines.any(|line| line.contains(word))

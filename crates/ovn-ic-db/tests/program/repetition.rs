@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use test_harness::cli::Cli;
 use test_harness::fixtures::guard::with_withheld_route;
 use test_harness::node::Node;
+use test_harness::wait::eventually;
 
 use crate::cluster_commands::start_three;
 
@@ -107,14 +108,18 @@ fn access_that_remains_is_not_reported_as_removed() -> Result<()> {
 
 #[test]
 fn only_a_leader_confirms_that_something_is_gone() -> Result<()> {
-    let mut cluster = start_three(Some(1_000))?;
     let remove = "cluster remove @2 --if-exists";
-    cluster.wait(
-        0,
-        remove,
-        0,
-        "s to see that the other members keep the quorum",
-    )?;
+    // A member that has stalled is removed without the wait, so the test then starts again.
+    let mut cluster = eventually(|| {
+        let cluster = start_three(Some(1_000))?;
+        cluster.expect(
+            0,
+            remove,
+            0,
+            "s to see that the other members keep the quorum",
+        )?;
+        Ok(cluster)
+    })?;
     for node in [1, 2] {
         cluster.wait(node, remove, 0, "unchanged: @2 is not a member")?;
     }

@@ -88,9 +88,11 @@ fn report_says_why_a_hung_or_dead_server_has_not_answered() -> Result<()> {
         (Signal::STOP, 1, "timed out after 1 s"),
         (Signal::KILL, 120, "refused"),
     ] {
-        program.signal(signal)?;
         if signal == Signal::KILL {
+            program.signal(signal)?;
             program.end()?;
+        } else {
+            program.freeze()?;
         }
         let text = report(&program, &format!("--timeout {timeout} --log-dir log"))?;
         check(

@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::cluster::Cluster;
+use test_harness::wait::eventually;
 
 use crate::cluster_commands::start_three;
 use crate::new_cluster::start_standalone;
@@ -43,8 +44,12 @@ fn commands_read_where_they_write_and_name_another_node() -> Result<()> {
     wipe(&mut cluster, 2)?;
     cluster.wait(2, "guard zone east --from ::1", 0, "using the server on")?;
     cluster.wait(2, "guard", 0, "using the server on")?;
-    let said = cluster.wait(1, "guard reader --from ::2", 0, "")?;
-    ensure!(!said.contains("using the server"), "{said}");
+    // After an election, the other member may be the first to serve.
+    eventually(|| {
+        let said = cluster.expect(1, "guard reader --from ::2", 0, "")?;
+        ensure!(!said.contains("using the server"), "{said}");
+        Ok(())
+    })?;
 
     // The server gets data of its own before the members can turn clients away from it.
     (0..2).try_for_each(|node| cluster.node_mut(node).freeze())?;

@@ -265,7 +265,11 @@ fn log_in_memory_is_limited_in_bytes() -> Result<()> {
             Ok(snapshots(cluster, follower)?.0 - before)
         };
         ensure!(snapshots_after(cluster, 0..16)? == 0);
-        ensure!(snapshots_after(cluster, 16..256)? > 0);
+        let (before, _) = snapshots(cluster, follower)?;
+        snapshots_after(cluster, 16..256)?;
+        wait_for("a snapshot in the follower's log", || {
+            Ok((snapshots(cluster, follower)?.0 > before).then_some(()))
+        })?;
         for pid in (0..3).flat_map(|number| cluster.node(number).pids()) {
             let (peak, _) = memory(pid)?;
             ensure!(peak < 220 << 20, "{} MiB were resident", peak >> 20);

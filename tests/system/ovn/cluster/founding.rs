@@ -149,7 +149,11 @@ fn healthy_cluster_survives_foreign_and_old_members() -> Result<()> {
             let connected = |node| {
                 Ok::<_, anyhow::Error>(announced(&cluster.node(node).socket(side), side)?.connected)
             };
-            ensure!(!connected(OLD)? && connected(NEW[0])? && connected(NEW[1])?);
+            // The member reports the conflict before its row in `_Server` changes.
+            wait_for("the old node to turn clients away", || {
+                Ok((!connected(OLD)?).then_some(()))
+            })?;
+            ensure!(connected(NEW[0])? && connected(NEW[1])?);
             ensure!(cluster_id(cluster, NEW[1], side).ok() == *id);
         }
         run_command(&keep)?;

@@ -51,8 +51,17 @@ fn pod_labels_follow_leadership() -> Result<()> {
             cluster.wait_until_whole()?;
             wait_for_labels(cluster, &api)?;
         }
-        let leader = cluster.wait_for_leader(Side::Southbound, |_| true)?;
-        cluster.node_mut(leader).stop()?;
+        // A server gives up the reset after two seconds and says so, which can happen on a busy machine.
+        let leader = wait_for("an exit without a timeout", || {
+            let leader = cluster.wait_for_leader(Side::Southbound, |_| true)?;
+            cluster.node_mut(leader).stop()?;
+            if !cluster.node(leader).said().contains("pod labels not reset") {
+                return Ok(Some(leader));
+            }
+            cluster.start(leader)?;
+            cluster.wait_until_whole()?;
+            wait_for_labels(cluster, &api).map(|()| None)
+        })?;
         let after = api.leads(&pod(leader));
         ensure!(
             after == [Some(false); 2],

@@ -1,6 +1,6 @@
 //! Tests of remotes and TLS files that are configured in the database, by `set-connection` and `set-ssl`.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::json;
 use test_harness::client::Client;
 use test_harness::keys::Authority;
@@ -58,8 +58,10 @@ fn configured_connections_are_served() -> Result<()> {
     program.wait("the port's end", |_| {
         Ok(Client::tcp(local(port)).is_err().then_some(()))
     })?;
-    let ended = client.call("list_dbs", json!([]));
-    ensure!(ended.is_err(), "its session goes on");
+    // The sessions end after the port.
+    program.wait("the session's end", |_| {
+        Ok(client.call("list_dbs", json!([])).err())
+    })?;
     program.stop().context("its end")?;
     Ok(())
 }

@@ -91,8 +91,10 @@ async fn excluded_tables_are_not_changed() {
             rows == expected
         });
     }
-    let status = local.standby().sync_status();
-    assert!(status.ends_with("\nexclude: D:U\n"), "{status}");
+    // The status changes after the data.
+    wait_until("the excluded table in the status", || {
+        local.standby().sync_status().ends_with("\nexclude: D:U\n")
+    });
     // References to rows that are not replicated are dropped, as in ovsdb-server.
     Client::connect(&main.socket()).transact(&json!([
         {"op": "insert", "table": "U", "uuid-name": "u", "row": {"name": "x"}},
