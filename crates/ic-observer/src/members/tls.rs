@@ -114,7 +114,6 @@ fn future_certificate(report: &MemberReport) -> Option<Issue> {
 /// reported here.
 fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> {
     const OPEN: &str = "accepts clients without TLS, although the Connection rows require TLS";
-    const OFF: &str = "does not serve TLS, although a Connection row asks for it";
     let restart = || {
         text!(
             "To keep accepting clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`. \
@@ -122,15 +121,6 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
         )
     };
     Some(match mismatch {
-        OpenBySetting => (
-            "overridden",
-            OPEN,
-            text!(
-                "Before version 0.11.0, `ENABLE_SSL` overrides the Connection rows. To refuse such clients, provide \
-                 the keys and set `ENABLE_SSL=true` and `OVN_IC_DB_PLAINTEXT=refuse`. To allow them, set \
-                 `OVN_IC_DB_PLAINTEXT=allow`."
-            ),
-        ),
         OpenWithoutKeys => (
             "keyless",
             OPEN,
@@ -142,11 +132,6 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
         OpenUntilRestart => (
             "open",
             "accepts clients without TLS until the next start, although the Connection rows require TLS",
-            restart(),
-        ),
-        ClosesAtRestart => (
-            "pending",
-            "will require TLS after the next start, because all Connection rows specify TLS",
             restart(),
         ),
         EndsAtRestart => (
@@ -172,12 +157,6 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
                 "Install the key files before any restart, or specify different files with `set-ssl`."
             ),
         ),
-        OffBySetting => (
-            "disabled",
-            OFF,
-            text!("Provide the keys and set `ENABLE_SSL=true`, or remove the `pssl:` row."),
-        ),
-        OffUntilRestart => ("off", OFF, text!("Restart one node at a time.")),
         OtherKeys => (
             "certificates",
             "serves TLS with certificates that differ from those in the SSL row",
@@ -210,7 +189,7 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
         ),
         _ => text!("Port {} on {} {}", port, addresses(&hosts), state),
     };
-    let begins = matches!(mismatch, OpenUntilRestart | ClosesAtRestart);
+    let begins = mismatch == OpenUntilRestart;
     let key_error = group
         .iter()
         .find_map(|(host, it)| Some((host, it.key_error.as_ref()?)));
@@ -239,22 +218,15 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
         .filter(|_| ends)
         .flat_map(|(_, it)| &it.tls_hosts);
     let at_risk = Vec::from_iter(BTreeSet::from_iter(plain.chain(secure).cloned()));
-    let is_open = matches!(mismatch, OpenBySetting | OpenWithoutKeys | OpenUntilRestart);
+    let is_open = matches!(mismatch, OpenWithoutKeys | OpenUntilRestart);
     let severity = if is_open || !at_risk.is_empty() {
         Severity::Critical
     } else {
         Severity::Warning
     };
     if !at_risk.is_empty() {
-        // A session does not show which row admits it, and that row may stay in force.
-        let verb = if mismatch == ClosesAtRestart {
-            "would"
-        } else {
-            "can"
-        };
         remedy = text!(
-            "A restart {} cut off the ovn-ic at {}. {}",
-            verb,
+            "A restart can cut off the ovn-ic at {}. {}",
             addresses(&at_risk),
             remedy
         );

@@ -78,32 +78,22 @@ pub struct ExpiredAuthority {
 }
 
 /// How a client port differs from what the `SSL` and `Connection` rows ask for.
-///
-/// Only members before 0.11.0 report `OpenBySetting`, `ClosesAtRestart`, `OffBySetting` and `OffUntilRestart`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TlsMismatch {
     /// It accepts only TLS, but has no keys.
     Closed,
-    /// It should accept only TLS, but `ENABLE_SSL` overrides the rows.
-    OpenBySetting,
     /// It should accept only TLS, but there is no `SSL` row.
     OpenWithoutKeys,
     /// It should accept only TLS, according to rows that were written after startup. Since 0.11.0, only unusable keys
     /// keep it open.
     OpenUntilRestart,
-    /// The rows name only other ports, all with TLS, so that the next start requires TLS here too.
-    ClosesAtRestart,
     /// It serves TLS because of rows that have since been removed.
     EndsAtRestart,
     /// It refuses plaintext because of rows that have since been removed. Its keys are those of the settings.
     OpensAtRestart,
     /// A row asks for TLS, and the files cannot be loaded.
     KeysUnusable,
-    /// It should also accept TLS, but `ENABLE_SSL` is false.
-    OffBySetting,
-    /// It should also accept TLS, according to rows that were written after startup.
-    OffUntilRestart,
     /// The settings and the `SSL` row name different certificates.
     OtherKeys,
     /// `ssl_protocols` is ignored.
