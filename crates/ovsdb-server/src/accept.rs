@@ -15,6 +15,7 @@ use crate::counters::ClientRejection;
 use crate::listener::Listener;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
+use crate::rejected_clients::Dialer;
 use crate::remote_context::{RemoteContext, RemoteLookup};
 use crate::service::Service;
 use crate::session::{self, ClientIdentity};
@@ -48,10 +49,13 @@ impl Service {
                     self.counters
                         .rejected_clients
                         .count(ClientRejection::Address);
+                    if let Some(dialer) = Dialer::of(&connection) {
+                        self.record_rejection(dialer, None);
+                    }
                 }
                 (Ok(connection), Some(admission)) => {
-                    let counters = Arc::clone(&self.counters);
-                    let admit = admission.admit(connection, Arc::clone(&remotes), counters);
+                    let admit =
+                        admission.admit(connection, Arc::clone(&remotes), Arc::clone(&self));
                     pending.add(async { Some((admit.await?, descriptor)) });
                 }
                 (Ok(connection), None) => {

@@ -7,15 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::jsonrpc::TLS_HANDSHAKE_BYTE;
-use ovsdb_net::failed_hosts::Caller;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_net::tls::SharedTls;
 use tokio::net::TcpStream;
 use tracing::Span;
 
-use crate::counters::{ClientRejection, ServiceCounters};
+use crate::counters::ClientRejection;
 use crate::per_host_log_limit::PerHostLogLimit;
+use crate::rejected_clients::Dialer;
 use crate::remote_context::RemoteLookup;
+use crate::service::Service;
 
 /// Time to wait for a client's first byte before closing the connection.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,21 +67,20 @@ impl Admission {
         self: Arc<Self>,
         connection: Connection,
         remotes: Arc<dyn RemoteLookup>,
-        counters: Arc<ServiceCounters>,
+        service: Arc<Service>,
     ) -> Option<Connection> {
-        let caller = connection.stream.tcp().and_then(Caller::of);
-        match self.try_admit(connection, &*remotes).await {
-            Ok(connection) => Some(connection),
-            Err(why) => {
-                if let Some(why) = why {
-                    counters.rejected_clients.count(why);
-                }
-                if let (Some(ClientRejection::Plaintext), Some(caller)) = (why, caller) {
-                    caller.failed("it connects without TLS, which is required");
-                }
-                None
-            }
+        let dialer = Dialer::of(&connection);
+        let why = match self.try_admit(connection, &*remotes).await {
+            Ok(connection) => return Some(connection),
+            Err(why) => why?,
+        };
+        service.counters.rejected_clients.count(why);
+        match why {
+            ClientRejection::Plaintext => service.record_rejection(dialer?, Some(false)),
+            ClientRejection::Address => service.record_rejection(dialer?, Some(true)),
+            _ => {}
         }
+        None
     }
 
     /// Admits a client or returns the reason for rejecting it. The reason is `None` if the client has

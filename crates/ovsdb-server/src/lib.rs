@@ -30,6 +30,7 @@ pub mod own_transaction;
 mod per_host_log_limit;
 pub mod policy;
 pub mod program_methods;
+pub mod rejected_clients;
 pub mod remote;
 pub mod remote_context;
 pub mod remotes;

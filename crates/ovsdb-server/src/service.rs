@@ -30,6 +30,7 @@ use crate::monitors::MonitorRegistry;
 use crate::per_host_log_limit::PerHostLogLimit;
 use crate::policy::Policy;
 use crate::program_methods::{MethodHandler, ProgramMethods};
+use crate::rejected_clients::Attempts;
 use crate::report::{ContextProvider, Rate, SessionRegistry};
 use crate::resume_check::ResumeCheck;
 use crate::server_database::{self, Model, Rows, Status};
@@ -100,6 +101,7 @@ pub struct Service {
     pub(crate) connect_log_limit: PerHostLogLimit,
     pub(crate) session_registry: Arc<SessionRegistry>,
     pub(crate) counters: Arc<ServiceCounters>,
+    pub(crate) rejections: Mutex<Attempts>,
     /// Span of the log lines about clients.
     pub span: Span,
     pub(crate) context_provider: OnceLock<ContextProvider>,
@@ -159,6 +161,7 @@ impl Service {
             connect_log_limit: PerHostLogLimit::default(),
             session_registry: Arc::default(),
             counters: Arc::default(),
+            rejections: Mutex::default(),
             span: Span::current(),
             context_provider: OnceLock::new(),
             program_methods: ProgramMethods::default(),

@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 
 use super::decision::RowFacts;
 use super::mismatch::{self, PortFacts, RowKeys};
+use super::shut_out::ShutOutWatch;
 use crate::view::sessions::is_ovn_ic;
 
 /// Pause between two comparisons.
@@ -37,6 +38,7 @@ pub struct TlsCheck {
     authority: RowAuthority,
     /// The last result, without the hosts.
     last: Mutex<TlsReport>,
+    shut_out: Mutex<ShutOutWatch>,
 }
 
 impl TlsCheck {
@@ -50,6 +52,7 @@ impl TlsCheck {
             database,
             authority: settings.row_authority,
             last: Mutex::default(),
+            shut_out: Mutex::default(),
         });
         tokio::spawn(Arc::clone(&check).run(Arc::downgrade(context)));
         check
@@ -99,24 +102,27 @@ impl TlsCheck {
                 port: port.port(),
                 targets: rows.targets().collect(),
                 has_ssl_row: rows.has_ssl_row,
+                has_keys: in_use.is_some(),
                 authority: self.authority,
                 by_rows,
             },
             keys,
-            has_key_error: key_error.is_some(),
             has_unknown_protocols: rows.parameters().has_unknown_protocols,
-            has_keys: in_use.is_some(),
         });
         // A member keeps its own address, and the rows may name those of the others.
         let is_standalone = port.addressing().member_address.is_none();
         let foreign = port
             .row_hosts()
             .filter(|it| is_standalone && it.are_foreign());
+        let is_closed = port.key_failure().is_some();
+        let mut watch = self.shut_out.lock();
         Some(TlsReport {
+            shut_out: watch.report(&context.service, port, &rows, self.authority, is_closed),
+            lacks_ssl_row: is_closed && !rows.has_ssl_row,
             port: port.port(),
             needs_tls: by_rows == Some(Plaintext::Refuse),
             foreign_addresses: foreign.map(|it| it.to_string()),
-            mismatch: port.key_failure().map(|_| TlsMismatch::Closed).or(mismatch),
+            mismatch: is_closed.then_some(TlsMismatch::Closed).or(mismatch),
             key_error,
             ..TlsReport::default()
         })

@@ -1,7 +1,7 @@
 //! Decides how the rows change the TLS of a client port.
 //!
-//! Removing rows never opens a running port to plaintext: in `ovsdb-server`, that closes the port. Only a `ptcp:` row
-//! does.
+//! The rows decide the protocol, and keys decide only whether TLS works. Removing rows never opens a running port to
+//! plaintext: in `ovsdb-server`, that closes the port. Only a `ptcp:` row does.
 
 use ic_settings::RowAuthority;
 use ic_settings::tls_rows::demand::{self, PlainClients};
@@ -13,6 +13,8 @@ pub(super) struct RowFacts<'a> {
     /// The targets of the `Connection` rows.
     pub targets: Vec<&'a str>,
     pub has_ssl_row: bool,
+    /// Whether any keys are loaded.
+    pub has_keys: bool,
     pub authority: RowAuthority,
     /// The plaintext policy that the rows have set. `None` if they have not configured TLS.
     pub by_rows: Option<Plaintext>,
@@ -23,51 +25,36 @@ impl RowFacts<'_> {
         demand::of(self.targets.iter().copied(), self.port)
     }
 
-    fn plain_clients(&self, has_ssl_row: bool) -> PlainClients {
-        let targets = self.targets.iter().copied();
-        demand::plain_clients(self.authority, has_ssl_row, targets, self.port)
+    fn plain_clients(&self) -> PlainClients {
+        demand::plain_clients(self.authority, self.targets.iter().copied(), self.port)
+    }
+
+    /// Returns whether a `ptcp:` row ends the requirement of TLS. A row with an address does so only on a port that has
+    /// never had keys, where it undoes a mistake. Otherwise, it may be left over from beside a `pssl:` row.
+    fn has_opening_row(&self) -> bool {
+        let targets = || self.targets.iter().copied();
+        demand::has_wildcard_plain_row(targets(), self.port)
+            || !self.has_keys && demand::has_public_plain_row(targets(), self.port)
     }
 }
 
-/// What a server does if the rows ask for TLS, but the keys are unusable.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum WithoutKeys {
-    Exit,
-    /// Keep running, because a member that exits could break the quorum. The port opens when the reconciler has loaded
-    /// the keys.
-    ClosePort,
-    /// Leave the port as it is, because a mistyped path must not cut off the zones of a running server.
-    KeepServing,
-}
-
-/// Returns the policy that the port should take from the rows once it has keys, or `None` if it needs no change.
+/// Returns the policy that the port should take from the rows, or `None` if it needs no change.
 pub(super) fn wanted(facts: &RowFacts) -> Option<Plaintext> {
-    let targets = facts.targets.iter().copied();
-    // The row `SSL` may be written after the rows of `Connection`. Until then, the keys count as unusable.
-    let is_tls_only = facts.plain_clients(true) != PlainClients::Everywhere;
+    let is_tls_only = facts.plain_clients() != PlainClients::Everywhere;
     let wanted = match facts.by_rows {
         _ if is_tls_only && facts.authority.plaintext.is_none() => Plaintext::Refuse,
-        Some(_) if demand::has_wildcard_plain_row(targets, facts.port) => Plaintext::Allow,
+        Some(_) if facts.has_opening_row() => Plaintext::Allow,
         None if !facts.authority.has_own_keys && facts.demand().is_some() => Plaintext::Allow,
         _ => return None,
     };
     (facts.by_rows != Some(wanted)).then_some(wanted)
 }
 
-/// Returns what to do if the keys for the `wanted` policy are unusable, or `None` if the port takes it all the same.
-/// `strictest` is what the server does at this point if it would be left without any client.
-pub(super) fn without_keys(
-    facts: &RowFacts,
-    wanted: Plaintext,
-    strictest: WithoutKeys,
-) -> Option<WithoutKeys> {
+/// Returns whether unusable keys keep a standalone server from starting: it would have no client, and its keys can be
+/// repaired while it is down. If nothing names any keys, it starts, so that its Unix socket can undo the rows.
+pub(super) fn needs_keys_to_start(facts: &RowFacts) -> bool {
     let names_keys = facts.has_ssl_row || facts.authority.has_own_keys;
-    match strictest {
-        _ if wanted == Plaintext::Allow && facts.by_rows.is_some() => None,
-        _ if !names_keys => Some(WithoutKeys::KeepServing),
-        WithoutKeys::KeepServing => Some(strictest),
-        _ => (facts.plain_clients(facts.has_ssl_row) == PlainClients::Nowhere).then_some(strictest),
-    }
+    names_keys && facts.plain_clients() == PlainClients::Nowhere
 }
 
 #[cfg(test)]
@@ -81,6 +68,7 @@ impl RowFacts<'_> {
         RowFacts {
             port: 1,
             has_ssl_row: !has("no-row"),
+            has_keys: !has("keyless"),
             authority: RowAuthority {
                 plaintext: has("plaintext").then_some(Plaintext::Allow),
                 has_own_keys: has("ssl=true"),
@@ -94,7 +82,6 @@ impl RowFacts<'_> {
 #[cfg(test)]
 mod tests {
     use Plaintext::{Allow, Refuse};
-    use WithoutKeys::{ClosePort, Exit, KeepServing};
 
     use super::*;
 
@@ -103,6 +90,12 @@ mod tests {
         for (words, expected) in [
             ("ptcp:1", None),
             ("pssl:1", Some(Refuse)),
+            ("pssl:1 no-row keyless", Some(Refuse)),
+            ("pssl:1 plaintext no-row keyless", Some(Allow)),
+            ("refuses keyless", None),
+            ("ptcp:1:127.0.0.1 refuses keyless", None),
+            ("pssl:1 ptcp:1:10.0.0.1 refuses keyless", None),
+            ("ptcp:1:10.0.0.1 refuses keyless", Some(Allow)),
             ("pssl:2", Some(Refuse)),
             ("pssl:1 ssl=true no-row", Some(Refuse)),
             ("pssl:1 ptcp:1:10.0.0.1 allows", Some(Refuse)),
@@ -121,24 +114,16 @@ mod tests {
     }
 
     #[test]
-    fn unusable_keys_close_only_a_port_that_is_starting() {
-        for (words, policy, strictest, expected) in [
-            ("pssl:1", Refuse, Exit, Some(Exit)),
-            ("pssl:1", Refuse, ClosePort, Some(ClosePort)),
-            ("pssl:1", Refuse, KeepServing, Some(KeepServing)),
-            ("pssl:1 no-row", Refuse, Exit, Some(KeepServing)),
-            ("pssl:1 ptcp:1:10.0.0.1", Refuse, Exit, None),
-            (
-                "pssl:1 ptcp:1:10.0.0.1",
-                Refuse,
-                KeepServing,
-                Some(KeepServing),
-            ),
-            ("pssl:1 plaintext", Allow, Exit, None),
-            ("ptcp:1 no-row refuses", Allow, KeepServing, None),
+    fn start_needs_only_keys_that_are_named_and_that_all_clients_need() {
+        for (words, expected) in [
+            ("pssl:1", true),
+            ("pssl:1 no-row ssl=true", true),
+            ("pssl:1 no-row", false),
+            ("pssl:1 ptcp:1:10.0.0.1", false),
+            ("pssl:1 plaintext", false),
         ] {
-            let found = without_keys(&RowFacts::parse(words), policy, strictest);
-            assert_eq!(found, expected, "{words} {strictest:?}");
+            let found = needs_keys_to_start(&RowFacts::parse(words));
+            assert_eq!(found, expected, "{words}");
         }
     }
 }

@@ -15,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(600);
 
 /// Transfers the leadership whenever this member has it, to each of the others in turn. Returns once the keys are
-/// available.
+/// available, as they then stay in use.
 pub(super) async fn avoid_while_closed(
     database: IcDatabase,
     member: &ClusteredDatabase,

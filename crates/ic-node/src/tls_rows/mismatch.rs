@@ -4,7 +4,7 @@ use ic_observer::reports::tls::TlsMismatch;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
 
-use super::decision::{self, RowFacts};
+use super::decision::RowFacts;
 
 /// The state of the keys named in the `SSL` row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,12 +21,8 @@ pub(super) enum RowKeys {
 pub(super) struct PortFacts<'a> {
     pub rows: RowFacts<'a>,
     pub keys: RowKeys,
-    /// Whether the keys with which the port would serve TLS are unusable, be they the row's or the settings'.
-    pub has_key_error: bool,
     /// Whether `ssl_protocols` is ignored.
     pub has_unknown_protocols: bool,
-    /// Whether any keys are loaded.
-    pub has_keys: bool,
 }
 
 /// Returns the most serious difference, or `None` if there is none or the operator has chosen it.
@@ -39,13 +35,9 @@ pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
         .filter_map(|it| NetworkTarget::parse(it));
     let has_tls_row = targets.any(|it| it.is_tls);
     let lacks_keys = matches!(facts.keys, RowKeys::Missing | RowKeys::Unusable);
-    // With usable keys, the port is about to close.
-    let is_open = facts.has_key_error && decision::wanted(rows) == Some(Plaintext::Refuse);
-    let has_tls_by_rows = rows.by_rows.is_some() && facts.has_keys && !has_own_keys;
+    let has_tls_by_rows = rows.by_rows.is_some() && rows.has_keys && !has_own_keys;
     let has_tls = has_own_keys || rows.by_rows.is_some();
     Some(match facts.keys {
-        RowKeys::Missing if is_open && !has_own_keys => TlsMismatch::OpenWithoutKeys,
-        _ if is_open => TlsMismatch::OpenUntilRestart,
         // `OVN_IC_DB_PLAINTEXT` has no effect on the clients that use TLS now.
         keys if has_tls_by_rows && (asked.is_none() || keys == RowKeys::Missing) => {
             TlsMismatch::EndsAtRestart
@@ -84,10 +76,8 @@ mod tests {
                 .iter()
                 .find(|it| has(it.0))
                 .map_or(RowKeys::Usable, |it| it.1),
-            has_key_error: has("expired") || !has("ssl=true") && (has("no-row") || has("unusable")),
             rows,
             has_unknown_protocols: has("typo"),
-            has_keys: !has("keyless"),
         })
     }
 
@@ -110,6 +100,7 @@ mod tests {
             "pssl:1 refuses ssl=true unusable",
             "pssl:1 plaintext ssl=true other",
             "ptcp:1 refuses keyless",
+            "ptcp:1 allows keyless no-row",
         ] {
             assert_eq!(decide(words), None, "{words}");
         }
@@ -118,15 +109,11 @@ mod tests {
     #[test]
     fn each_difference_is_named_with_its_cause() {
         for (words, expected) in [
-            ("pssl:1 unusable", OpenUntilRestart),
-            ("pssl:1:db1.test unusable", OpenUntilRestart),
-            ("pssl:x unusable", OpenUntilRestart),
-            ("pssl:1 allows unusable", OpenUntilRestart),
-            ("pssl:1 ptcp:1:127.0.0.1 unusable", OpenUntilRestart),
-            ("pssl:2 unusable", OpenUntilRestart),
-            ("pssl:1 ssl=true no-row expired", OpenUntilRestart),
+            (
+                "pssl:1 ptcp:1:10.0.0.1 refuses no-row keyless",
+                KeysUnusable,
+            ),
             ("refuses ssl=true", OpensAtRestart),
-            ("pssl:1 no-row", OpenWithoutKeys),
             ("refuses", EndsAtRestart),
             ("pssl:1 refuses no-row", EndsAtRestart),
             ("ptcp:1 allows plaintext", EndsAtRestart),

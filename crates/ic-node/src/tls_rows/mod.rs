@@ -4,14 +4,16 @@
 //! ask for TLS only, or for one address, a port that accepted any client would open the databases to all hosts.
 //!
 //! The rows are read from the file before the first client is accepted, again when a member has caught up with its
-//! cluster, and from then on after each change. The port itself follows their addresses. `decision` says what happens to
-//! its TLS, and `check` reports any difference that remains.
+//! cluster, and from then on after each change. The port itself follows their addresses, and in the same step
+//! refuses plaintext if they ask for that. `decision` says which policy then stays in force, and `check` reports any
+//! difference that remains.
 
 mod check;
 mod decision;
 mod leadership;
 mod log;
 mod mismatch;
+mod shut_out;
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -39,10 +41,10 @@ use tokio::sync::watch;
 use tracing::Instrument as _;
 
 pub use self::check::TlsCheck;
-use self::decision::{RowFacts, WithoutKeys};
+use self::decision::RowFacts;
 use ic_files::local_file::LocalFile;
 use ic_settings::directories::Directories;
-use ic_settings::tls_rows::{TlsConfig, unusable_keys};
+use ic_settings::tls_rows::{TlsConfig, demand, unusable_keys};
 use ic_settings::{RowAuthority, Settings};
 
 /// Interval at which the list of keys is compared with the keys in use.
@@ -51,8 +53,6 @@ const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// Minimum time between two looks at the rows. Commits in between are covered by the next one.
 const MIN_CHANGE_INTERVAL: Duration = Duration::from_millis(100);
-/// Time after which the rows are examined again if they have asked for a change.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One database's client port, and how far its rows may configure it.
 pub(crate) struct TlsRows {
@@ -68,15 +68,14 @@ pub(crate) struct TlsRows {
     /// Index of the entry that the member must apply before the port is released, unless it catches up first. `None` if
     /// the port is not paused.
     paused_until: Mutex<Option<Index>>,
-    /// The last reason why the port could not follow the rows, so that each is logged only once.
-    key_error: Mutex<Option<String>>,
 }
 
 impl TlsRows {
     /// Examines the rows in the node's file at startup, without changing the file.
     ///
     /// # Errors
-    /// If they ask for TLS only, and the keys cannot be used, unless the node `is_member` of a cluster.
+    /// If they ask for TLS only, and name keys that cannot be used. A node that `is_member` of a cluster starts with
+    /// its port closed instead, because its exit could break the quorum.
     pub async fn at_startup(
         database: IcDatabase,
         settings: &Settings,
@@ -92,6 +91,9 @@ impl TlsRows {
             is_left_to_rows: settings.leaves_addresses_to_rows(),
             member_address: file.host().or(own),
         });
+        if let Some(rule) = demand::tls_rule(settings.row_authority) {
+            port.set_tls_rule(rule);
+        }
         let version = match file {
             LocalFile::Standalone(file) => Some(file.version().clone()),
             LocalFile::Clustered(file) => {
@@ -108,15 +110,9 @@ impl TlsRows {
             follows_rows: watch::Sender::new(false),
             has_addresses_in_file: AtomicBool::new(false),
             paused_until: Mutex::default(),
-            key_error: Mutex::default(),
         });
         if let Some(version) = version {
-            let without_keys = if is_member {
-                WithoutKeys::ClosePort
-            } else {
-                WithoutKeys::Exit
-            };
-            rows.examine_file(version, without_keys).await?;
+            rows.examine_file(version, !is_member).await?;
         }
         Ok(rows)
     }
@@ -136,7 +132,7 @@ impl TlsRows {
         if !is_restricted()
             && let Some(version) = run_blocking(|| log::version_with_rows(file, self.port.port()))
         {
-            self.examine_file(version, WithoutKeys::ClosePort).await?;
+            self.examine_file(version, false).await?;
         }
         let paused_until = match file.membership() {
             // Whatever the settings are, the first snapshot may be older than the guard's rules.
@@ -175,10 +171,16 @@ impl TlsRows {
         drop(leadership.wait_for(|it| it.connected && has_data()).await);
         self.examine_member(member).await?;
         tokio::join!(
-            leadership::avoid_while_closed(self.database, member, &self.port),
+            self.avoid_leadership_while_closed(member),
             self.follow_changes()
         );
         Ok(())
+    }
+
+    async fn avoid_leadership_while_closed(&self, member: &ClusteredDatabase) {
+        // `self` owns the sender, so waiting cannot fail.
+        drop(self.follows_rows.subscribe().wait_for(|it| *it).await);
+        leadership::avoid_while_closed(self.database, member, &self.port).await;
     }
 
     /// Applies each change of the rows to the running port, until it is cancelled. The rows must be up to date: those
@@ -189,45 +191,43 @@ impl TlsRows {
             let mut change = pin!(service.database_changes().notified());
             // Before the rows are read, so that no change is missed.
             change.as_mut().enable();
-            if matches!(self.apply_change().await, Ok(false)) {
-                change.await;
-                tokio::time::sleep(MIN_CHANGE_INTERVAL).await;
-            } else {
-                // Key files can appear without any change of the rows.
-                ticks::pause(RETRY_INTERVAL).await;
-            }
+            // Only a blocking task that panics or is cancelled fails.
+            drop(self.apply_change().await);
+            change.await;
+            tokio::time::sleep(MIN_CHANGE_INTERVAL).await;
         }
     }
 
-    /// Applies the current rows to the running port. Returns whether they asked for a change.
-    async fn apply_change(self: &Arc<Self>) -> anyhow::Result<bool> {
+    /// Applies the current rows to the running port.
+    async fn apply_change(self: &Arc<Self>) -> anyhow::Result<()> {
         let Some(database) = self.context.service.database(self.database.database()) else {
-            return Ok(false);
+            return Ok(());
         };
         let (this, version) = (Arc::clone(self), database.committed().version.clone());
         let changed = spawn_blocking_work(move || {
             let rows = TlsConfig::read(this.database, version);
             this.wanted(&rows).map(|_| rows)
         });
-        let Some(rows) = changed.await? else {
-            *self.key_error.lock() = None;
-            return Ok(false);
-        };
-        // The port must know the `ptcp:` rows first, or it would disconnect their clients too.
-        self.reconcile().await;
-        self.examine(rows, WithoutKeys::KeepServing).await?;
-        Ok(true)
+        match changed.await? {
+            Some(rows) => self.apply(rows).await,
+            None => Ok(()),
+        }
     }
 
     /// Examines the member's current rows, and applies them to the port.
     async fn examine_member(self: &Arc<Self>, member: &ClusteredDatabase) -> anyhow::Result<()> {
-        if let Some(database) = member.database() {
-            let version = database.committed().version.clone();
-            let rows = run_blocking(|| TlsConfig::read(self.database, version));
-            self.examine(rows, WithoutKeys::ClosePort).await?;
-        }
+        let Some(database) = member.database() else {
+            return Ok(());
+        };
+        let version = database.committed().version.clone();
+        let rows = run_blocking(|| TlsConfig::read(self.database, version));
+        self.apply(rows).await
+    }
+
+    async fn apply(self: &Arc<Self>, rows: TlsConfig) -> anyhow::Result<()> {
+        // The port must know the `ptcp:` rows first, or it would disconnect their clients too.
         self.reconcile().await;
-        Ok(())
+        self.examine(rows, false).await
     }
 
     async fn reconcile(&self) {
@@ -271,11 +271,12 @@ impl TlsRows {
         }
     }
 
-    /// Applies the rows of a file, which the reconciler has not seen.
+    /// Applies the rows of a file, which the reconciler has not seen. If `may_exit`, fails for lack of
+    /// [needed keys](decision::needs_keys_to_start).
     async fn examine_file(
         self: &Arc<Self>,
         version: Version,
-        without_keys: WithoutKeys,
+        may_exit: bool,
     ) -> anyhow::Result<()> {
         let rows = run_blocking(|| TlsConfig::read(self.database, version));
         if self.authority.has_own_keys {
@@ -285,54 +286,34 @@ impl TlsRows {
         if self.port.addressing().is_left_to_rows && rows.hosts(self.port.port()).is_some() {
             self.has_addresses_in_file.store(true, Ordering::Relaxed);
         }
-        self.examine(rows, without_keys).await
+        self.examine(rows, may_exit).await
     }
 
-    async fn examine(
-        self: &Arc<Self>,
-        rows: TlsConfig,
-        without_keys: WithoutKeys,
-    ) -> anyhow::Result<()> {
+    async fn examine(self: &Arc<Self>, rows: TlsConfig, may_exit: bool) -> anyhow::Result<()> {
         let (this, span) = (
             Arc::clone(self),
             logging::of_database(self.database.short()),
         );
-        spawn_blocking_work(move || span.in_scope(|| this.examine_blocking(&rows, without_keys)))
+        spawn_blocking_work(move || span.in_scope(|| this.examine_blocking(&rows, may_exit)))
             .await?
     }
 
-    fn examine_blocking(&self, rows: &TlsConfig, without_keys: WithoutKeys) -> anyhow::Result<()> {
+    fn examine_blocking(&self, rows: &TlsConfig, may_exit: bool) -> anyhow::Result<()> {
         let (name, port) = (self.database.database(), self.port.port());
         let Some(plaintext) = self.wanted(rows) else {
             return Ok(());
         };
         let loaded = self.load_keys(rows);
         if let Err(error) = &loaded {
-            let facts = self.facts(rows);
-            match decision::without_keys(&facts, plaintext, without_keys) {
-                // The reconciler logs the error, and tries the keys again.
-                None => {}
-                Some(WithoutKeys::Exit) => bail!(unusable_keys(name, port, error)),
-                Some(WithoutKeys::ClosePort) => {
-                    tracing::error!(
-                        "port {port} stays closed: {}",
-                        unusable_keys(name, port, error)
-                    )
-                }
-                Some(WithoutKeys::KeepServing) => {
-                    let is_new =
-                        self.key_error.lock().replace(error.clone()).as_ref() != Some(error);
-                    if is_new && plaintext == Plaintext::Refuse {
-                        tracing::warn!(
-                            "{name}: the rows of Connection ask for TLS only, but port {port} accepts clients without \
-                             TLS until it has usable keys: {error}"
-                        );
-                    }
-                    return Ok(());
-                }
+            if may_exit && decision::needs_keys_to_start(&self.facts(rows)) {
+                bail!(unusable_keys(name, port, error));
+            }
+            // The reconciler tries the keys again.
+            if plaintext == Plaintext::Refuse {
+                let why = unusable_keys(name, port, error);
+                tracing::error!("port {port} stays closed until it has usable keys: {why}");
             }
         }
-        *self.key_error.lock() = None;
         let keys = self.keys().clone();
         if let Ok(Some(tls)) = loaded {
             if !*self.follows_rows.borrow() {
@@ -379,6 +360,7 @@ impl TlsRows {
             port: self.port.port(),
             targets: rows.targets().collect(),
             has_ssl_row: rows.has_ssl_row,
+            has_keys: self.keys().current().is_some(),
             authority: self.authority,
             by_rows: self.port.row_admission().map(|it| it.plaintext),
         }

@@ -59,6 +59,16 @@ impl<'a> Failures<'a> {
             .filter(|it| now.since(it.last) <= MAX_PAUSE)
     }
 
+    /// Returns when a host's last connection failed, or `None` if none has.
+    pub fn last_time(&self, host: &str) -> Option<Timestamp> {
+        self.0.get(host).map(|it| it.last)
+    }
+
+    /// Describes a host's last failure in one sentence. Returns `None` if it has had none.
+    pub fn sentence(&self, now: Timestamp, host: &str) -> Option<Text> {
+        Some(sentence(now, self.0.get(host)?))
+    }
+
     /// Returns an issue for each host that keeps failing. Members have findings of their own.
     pub fn issues(
         &self,
@@ -84,7 +94,7 @@ impl<'a> Failures<'a> {
             let mut issue = Issue::new(
                 FindingKind::HostFailing,
                 Severity::Warning,
-                key_of("failing", &host.replace(':', ".")),
+                key(host),
                 text!("Connections from {:address} keep failing", host),
                 explanation(now, failure),
             );
@@ -144,6 +154,11 @@ impl<'a> Failures<'a> {
             }
         }
     }
+}
+
+/// Returns the key of the finding that a host's connections keep failing.
+pub fn key(host: &str) -> String {
+    key_of("failing", &host.replace(':', "."))
 }
 
 fn add_failure(now: Timestamp, failure: &HostFailure, is_newest: bool, issue: &mut Issue) {

@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use ic_view::finding::Issue;
+use ic_view::finding::{Issue, shell_argument};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Timestamp};
 
 use super::links::is_address_of;
 use super::phrases::issue;
-use super::{Members, raft_member};
+use super::{Members, raft_member, row_commands};
 use crate::messages;
 use crate::reports::clients::Side;
 use crate::reports::member::MemberReport;
@@ -97,8 +97,28 @@ pub(super) fn without_address(report: &MemberReport) -> Option<Issue> {
     Some(issue)
 }
 
+/// Returns the commands that open the closed ports of a member: first with keys, and then without TLS.
+fn ways_out(members: &Members, report: &MemberReport) -> Vec<Command> {
+    let (host, mut with_keys, mut without_tls) = (&report.host, Vec::new(), Vec::new());
+    for side in Side::BOTH {
+        let mut databases = report.databases.iter().filter(|it| side.is_named(&it.name));
+        let Some(database) = databases.find(|it| it.tls.mismatch == Some(TlsMismatch::Closed))
+        else {
+            continue;
+        };
+        let tls = &database.tls;
+        if tls.lacks_ssl_row && database.raft.is_some() {
+            let copy = format!("copy-to {}  # if that node has keys", shell_argument(host));
+            with_keys = Vec::from_iter(members.script_command("another node", &copy));
+        }
+        without_tls.extend(row_commands::end_tls(side, host, &tls.shut_out));
+    }
+    [with_keys, without_tls].concat()
+}
+
 /// Returns an issue if a member reports a closed port, or its port behaves like one.
 pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Issue> {
+    let mut commands = vec![Command::new(host, "ovn-ic-db health")];
     let (what, remedy, grace) = match members.fresh(now, host) {
         Some(report) if let Some(error) = &report.listen_error => (
             text!("Member {:address} has no address for clients", host),
@@ -111,15 +131,21 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
         Some(report) => {
             let tls = closed_ports(report).next()?;
             let remedy = match &tls.key_error {
+                Some(_) if tls.lacks_ssl_row => text!(
+                    "The Connection rows require TLS, but nothing names any keys. Install them, and set \
+                     `ENABLE_SSL=true` with their paths, or name them with `set-ssl`. To do without TLS, replace the \
+                     `pssl:` rows."
+                ),
                 Some(error) => text!(
-                    "Install the files named in the SSL row. The port then opens without a \
-                     restart. Loading the keys failed: {}.",
+                    "Install the files named in the SSL row, or correct it with `set-ssl`; the port then opens \
+                     without a restart. To do without TLS, replace the `pssl:` rows. Loading the keys failed: {}.",
                     error
                 ),
-                None => {
-                    Text::from("Restart the member, because the database no longer asks for TLS.")
-                }
+                None => text!(
+                    "The database no longer asks for TLS, so restart the member, or add a `ptcp:` row."
+                ),
             };
+            commands.extend(ways_out(members, report));
             let what = text!(
                 "Member {:address} keeps port {} closed, because it lacks the TLS keys",
                 host,
@@ -149,7 +175,9 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
             );
             (
                 what,
-                Text::from("Check that the member has the key files named in the SSL row."),
+                text!(
+                    "Check that the member has the key files named in the SSL row, or `ENABLE_SSL=true` and its keys."
+                ),
                 GRACE,
             )
         }
@@ -163,7 +191,7 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
         remedy,
     );
     issue.effect = Text::from("The node remains a member, but serves no clients on that port.");
-    issue.commands = vec![Command::new(host, "ovn-ic-db health")];
+    issue.commands = commands;
     issue.grace = grace;
     Some(issue)
 }

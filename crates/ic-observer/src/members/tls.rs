@@ -7,9 +7,9 @@ use std::time::Duration;
 use ic_view::finding::Issue;
 use ic_view::format::utc;
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject, Timestamp};
+use ic_view::view::{Command, FindingKind, Severity, Subject, Timestamp};
 
-use super::{Members, closed_ports, phrases};
+use super::{Members, closed_ports, phrases, row_commands};
 use crate::findings::disconnected_zones::listed;
 use crate::reports::clients::Side;
 use crate::reports::member::MemberReport;
@@ -114,12 +114,6 @@ fn future_certificate(report: &MemberReport) -> Option<Issue> {
 /// reported here.
 fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> {
     const OPEN: &str = "accepts clients without TLS, although the Connection rows require TLS";
-    let restart = || {
-        text!(
-            "To keep accepting clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`. \
-               Otherwise move all clients to TLS, and restart one node at a time."
-        )
-    };
     Some(match mismatch {
         OpenWithoutKeys => (
             "keyless",
@@ -131,8 +125,11 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
         ),
         OpenUntilRestart => (
             "open",
-            "accepts clients without TLS until the next start, although the Connection rows require TLS",
-            restart(),
+            OPEN,
+            text!(
+                "The port closes when the member restarts or is upgraded, so move all clients to TLS and install \
+                 valid key files, or, to keep accepting them, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`."
+            ),
         ),
         EndsAtRestart => (
             "ending",
@@ -195,12 +192,6 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
         .find_map(|(host, it)| Some((host, it.key_error.as_ref()?)));
     let key_error = key_error.filter(|_| begins || mismatch == KeysUnusable);
     if let Some((host, error)) = key_error {
-        if begins {
-            remedy = text!(
-                "Before any restart, move all clients to TLS and then install valid key files, or, to keep \
-                 accepting clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`."
-            );
-        }
         remedy = text!(
             "{} On {:address}, the keys cannot be loaded: {}.",
             remedy,
@@ -236,18 +227,14 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
     if is_open {
         issue.effect = Text::from("Hosts can connect without a certificate.");
     }
-    let (tool, table) = match side {
-        Side::Northbound => (IC_NBCTL, "IC_NB_Global"),
-        Side::Southbound => (IC_SBCTL, "IC_SB_Global"),
-    };
+    let tool = row_commands::tool(side);
     issue.commands = vec![Command::new(
         "",
         format!("{tool} get-connection -- get-ssl"),
     )];
     if begins {
-        let row = format!("--id=@c create Connection 'target=\"ptcp:{port}\"'");
-        let line =
-            format!("{tool} -- {row} -- add {table} . connections @c  # keeps clients without TLS");
+        let line = row_commands::add(side, [&*format!("ptcp:{port}")]);
+        let line = format!("{line}  # keeps clients without TLS");
         issue.commands.push(Command::new("", line));
     }
     issue.subjects = hosts.into_iter().map(Subject::Member).collect();

@@ -356,6 +356,7 @@ impl Observer {
         let failures: failures::Failures = self.all_failures(now);
         issues.extend(failures.issues(now, &self.zones, &self.members.members(now), sightings));
         let mut issues = causes::without_symptoms(issues);
+        members::shut_out::explain(&self.members, now, &self.zones, &failures, &mut issues);
         failures.add_to(now, &self.zones, &mut issues);
         // An issue that clears by itself needs a write or an election, and both wait for the disks.
         let delay = self.members.longest_disk_delay(now);

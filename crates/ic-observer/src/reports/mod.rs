@@ -3,5 +3,6 @@
 pub mod clients;
 pub mod guard;
 pub mod member;
+pub mod shut_out;
 pub mod syncs;
 pub mod tls;

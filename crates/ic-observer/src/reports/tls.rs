@@ -3,6 +3,7 @@
 use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::shut_out::ShutOutReport;
 use crate::members::issues::CERTIFICATE_WARNING;
 use crate::time::Time;
 
@@ -23,6 +24,11 @@ pub struct TlsReport {
     pub mismatch: Option<TlsMismatch>,
     /// Why the keys for the port cannot be used. `None` if they can, or are not needed.
     pub key_error: Option<String>,
+    /// Whether it is closed, and no `SSL` row names any keys.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_ssl_row: bool,
+    #[serde(skip_serializing_if = "ShutOutReport::is_empty")]
+    pub shut_out: ShutOutReport,
     /// The hosts whose `ovn-ic` is connected without TLS, at any port of the database.
     pub plain_hosts: Vec<String>,
     /// Those whose `ovn-ic` is connected with TLS.
@@ -83,10 +89,9 @@ pub struct ExpiredAuthority {
 pub enum TlsMismatch {
     /// It accepts only TLS, but has no keys.
     Closed,
-    /// It should accept only TLS, but there is no `SSL` row.
+    /// It should accept only TLS, but there is no `SSL` row. Only 0.11.0 leaves such a port open.
     OpenWithoutKeys,
-    /// It should accept only TLS, according to rows that were written after startup. Since 0.11.0, only unusable keys
-    /// keep it open.
+    /// It should accept only TLS, but its keys are unusable. Only 0.11.0 leaves such a port open.
     OpenUntilRestart,
     /// It serves TLS because of rows that have since been removed.
     EndsAtRestart,

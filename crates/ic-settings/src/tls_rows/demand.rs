@@ -3,6 +3,7 @@
 use ovsdb_net::address::Host;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::TlsRule;
 
 use crate::RowAuthority;
 
@@ -16,20 +17,46 @@ pub enum PlainClients {
 
 /// Returns where a client port admits clients without TLS after a start, given the settings and its database's rows.
 ///
-/// Rows that ask for TLS have no effect while neither the settings nor a row `SSL` name any keys.
+/// Keys play no part: they decide only whether TLS works.
 pub fn plain_clients<'a>(
     authority: RowAuthority,
-    has_ssl_row: bool,
     targets: impl Iterator<Item = &'a str>,
     port: u16,
 ) -> PlainClients {
     match authority.plaintext {
         Some(Plaintext::Refuse) => PlainClients::Nowhere,
-        None if has_ssl_row || authority.has_own_keys => {
-            of(targets, port).unwrap_or(PlainClients::Everywhere)
-        }
-        Some(Plaintext::Allow) | None => PlainClients::Everywhere,
+        Some(Plaintext::Allow) => PlainClients::Everywhere,
+        None => of(targets, port).unwrap_or(PlainClients::Everywhere),
     }
+}
+
+/// Returns the rule by which a running port requires TLS, or `None` if a setting overrides the rows.
+pub fn tls_rule(authority: RowAuthority) -> Option<TlsRule> {
+    let rule: TlsRule = |remotes, port| {
+        let targets = remotes.keys().map(String::as_str);
+        of(targets, port).is_some_and(|it| it != PlainClients::Everywhere)
+    };
+    authority.plaintext.is_none().then_some(rule)
+}
+
+/// Returns the targets for `set-connection` that admit clients without TLS wherever `targets` ask for it, and at the
+/// client port.
+pub fn without_tls<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Vec<String> {
+    let plain = targets.map(|target| match target.strip_prefix("pssl:") {
+        Some(place) => format!("ptcp:{place}"),
+        None => target.to_owned(),
+    });
+    let mut plain = Vec::from_iter(plain);
+    plain.retain(|it| NetworkTarget::parse(it).is_none_or(|it| it.is_valid()));
+    if plain_hosts(plain.iter().map(String::as_str), port)
+        .next()
+        .is_none()
+    {
+        plain.push(format!("ptcp:{port}"));
+    }
+    plain.sort();
+    plain.dedup();
+    plain
 }
 
 /// Returns what the `targets` of a database's rows ask of its client port, or `None` if they do not ask for TLS there.
@@ -113,21 +140,34 @@ mod tests {
     #[test]
     fn only_the_setting_for_plaintext_overrides_the_rows() {
         let (allow, refuse) = (Some(Plaintext::Allow), Some(Plaintext::Refuse));
-        for (plaintext, has_own_keys, has_ssl_row, target, expected) in [
-            (None, false, true, "pssl:1", Nowhere),
-            (None, true, true, "pssl:1", Nowhere),
-            (None, true, false, "pssl:1", Nowhere),
-            (None, false, false, "pssl:1", Everywhere),
-            (None, true, true, "ptcp:1", Everywhere),
-            (allow, true, true, "pssl:1", Everywhere),
-            (refuse, true, false, "ptcp:1", Nowhere),
+        for (plaintext, has_own_keys, target, expected) in [
+            (None, false, "pssl:1", Nowhere),
+            (None, true, "pssl:1", Nowhere),
+            (None, true, "ptcp:1", Everywhere),
+            (allow, false, "pssl:1", Everywhere),
+            (allow, true, "pssl:1", Everywhere),
+            (refuse, true, "ptcp:1", Nowhere),
         ] {
             let authority = RowAuthority {
                 plaintext,
                 has_own_keys,
             };
-            let found = plain_clients(authority, has_ssl_row, [target].into_iter(), 1);
-            assert_eq!(found, expected, "{authority:?} {has_ssl_row} {target}");
+            let found = plain_clients(authority, [target].into_iter(), 1);
+            assert_eq!(found, expected, "{authority:?} {target}");
+        }
+    }
+
+    #[test]
+    fn rows_without_tls_keep_their_addresses_and_cover_the_client_port() {
+        for (targets, expected) in [
+            ("", "ptcp:1"),
+            ("pssl:1 pssl:x", "ptcp:1"),
+            ("pssl:1:[::] punix:a", "ptcp:1:[::] punix:a"),
+            ("pssl:1:10.0.0.1 ptcp:1:10.0.0.1", "ptcp:1:10.0.0.1"),
+            ("pssl:2", "ptcp:1 ptcp:2"),
+        ] {
+            let found = without_tls(targets.split_terminator(' '), 1);
+            assert_eq!(found.join(" "), expected);
         }
     }
 

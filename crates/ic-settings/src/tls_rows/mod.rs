@@ -42,13 +42,17 @@ impl TlsConfig {
         }
     }
 
+    pub fn remotes(&self) -> &DesiredRemotes {
+        &self.remotes
+    }
+
     pub fn targets(&self) -> impl Iterator<Item = &str> {
         self.remotes.keys().map(String::as_str)
     }
 
     /// Returns [where the client port admits plaintext](demand::plain_clients) after a start.
     pub fn plain_clients(&self, authority: RowAuthority, port: u16) -> PlainClients {
-        demand::plain_clients(authority, self.has_ssl_row, self.targets(), port)
+        demand::plain_clients(authority, self.targets(), port)
     }
 
     /// Returns the addresses to which the rows limit the client port unless a setting selects them, or `None` if they
@@ -101,7 +105,7 @@ pub fn connections_column(database: IcDatabase) -> String {
 /// Returns the error message for a port that requires TLS but has no usable keys.
 pub fn unusable_keys(name: &str, port: u16, error: &str) -> String {
     format!(
-        "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
+        "the rows of Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
          To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
          to use other keys, set ENABLE_SSL=true and their paths"
     )
@@ -110,14 +114,15 @@ pub fn unusable_keys(name: &str, port: u16, error: &str) -> String {
 /// Returns the keys of the row `SSL`, or `None` if a start could not use them. Blocks.
 ///
 /// # Errors
-/// If the client port cannot open without them.
+/// If the client port cannot open without them. Without that row, a server starts with the port closed.
 pub fn keys_for_start(
     database: IcDatabase,
     settings: &Settings,
     version: Version,
 ) -> anyhow::Result<Option<Arc<Tls>>> {
     let (rows, port) = (TlsConfig::read(database, version), settings.port(database));
-    let are_needed = !settings.row_authority.has_own_keys
+    let are_needed = rows.has_ssl_row
+        && !settings.row_authority.has_own_keys
         && rows.plain_clients(settings.row_authority, port) == PlainClients::Nowhere;
     match rows.load_keys_for_start(settings.row_authority, port) {
         Err(error) if are_needed => bail!(unusable_keys(database.database(), port, &error)),

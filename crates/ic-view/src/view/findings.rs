@@ -148,7 +148,8 @@ finding_kinds! {
     ZoneTwice,
     /// Sessions: A zone has been disconnected for 30 s. Its routes remain.
     ///
-    /// Fix: Check its `ovn-ic` log. If the zone no longer exists, run `zone remove`.
+    /// Fix: Check its `ovn-ic` log. If the zone no longer exists, run `zone remove`. If the `Connection` rows or a
+    /// setting shut it out, run the command that `doctor` prints instead.
     ZoneGone,
     /// Sessions: A zone has been disconnected for 30 s, but the server cannot tell which one.
     ///
@@ -414,7 +415,7 @@ finding_kinds! {
     ///
     /// Fix: Correct the `SSL` and `Connection` tables or the key files, or set `OVN_IC_DB_PLAINTEXT`.
     TlsMismatch,
-    /// Nodes: A member accepts no clients, because it lacks the key files that the `SSL` table names, because no
+    /// Nodes: A member accepts no clients, because it lacks the keys that the `Connection` rows ask for, because no
     /// name in `OVN_IC_DB_LISTEN` resolves to it, or because the `Connection` rows name only addresses that it lacks.
     ///
     /// Fix: Copy the files to its node, or correct the name resolution or the rows. No restart is needed.

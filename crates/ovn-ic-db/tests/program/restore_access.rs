@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::fixtures::guard::{stored, visible_routes, with_withheld_route};
+use test_harness::fixtures::tls_rows::with_tls_rows;
 use test_harness::node::Node;
 use test_harness::wait::eventually;
 
@@ -101,6 +102,38 @@ fn server_that_never_had_rules_takes_those_of_the_backup() -> Result<()> {
             .cli()
             .expect(&restore, 0, "The guard keeps its rules")?;
         assert_eq!(visible_routes(&empty)?, 3);
+    }
+    Ok(())
+}
+
+#[test]
+fn restore_says_that_tls_rows_close_the_port_of_a_server_without_keys() -> Result<()> {
+    let (old, nb, sb) = with_tls_rows(r#"{"target":"pssl:PORT"}"#)?;
+    let mut old = old.set("OVN_IC_DB_PLAINTEXT", "allow");
+    old.start()?;
+    old.cli().expect("backup saved", 0, "")?;
+    old.stop()?;
+    let restore = format!("restore {}", old.path("saved").display());
+    let ports = [format!("--nb-port={nb}"), format!("--sb-port={sb}")];
+    let closes = format!("port {nb} closes");
+    for (servers, plaintext, is_closed) in
+        [("", "allow", false), ("", "", true), ("$TCP", "", true)]
+    {
+        let mut empty = Node::new()?
+            .arguments(&["run", &ports[0], &ports[1]])
+            .set("OVN_IC_DB_PLAINTEXT", plaintext);
+        empty.start()?;
+        let cli = empty.cli_with_ports()?;
+        for flag in ["--dry-run", "--yes"] {
+            let said = cli.expect(&format!("{restore} {servers} {flag}"), 0, "")?;
+            let has_way_out = said.contains(&format!("set-connection ptcp:{nb}"));
+            ensure!(
+                [said.contains(&closes), has_way_out] == [is_closed; 2],
+                "{said}"
+            );
+        }
+        empty.cli().wait("health", is_closed.into(), "")?;
+        empty.stop()?;
     }
     Ok(())
 }

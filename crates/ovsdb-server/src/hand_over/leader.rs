@@ -140,6 +140,7 @@ impl HandOver {
         };
         let identity = ClientIdentity {
             peer: client.peer(),
+            server_address: None,
             uid: client.uid,
             certificate: client.certificate,
             certificate_report: client.certificate_report,

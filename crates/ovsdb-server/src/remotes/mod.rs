@@ -34,6 +34,8 @@ use crate::service::Service;
 pub use column::{ColumnPath, Lookup};
 pub use rows::{StatusLookup, differences};
 pub use served_port::{Addressing, RowAdmission, RowHosts, ServedPort};
+
+pub use served_port::{Exclusion, PlannedPort, TlsRule};
 pub use status::RemoteStatus;
 
 /// The configured remotes by name, with their options.

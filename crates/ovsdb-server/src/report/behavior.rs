@@ -1,6 +1,7 @@
 //! Records client behavior that helps to identify the client's program and to diagnose its problems.
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::time::Instant;
 
 use ovsdb::json::{Document, Json};
@@ -18,6 +19,9 @@ const MAX_COMMENT_BYTES: usize = 2 * MAX_TEXT;
 pub struct Behavior {
     /// Host of the follower that handed the session over, or `None` if the client connected directly.
     pub via: Option<String>,
+    /// The address of this server to which the client has connected. `None` for a Unix socket, and if a follower has
+    /// handed the session over.
+    pub server_address: Option<SocketAddr>,
     /// The user ID of a client on a Unix socket. `None` for other clients, and if it is unknown.
     pub uid: Option<u32>,
     /// When the leader told the client to try its next address, if it has.

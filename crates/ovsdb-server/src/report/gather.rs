@@ -43,6 +43,7 @@ impl Service {
                 monitors: watch.map_or(0, |watch| count(watch.monitors)),
                 tables: watch.map(|watch| watch.tables.clone()).unwrap_or_default(),
                 backlog: count(stats.backlog()),
+                server_address: stats.server_address(),
                 certificate: stats.certificate(),
             }
         });

@@ -49,6 +49,10 @@ impl SessionStats {
         self.behavior.lock().certificate_report.clone()
     }
 
+    pub(super) fn server_address(&self) -> Option<std::net::SocketAddr> {
+        self.behavior.lock().server_address
+    }
+
     /// Returns the number of bytes waiting to be sent.
     pub(super) fn backlog(&self) -> usize {
         self.backlog.load(Ordering::Relaxed)

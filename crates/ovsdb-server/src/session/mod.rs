@@ -88,6 +88,8 @@ struct Request<'a> {
 pub(crate) struct ClientIdentity {
     /// `None` for a local client.
     pub(crate) peer: Option<Peer>,
+    /// See [`Behavior::server_address`](crate::report::behavior::Behavior::server_address).
+    pub(crate) server_address: Option<std::net::SocketAddr>,
     /// The user ID of a client on a Unix socket. `None` for other clients, and if it is unknown.
     pub(crate) uid: Option<u32>,
     /// The common name of its certificate.
@@ -103,6 +105,7 @@ impl ClientIdentity {
     pub(crate) fn of(connection: &Connection) -> ClientIdentity {
         ClientIdentity {
             peer: Peer::of(connection),
+            server_address: crate::rejected_clients::server_address(connection),
             uid: connection.stream.peer_uid(),
             certificate: connection.stream.peer_name(),
             certificate_report: CertificateReport::of(&connection.stream),
@@ -273,6 +276,7 @@ pub(crate) async fn run(
     };
     session.registration.record(|it| {
         it.uid = identity.uid;
+        it.server_address = identity.server_address;
         (it.via, it.certificate) = (identity.via, identity.certificate);
         it.certificate_report = identity.certificate_report;
     });

@@ -19,11 +19,11 @@ use test_harness::wait::eventually;
 use super::cluster_names::Hosts;
 
 /// Two addresses of [`network`] that are not loopback.
-const NAMED: &str = "192.0.2.1";
-const OTHER: &str = "192.0.2.2";
+pub(super) const NAMED: &str = "192.0.2.1";
+pub(super) const OTHER: &str = "192.0.2.2";
 
 /// Returns a network namespace with a loopback device.
-fn network() -> Result<Namespace> {
+pub(super) fn network() -> Result<Namespace> {
     let network = Namespace::network()?;
     network.ip(&format!(
         "link set lo up\naddress add {NAMED}/32 dev lo\naddress add {OTHER}/32 dev lo\n"
@@ -32,7 +32,7 @@ fn network() -> Result<Namespace> {
 }
 
 /// Connects to a port in a namespace, through a shell that copies in both directions until one side closes.
-fn connect(network: &Namespace, host: &str, port: u16) -> Result<Client> {
+pub(super) fn connect(network: &Namespace, host: &str, port: u16) -> Result<Client> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let client = Client::tcp(listener.local_addr()?)?;
     let socket = OwnedFd::from(listener.accept()?.0);
@@ -144,7 +144,7 @@ fn options_for_the_default_port_are_applied() -> Result<()> {
             .contains("until it has usable keys")
             .then_some(()))
     })?;
-    connect()?.call("list_dbs", json!([]))?;
+    ensure!(!serves_plain("nb", connect()));
     let rows = connection_rows(&program)?;
     ensure!(rows.contains("false"), "{rows}");
     program.stop()
@@ -207,7 +207,7 @@ fn wait_until_plain_at(network: &Namespace, port: u16, expected: &[&str]) -> Res
 }
 
 #[test]
-fn tls_rows_close_a_running_port_once_their_keys_load() -> Result<()> {
+fn tls_rows_close_a_running_port_and_serve_it_once_their_keys_load() -> Result<()> {
     let (network, all) = (network()?, [NAMED, OTHER, "127.0.0.1"]);
     let mut program = Node::new()?.on_all_addresses(&network.enter());
     program.start()?;
@@ -218,13 +218,11 @@ fn tls_rows_close_a_running_port_once_their_keys_load() -> Result<()> {
     program.ctl("nb", &Vec::from_iter(line.split(' ')))?;
     program
         .cli()
-        .wait("doctor --format json", 1, "tls-open-northbound")?;
-    session.call("list_dbs", json!([]))?;
-    wait_until_plain_at(&network, port, &all)?;
-
-    create_pki(&keys)?;
+        .wait("doctor --format json", 1, "port_closed")?;
     wait_until_plain_at(&network, port, &[])?;
     ensure!(session.call("list_dbs", json!([])).is_err());
+
+    create_pki(&keys)?;
     // The tool gives up if its handshake takes more than a second.
     eventually(|| ctl_with_tls(&network.enter(), &keys, NAMED, port, "ts-list"))?;
 

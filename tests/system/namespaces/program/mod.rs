@@ -8,3 +8,4 @@ mod listeners;
 mod node_file;
 mod nonlocal_bind;
 mod orphans;
+mod shut_out;

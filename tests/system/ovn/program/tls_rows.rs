@@ -128,3 +128,44 @@ fn rows_close_the_ports_of_all_running_members() -> Result<()> {
     eventually(|| ctl_with_tls(&[], &keys, &second, ports.northbound, "ts-list"))?;
     Ok(())
 }
+
+#[test]
+fn member_without_keys_votes_but_serves_no_plain_client() -> Result<()> {
+    let mut cluster = Cluster::new(&Options {
+        election_timer: Some(30_000),
+        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+    })?;
+    let (host, port) = (
+        cluster.network().address(1),
+        cluster.network().ports().northbound,
+    );
+    let keys = cluster.node_mut(0).path("keys");
+    create_pki(&keys)?;
+    let keys = keys.display();
+    cluster.launch_with(
+        0,
+        &format!(
+            "NODE_IPS=@0,@1 LOCAL_IP=@0 ENABLE_SSL=true OVN_IC_DB_RAFT_TLS=false OVN_IC_DB_PRIVATE_KEY={keys}/key \
+             OVN_IC_DB_CERTIFICATE={keys}/cert OVN_IC_DB_CA_CERT={keys}/cacert"
+        ),
+    )?;
+    cluster.launch_with(1, "NODE_IPS=@0,@1 LOCAL_IP=@1 ENABLE_SSL=false")?;
+    for node in 0..2 {
+        cluster.wait(node, "health", 0, "healthy")?;
+    }
+    let is_open = || serves_plain("nb", Client::tcp((host, port).into()));
+    ensure!(is_open());
+    let rows = [
+        "--no-leader-only",
+        "set-connection",
+        &format!("pssl:{port}"),
+    ];
+    cluster.node_mut(0).ctl("nb", &rows)?;
+    cluster.wait(1, "health", 1, "is closed")?;
+    ensure!(!is_open());
+    // With two members, each write needs the vote of both.
+    cluster
+        .node_mut(1)
+        .ctl("nb", &["--no-leader-only", "ts-add", "kept"])?;
+    Ok(())
+}

@@ -83,6 +83,8 @@ pub struct RestoreTarget {
     leader: ServerConnection,
     present: Fetched,
     plan: Plan,
+    /// The warning that the rows of the backup close the client port. Empty if they do not.
+    closing_warning: String,
     difference: Difference,
     /// The difference without the keys of the hold, which are not data. `None` if the database has no mark.
     shown: Option<Difference>,
@@ -125,7 +127,12 @@ impl RestoreTarget {
             let fits = size::check(&mut leader, &transaction.0, limit).await;
             fits.with_context(unchanged)?;
         }
+        let mut closing_warning = String::new();
+        if plan.takes_remotes {
+            closing_warning = live_remotes::closing_warning(&backup, &leader.remote, limit).await;
+        }
         Ok(RestoreTarget {
+            closing_warning,
             backup,
             policy,
             knows_other: other.is_some(),
@@ -195,6 +202,7 @@ impl RestoreTarget {
             } else {
                 live_remotes::describe_kept(live, saved)
             },
+            self.closing_warning.clone(),
         ]
         .concat()
     }

@@ -4,17 +4,26 @@
 //! address or a key file of another machine.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use ic_schemas::IcDatabase;
+use ic_settings::config::with_values;
+use ic_settings::startup::Setting;
+use ic_settings::tls_rows::TlsConfig;
+use ic_settings::tls_rows::demand::{self, PlainClients};
+use ic_settings::{RunFlags, Settings};
 use ic_view::finding::tool_argument;
 use ic_view::view::{IC_NBCTL, IC_SBCTL};
 use ovsdb_engine::Version;
+use ovsdb_net::address::Address;
+use ovsdb_util::blocking::run_blocking;
 use ovsdb_util::text;
 
 use super::backup_file::BackupFile;
 use super::edits::Edits;
 use super::live_values::global_row;
 use crate::commands::named_rows::rows;
+use crate::commands::report::query_settings;
 
 const CONNECTIONS: &str = "Connection";
 const SSL: &str = "SSL";
@@ -90,12 +99,64 @@ pub fn describe_taken(backup: &BackupFile, done: bool) -> String {
          host, correct it in these commands, and run them on the server's host:\n",
         if done { "has" } else { "would get" }
     );
-    let tool = match backup.database {
-        IcDatabase::Northbound => IC_NBCTL,
-        IcDatabase::Southbound => IC_SBCTL,
-    };
+    let tool = tool(backup.database);
     for command in commands {
         let _ = writeln!(text, "    {tool} {}", text::line(&command));
     }
     text
+}
+
+fn tool(database: IcDatabase) -> &'static str {
+    match database {
+        IcDatabase::Northbound => IC_NBCTL,
+        IcDatabase::Southbound => IC_SBCTL,
+    }
+}
+
+/// Returns a warning if the rows of a backup close the port of the server that takes them, for lack of keys. It is
+/// empty otherwise.
+pub async fn closing_warning(backup: &BackupFile, server: &Address, limit: Duration) -> String {
+    let rows = TlsConfig::read(backup.database, backup.version.clone());
+    if !rows.targets().any(|it| it.starts_with("pssl:")) {
+        return String::new();
+    }
+    // Only this program tells its settings. The port of `ovsdb-server` depends on options that are unknown here.
+    let Ok(startup) = query_settings(server, limit).await else {
+        return String::new();
+    };
+    let values = Setting::given(&startup.settings);
+    let Ok(settings) = with_values(&values, |it| Settings::resolve(&RunFlags::default(), it))
+    else {
+        return String::new();
+    };
+    let (authority, port) = (settings.row_authority, settings.port(backup.database));
+    if authority.has_own_keys || rows.plain_clients(authority, port) == PlainClients::Everywhere {
+        return String::new();
+    }
+    let (condition, with_keys) = if !rows.has_ssl_row {
+        (
+            "as the server has no keys".to_owned(),
+            "start the server with ENABLE_SSL=true and its keys, or name them with set-ssl",
+        )
+    } else if !matches!(server, Address::Unix(_)) {
+        (
+            "unless the server's host has the key files above".to_owned(),
+            "install them",
+        )
+    } else if let Err(error) = run_blocking(|| rows.load_keys()) {
+        (
+            format!("as the keys cannot be used: {}", text::line(&error)),
+            "install the key files above",
+        )
+    } else {
+        return String::new();
+    };
+    let targets = demand::without_tls(rows.targets(), port);
+    let targets = Vec::from_iter(targets.iter().map(|it| tool_argument(it)));
+    format!(
+        "! These rows require TLS, so port {port} closes, {condition}. To open it, {with_keys}. To admit clients \
+         without TLS instead, run this on the server's host:\n    {} set-connection {}\n",
+        tool(backup.database),
+        text::line(&targets.join(" "))
+    )
 }

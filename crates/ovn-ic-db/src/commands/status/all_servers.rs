@@ -223,6 +223,7 @@ mod tests {
             monitors: 1,
             tables: vec!["T".to_owned(); usize::try_from(n).unwrap_or(0)],
             backlog: if n == 21 { 5000 } else { 0 },
+            server_address: None,
             certificate: None,
         });
         let mut status = report(1);

@@ -2,6 +2,7 @@
 //! same port, no second socket is opened. Instead, the remote's options apply to the clients that match it, and its row
 //! shows their number. A port that follows the rows also takes its TLS settings and admission rules from them.
 
+mod reach;
 mod row_hosts;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use ovsdb_net::tls::SharedTls;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
+pub use self::reach::{Exclusion, PlannedPort};
 pub use self::row_hosts::RowHosts;
 use crate::admission::{Admission, Plaintext};
 use crate::listener::{Listener, includes};
@@ -52,6 +54,9 @@ pub struct RowAdmission {
     /// With `Allow`, all clients are admitted. With `Refuse`, only those that a remote describes.
     pub plaintext: Plaintext,
 }
+
+/// Returns whether remotes make the port with this number refuse the clients without TLS that none of them describes.
+pub type TlsRule = fn(&DesiredRemotes, u16) -> bool;
 
 /// What decides at which of its addresses a port admits clients.
 #[derive(Debug, Clone, Default)]
@@ -135,6 +140,11 @@ struct State {
     is_paused: bool,
     /// `None` unless the port follows the rows.
     by_rows: Option<(RowAdmission, Arc<Admission>)>,
+    /// `None` if the remotes cannot require TLS.
+    tls_rule: Option<TlsRule>,
+    /// What that rule says about the present remotes. It changes together with `row_hosts`, whereas `by_rows` follows
+    /// later. Otherwise, rows that require TLS at more addresses would open those to plaintext for a moment.
+    is_tls_required: bool,
     /// Why the keys named in the rows could not be loaded. `None` if they were loaded, or if the rows name none.
     key_error: Option<String>,
 }
@@ -158,11 +168,19 @@ impl State {
         ip.is_loopback() || named.any(|it| it.to_canonical() == ip) || self.is_member_address(ip)
     }
 
+    /// Returns the policy that the rows give the port, or `None` if they do not configure its TLS.
+    fn plaintext(&self) -> Option<Plaintext> {
+        if self.is_tls_required {
+            return Some(Plaintext::Refuse);
+        }
+        self.by_rows.as_ref().map(|(rules, _)| rules.plaintext)
+    }
+
     fn admits(&self, endpoint: ClientEndpoint) -> bool {
         if !self.admits_address(endpoint.address) {
             return false;
         }
-        let Some((rules, _)) = &self.by_rows else {
+        let Some(plaintext) = self.plaintext() else {
             return true;
         };
         let is_tls_address = || {
@@ -173,7 +191,7 @@ impl State {
                 || self.row_hosts.is_some() && endpoint.address.is_loopback()
                 || best_match(&self.tls_remotes, endpoint).is_some()
         };
-        rules.plaintext == Plaintext::Allow
+        plaintext == Plaintext::Allow
             || best_match(&self.remotes, endpoint).is_some()
             || endpoint.tls && is_tls_address()
     }
@@ -204,6 +222,11 @@ impl ServedPort {
     /// Sets what decides about the addresses. Must be called before the port has remotes.
     pub fn set_addressing(&self, addressing: Addressing) {
         self.state.lock().addressing = addressing;
+    }
+
+    /// Lets the remotes require TLS. Must be called before the port has remotes.
+    pub fn set_tls_rule(&self, rule: TlsRule) {
+        self.state.lock().tls_rule = Some(rule);
     }
 
     pub fn addressing(&self) -> Addressing {
@@ -318,10 +341,12 @@ impl ServedPort {
                 .remotes
                 .iter()
                 .all(|it| it.tls || it.address.is_loopback());
-        let why = state.key_error.as_deref().unwrap_or("none are loaded");
+        let why = state.key_error.as_deref().unwrap_or(
+            "neither ENABLE_SSL=true nor a row SSL names any; to admit clients without TLS, add a ptcp: row",
+        );
         let port = self.port;
         is_closed.then(|| {
-            format!("port {port} is closed, as it needs the TLS keys of the row SSL: {why}")
+            format!("port {port} is closed, as the rows of Connection ask for TLS keys: {why}")
         })
     }
 
@@ -349,6 +374,7 @@ impl ServedPort {
         }
         let mut state = self.state.lock();
         (state.remotes, state.tls_remotes, state.targets) = (remotes, tls_remotes, targets);
+        state.is_tls_required = state.tls_rule.is_some_and(|rule| rule(desired, self.port));
         self.update_row_hosts(&mut state);
         self.update_sessions(&state, service);
     }
@@ -394,7 +420,7 @@ impl ServedPort {
         let may_apply = |target: &NetworkTarget| {
             let is_awaited = target.name().is_some() && target.port == Some(self.port);
             if target.is_tls {
-                endpoint.tls && (is_awaited || state.by_rows.is_some())
+                endpoint.tls && (is_awaited || state.plaintext().is_some())
             } else {
                 is_awaited
             }
@@ -415,7 +441,9 @@ impl ServedPort {
     pub(crate) fn status(&self, name: &str, service: &Service) -> Option<RemoteStatus> {
         let state = self.state.lock();
         let remote = state.remotes.iter().find(|remote| remote.name == name)?;
-        if remote.tls && !self.tls && state.by_rows.is_none() {
+        let rules = state.by_rows.as_ref();
+        let has_keys = self.tls || rules.is_some_and(|(it, _)| it.keys.current().is_some());
+        if remote.tls && !has_keys {
             return Some(RemoteStatus::without_session());
         }
         let its = |endpoint: &ClientEndpoint| {

@@ -198,3 +198,54 @@ async fn rows_with_addresses_leave_only_those_and_loopback_and_the_member_addres
         assert_eq!(Vec::from_iter(admitted).join(" "), expected, "{rows}");
     }
 }
+
+/// Returns a port at these addresses. Its remotes require TLS if one of them has it.
+fn planned(addresses: &str, is_left_to_rows: bool, rows: &str) -> Arc<ServedPort> {
+    let addresses = addresses.split(' ').map(|it| it.parse().expect("IP"));
+    let plan = PlannedPort {
+        number: 1,
+        addresses: addresses.collect(),
+        addressing: Addressing {
+            is_left_to_rows,
+            member_address: None,
+        },
+        tls_rule: Some(|remotes, _| remotes.keys().any(|it| it.starts_with("pssl:"))),
+    };
+    plan.with_remotes(&desired(rows)).expect("a port")
+}
+
+fn desired(rows: &str) -> DesiredRemotes {
+    let remote = |row: &str| (row.to_owned(), SessionOptions::default());
+    rows.split(' ').map(remote).collect()
+}
+
+#[tokio::test]
+async fn addresses_and_protocol_change_in_one_step() {
+    let port = planned("::", true, "ptcp:1:10.0.0.1");
+    let exclusion = |uses_tls| port.exclusion(([10, 0, 0, 2], 1).into(), uses_tls);
+    assert_eq!(exclusion(false), Some(Exclusion::Address));
+    let service = Service::new().expect("a service");
+    port.set(&desired("pssl:1"), &HostNames::default(), &service);
+    assert_eq!(exclusion(false), Some(Exclusion::Plaintext));
+    assert_eq!(exclusion(true), None);
+    // Rows that a member only passes while it catches up leave nothing behind.
+    port.set(&desired("punix:a"), &HostNames::default(), &service);
+    assert_eq!(exclusion(false), None);
+}
+
+#[tokio::test]
+async fn sockets_of_rows_serve_what_the_port_does_not() {
+    use Exclusion::{NoListener, TlsSocket};
+    for (rows, number, expected) in [
+        ("ptcp:1", 1, Some(NoListener)),
+        ("ptcp:1:10.0.0.1", 1, Some(NoListener)),
+        ("ptcp:1:10.0.0.2", 1, None),
+        ("pssl:1:10.0.0.2", 1, Some(TlsSocket)),
+        ("ptcp:2", 1, Some(NoListener)),
+        ("ptcp:2", 2, None),
+    ] {
+        let port = planned("127.0.0.1", false, rows);
+        let found = port.exclusion(([10, 0, 0, 2], number).into(), false);
+        assert_eq!(found, expected, "{rows} at {number}");
+    }
+}

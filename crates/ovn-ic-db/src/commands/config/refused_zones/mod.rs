@@ -2,6 +2,7 @@
 //!
 //! A zone keeps its session when the settings or the trusted CAs change, so nothing else shows that it depends on them.
 
+mod addresses;
 mod sessions;
 mod verdict;
 
@@ -18,6 +19,7 @@ use ovsdb_net::peer::client_host;
 use ovsdb_net::tls::Tls;
 use ovsdb_util::text;
 
+use self::addresses::AddressChange;
 use self::sessions::{Member, Route};
 use self::verdict::{NextPort, Refusal};
 use crate::preflight::files::ExistingFile;
@@ -48,7 +50,15 @@ pub fn warnings(starts: &Starts<'_>, files: &[ExistingFile], run_directory: &Pat
             next_keys.as_ref().map(|it| it.current()),
         );
         let had_keys = running_keys.is_some() || starts.running.is_some_and(|it| it.tls.is_some());
-        if port.is_plaintext_only() && !had_keys {
+        if port.is_closed() {
+            warnings.push(format!(
+                "port {} would be closed, as the rows of Connection ask for TLS only, and there are no usable keys; \
+                 provide them, add a ptcp: row, or set OVN_IC_DB_PLAINTEXT=allow",
+                starts.next.port(file.database)
+            ));
+        }
+        let change = AddressChange::new(starts, file, &rows);
+        if port.is_plaintext_only() && !had_keys && change.is_none() {
             continue;
         }
         let route = Route {
@@ -65,8 +75,16 @@ pub fn warnings(starts: &Starts<'_>, files: &[ExistingFile], run_directory: &Pat
                 "no leader of {name} has listed all its clients, so it is unknown whether the next start admits all zones"
             ));
         }
+        if change.is_some() && members.iter().any(Member::hides_addresses) {
+            warnings.push(format!(
+                "the running server does not tell to which address the clients of {} are connected, so it is unknown \
+                 whether the next start serves them",
+                file.database.database()
+            ));
+        }
         for session in sessions::of_zones(&members) {
-            let refusal = port.refusal(&session);
+            let by_address = change.as_ref().and_then(|it| it.refusal(&session));
+            let refusal = port.refusal(&session).into_iter().chain(by_address);
             refusals
                 .entry(client_host(&session.peer))
                 .or_default()

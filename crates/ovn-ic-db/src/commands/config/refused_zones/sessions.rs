@@ -35,6 +35,19 @@ pub struct Member {
 }
 
 impl Member {
+    fn is_local(&self) -> bool {
+        matches!(self.address, Address::Unix(_))
+    }
+
+    /// Returns whether it is this machine's server, and has clients from the network, but tells no address that they
+    /// have connected to. Version 0.11.0 does not.
+    pub fn hides_addresses(&self) -> bool {
+        let mut sessions = self.status.sessions.iter();
+        self.is_local()
+            && self.status.process.program.contains(" 0.11.")
+            && sessions.any(|it| client_host(&it.peer) != LOCAL_SOCKET)
+    }
+
     /// Returns whether it is standalone or the leader, and has left no session out.
     pub fn lists_all_zones(&self) -> bool {
         let member = self.status.member.as_ref();
@@ -93,15 +106,21 @@ async fn ask(addresses: Vec<Address>, database: IcDatabase) -> Option<Member> {
 }
 
 /// Returns the sessions from the network that follow the zones' rows, each with its chain if any member has that.
+/// Only those whose client has connected to this machine have a server address.
 pub fn of_zones(members: &[Member]) -> Vec<SessionReport> {
     let all = || members.iter().flat_map(|it| &it.status.sessions);
     // The leader has the monitors of a session that was handed over, and the follower has its certificates.
     let chains = all().filter_map(|it| Some((&it.peer, &it.certificate.as_ref()?.chain)));
     let chains: HashMap<_, _> = chains.filter(|(_, chain)| !chain.is_empty()).collect();
+    let local = members.iter().filter(|it| it.is_local());
+    let local = local.flat_map(|it| &it.status.sessions);
+    let addresses = local.filter_map(|it| Some((&it.peer, it.server_address?)));
+    let addresses: HashMap<_, _> = addresses.collect();
     let is_of_zones = |table: &String| table == "Transit_Switch" || table == "Availability_Zone";
     let zones = all()
         .filter(|it| it.tables.iter().any(is_of_zones) && client_host(&it.peer) != LOCAL_SOCKET);
     let zones = zones.cloned().map(|mut session| {
+        session.server_address = addresses.get(&session.peer).copied();
         if let Some((certificate, chain)) =
             session.certificate.as_mut().zip(chains.get(&session.peer))
         {

@@ -1,6 +1,7 @@
 //! Decides whether the client port of the next start would admit a session again.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
@@ -22,6 +23,9 @@ pub enum Refusal {
     Plaintext,
     /// A `ptcp:` row may still admit it, as the address at which it connects is unknown.
     PlaintextOutsideRows,
+    /// Nothing would listen at the address to which it is connected.
+    NoListener(SocketAddr),
+    AddressOutsideRows(SocketAddr),
     NoKeys,
     Issuer {
         issuer: String,
@@ -41,6 +45,16 @@ impl fmt::Display for Refusal {
             Refusal::PlaintextOutsideRows => write!(
                 out,
                 "which is connected without TLS, unless it uses the address of a ptcp: row; {ALLOW}"
+            ),
+            Refusal::NoListener(address) => write!(
+                out,
+                "which is connected to {address}, where nothing would listen; a Connection row for that address and \
+                 port keeps it, as do the running OVN_IC_DB_LISTEN and ports"
+            ),
+            Refusal::AddressOutsideRows(address) => write!(
+                out,
+                "which is connected to {address}, an address that the Connection rows leave out; a row for that \
+                 address keeps it"
             ),
             Refusal::NoKeys => {
                 out.write_str("which is connected with TLS; ENABLE_SSL=true with the keys keeps it")
@@ -100,6 +114,11 @@ impl NextPort {
                 None => "the file in ca_cert of the row SSL".to_owned(),
             },
         }
+    }
+
+    /// Returns whether it would serve no client at all, for lack of keys.
+    pub fn is_closed(&self) -> bool {
+        self.keys.is_none() && self.plain_clients == PlainClients::Nowhere
     }
 
     pub fn is_plaintext_only(&self) -> bool {

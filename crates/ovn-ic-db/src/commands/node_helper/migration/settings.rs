@@ -396,8 +396,7 @@ impl<'a> Migration<'a> {
             has_own_keys: self.has_own_keys(),
         };
         let targets = old.server.targets.iter().map(String::as_str);
-        let has_ssl_row = old.server.ssl_row.is_some();
-        match demand::plain_clients(authority, has_ssl_row, targets, self.new_port(old)) {
+        match demand::plain_clients(authority, targets, self.new_port(old)) {
             PlainClients::Everywhere => true,
             PlainClients::Nowhere => false,
             PlainClients::AtSomeAddresses => old
