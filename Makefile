@@ -202,7 +202,7 @@ package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) 
 		archive=$$($(EARLIER_SOURCE)/packaging/make-archive.sh $(EARLIER_OVN_IC_DB) "$(abspath $(EARLIER_SOURCE))") && \
 		EARLIER_PACKAGE="$$package" EARLIER_ARCHIVE="$$archive" $(call system_tests,soak::(package|archive)::)
 
-migration-test: packages current-ovn test-runner build ## the ways back to ovsdb-server under real zones, and interruptions of ovn-ic-db-node
+migration-test: packages current-ovn test-runner build ## the take-over and the ways back to ovsdb-server, and interruptions of ovn-ic-db-node
 	$(call system_tests,soak::(rollback|node_script|takeover)::)
 
 # A part of the names of the scenarios to run.

@@ -59,7 +59,7 @@ fn rebuilt_host_continues_with_the_databases_of_its_volume() -> Result<()> {
             host.run("rm -rf /etc/ovn /etc/systemd/system/ovn-*.service.d")?;
             host.apt("install /mnt/0.0.1.deb")?;
             check_served(host)?;
-            host.run("ovn-ic-db-node set | grep -x OVN_IC_DB_LISTEN=0.0.0.0")?;
+            host.run("ovn-ic-db-node set | grep -x OVN_IC_DB_LISTEN=rows")?;
         }
         host.run("ovn-ic-nbctl list Transit_Switch first second")
             .map(drop)

@@ -15,6 +15,7 @@ pub mod member;
 mod observed_server;
 mod open_files;
 mod pod_labels;
+pub mod row_listeners;
 pub mod run;
 pub mod schemas;
 mod service_manager;

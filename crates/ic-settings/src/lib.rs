@@ -65,6 +65,8 @@ pub struct Settings {
     pub listen_hosts: Vec<Host>,
     /// The host name on whose addresses clients are accepted instead, until `run` has resolved it into `listen`.
     pub own_name_to_bind: Option<Host>,
+    /// Whether the server listens only where a row of `Connection` says. It then has no addresses of its own.
+    pub listens_by_rows: bool,
     /// The name of the flag or variable that sets `listen`.
     listen_source: &'static str,
     /// The cluster settings, or `None` for a standalone server.
@@ -111,6 +113,15 @@ pub struct Settings {
     pub warnings: Vec<String>,
 }
 
+/// The value of `OVN_IC_DB_LISTEN` with which only the rows of `Connection` open ports.
+pub const LISTEN_BY_ROWS: &str = "rows";
+
+/// Returns whether a value of `OVN_IC_DB_LISTEN` is [`LISTEN_BY_ROWS`].
+pub fn is_listen_by_rows(value: &str) -> bool {
+    let mut items = list_items(value).peekable();
+    items.peek().is_some() && items.all(|it| it.eq_ignore_ascii_case(LISTEN_BY_ROWS))
+}
+
 /// Maximum of all intervals in seconds: one day.
 const MAX_INTERVAL_SECONDS: u64 = 86_400;
 
@@ -140,8 +151,17 @@ impl Settings {
             return Err(given.reject("the northbound database uses this port already"));
         }
         let listen = sources.either("--listen", &flags.listen, "OVN_IC_DB_LISTEN")?;
+        let listens_by_rows = listen
+            .as_ref()
+            .is_some_and(|it| is_listen_by_rows(&it.value));
         let mut listen_hosts = Vec::new();
         let (listen_source, listen, own_name_to_bind) = match (listen, only_address.flatten()) {
+            (Some(given), _) if listens_by_rows => (given.source, Vec::new(), None),
+            (Some(given), _) if list_items(&given.value).any(is_listen_by_rows) => {
+                return Err(given.reject(
+                    "rows must stand alone; add a row for each further address with set-connection",
+                ));
+            }
             (Some(given), _) if given.word() == "localhost" => {
                 (given.source, vec![Ipv4Addr::LOCALHOST.into()], None)
             }
@@ -192,6 +212,7 @@ impl Settings {
             listen,
             listen_hosts,
             own_name_to_bind,
+            listens_by_rows,
             listen_source,
             cluster,
             protects_zones: protect.map_or(Ok(true), |given| given.boolean())?,
@@ -292,17 +313,19 @@ impl Settings {
         Sources { environment }.path("--db-dir", flag, &variables)
     }
 
-    /// Returns whether no address or name is listed, so that clients are accepted on all IPv6 and IPv4 addresses.
+    /// Returns whether the server has a socket of its own for all IPv6 and IPv4 addresses, as it has by default.
     pub fn listens_everywhere(&self) -> bool {
-        self.listen.is_empty() && self.listen_hosts.is_empty()
+        !self.listens_by_rows && self.listen.is_empty() && self.listen_hosts.is_empty()
     }
 
     /// Returns whether `OVN_IC_DB_LISTEN` or its flag lists the addresses.
     pub fn is_listen_set(&self) -> bool {
-        !self.listens_everywhere() && matches!(self.listen_source, "OVN_IC_DB_LISTEN" | "--listen")
+        let has_list = !self.listen.is_empty() || !self.listen_hosts.is_empty();
+        has_list && matches!(self.listen_source, "OVN_IC_DB_LISTEN" | "--listen")
     }
 
-    /// Returns whether no setting selects the addresses for clients, so that the rows of `Connection` can.
+    /// Returns whether no setting selects the addresses for clients, so that the rows of `Connection` can limit those
+    /// of the server's own socket.
     pub fn leaves_addresses_to_rows(&self) -> bool {
         self.listens_everywhere() && self.own_name_to_bind.is_none()
     }

@@ -196,6 +196,7 @@ fn errors_name_variable_and_value() {
         ("OVN_IC_DB_SB_PORT", "-1"),
         ("OVN_IC_DB_LISTEN", "host:6645"),
         ("OVN_IC_DB_LISTEN", "10.0.0.256"),
+        ("OVN_IC_DB_LISTEN", "rows,10.0.0.1"),
         ("OVN_IC_DB_DURABLE", "never"),
         ("OVN_IC_DB_LOG_LEVEL", "loud"),
         ("OVN_IC_DB_LOG_LEVEL", "true"),
@@ -221,4 +222,17 @@ fn errors_name_variable_and_value() {
         let names_it = error.starts_with(&format!("{name}={value}: "));
         assert!(names_it || value == "6646", "{error}");
     }
+}
+
+#[test]
+fn rows_leave_the_server_no_address_of_its_own() {
+    let member = [("NODE_IPS", "10.0.0.1"), ("POD_IP", "10.0.0.1")];
+    for value in ["rows", "Rows", " 'ROWS'\r", "rows,"] {
+        let settings = resolve(&[("OVN_IC_DB_LISTEN", value), member[0], member[1]]).expect(value);
+        assert!(settings.listens_by_rows, "{value}");
+        assert!(settings.listen.is_empty() && settings.listen_hosts.is_empty());
+        assert!(!settings.listens_everywhere() && !settings.is_listen_set());
+    }
+    let named = resolve(&[("OVN_IC_DB_LISTEN", "rows.test")]).expect("a name");
+    assert!(!named.listens_by_rows && named.is_listen_set());
 }

@@ -56,8 +56,8 @@ pub const VARIABLES: &[Variable] = variables! {
         "Whether to hold back zones that have seen data that the server lacks. They would otherwise delete \
          their transit switches.";
     clients: "OVN_IC_DB_LISTEN", Some("--listen"), "all addresses",
-        "Comma-separated addresses or host names on which to listen for clients. If unset, the `Connection` rows can \
-         limit the addresses.";
+        "Comma-separated addresses or host names on which to listen for clients, or `rows` to listen only where a \
+         `Connection` row says. If unset, the rows can limit the addresses.";
     files: "OVN_IC_DB_DURABLE", Some("--durable"), "always",
         "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
          `asked`, a power failure can lose the writes since the last sync.";

@@ -2,9 +2,9 @@
 //! replaced if no process listens on it.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr};
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -35,6 +35,8 @@ pub struct Listener {
     name: String,
     admission: Option<Arc<Admission>>,
     last_failure_logged: Mutex<Option<Instant>>,
+    /// Whether [`Listener::release_port`] was called.
+    is_released: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -109,6 +111,16 @@ impl Listener {
             name,
             admission: None,
             last_failure_logged: Mutex::new(None),
+            is_released: AtomicBool::new(false),
+        }
+    }
+
+    /// Frees a TCP socket's port at once, although a cancelled task may hold the listener a little longer.
+    pub(crate) fn release_port(&self) {
+        if let ListeningSocket::Tcp(listener) = &self.socket {
+            self.is_released.store(true, Ordering::Release);
+            // If this fails, the port becomes free when the listener is dropped.
+            let _ = SockRef::from(listener).shutdown(Shutdown::Read);
         }
     }
 
@@ -138,6 +150,7 @@ impl Listener {
             return vec![plain];
         };
         let tls = plain.replacen("ptcp:", "pssl:", 1);
+        let plain = plain.replacen("pssl:", "ptcp:", 1);
         match admission.plaintext() {
             Plaintext::Allow => vec![tls, plain],
             Plaintext::Refuse => vec![tls],
@@ -189,6 +202,7 @@ impl Listener {
         loop {
             match self.accept_once().await {
                 Ok(connection) => return Ok(connection),
+                Err(_) if self.is_released.load(Ordering::Acquire) => std::future::pending().await,
                 // The client has disconnected already.
                 Err(e) if e.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(e) if e.kind() == io::ErrorKind::InvalidInput => {

@@ -1,6 +1,7 @@
 //! The less common set-ups of `ovn-ctl`, and who can write before and after the migration.
 
 mod in_place;
+mod later_rows;
 
 use anyhow::Result;
 use test_harness::programs::unpacked;
@@ -29,11 +30,12 @@ fn known_set_ups_keep_their_clients() -> Result<()> {
 #[ignore = "too slow for make test: make migration-test"]
 fn rows_keep_serving_addresses_that_may_move() -> Result<()> {
     check_table(
-        "KEPT     | ptcp:PORT:192.0.2.1 nb/ptcp:6645:192.0.2.2    |           | 3 |
-        KEPT      | pssl:PORT:192.0.2.1                           | nb/a sb/b | 2 |
-        KEPT      | nb/pssl:6645:192.0.2.1 sb/ptcp:6646:192.0.2.1 | a         | 2 |
-        KEPT KEYS | pssl:PORT:192.0.2.1                           |           | 2 |
-        KEPT KEYS | pssl:PORT:192.0.2.1 ptcp:PORT:192.0.2.2       |           | 4 |",
+        "    | ptcp:PORT:192.0.2.1 nb/ptcp:6645:192.0.2.2    |           | 3 |
+             | pssl:PORT:192.0.2.1                           | nb/a sb/b | 2 |
+             | nb/pssl:6645:192.0.2.1 sb/ptcp:6646:192.0.2.1 | a         | 2 |
+             | ptcp:PORT:192.0.2.1 ptcp:PORT:192.0.2.9       |           | 2 |
+        KEYS | pssl:PORT:192.0.2.1                           |           | 2 |
+        KEYS | pssl:PORT:192.0.2.1 ptcp:PORT:192.0.2.2       |           | 4 |",
     )
 }
 
@@ -49,7 +51,7 @@ fn other_set_ups_start_after_the_printed_command() -> Result<()> {
         --db-ic-DB-use-remote-in-db=no            | ptcp:PORT                               |   | 0 | ignored its row
                                                   | nb/pssl:6645                            | a | 3 | no TCP port
                                                   | pssl:PORT                               |   | 0 | keys are unknown
-                                                  | ptcp:PORT:192.0.2.1 ptcp:PORT:192.0.2.9 |   | 2 | host lacks",
+        INSECURE --db-ic-DB-addr=192.0.2.1        | ptcp:PORT:192.0.2.9                     |   | 2 | host lacks",
     )
 }
 

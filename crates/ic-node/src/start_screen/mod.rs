@@ -23,6 +23,8 @@ pub struct StartScreen {
     hosts: Vec<Host>,
     /// The client ports of the northbound and of the southbound database.
     ports: [u16; 2],
+    /// Whether the server listens only where a row says, so that `hosts` and `ports` mean nothing.
+    listens_by_rows: bool,
     is_clustered: bool,
     has_tls: bool,
     /// The URL of the status page, or `None` if HTTP is off.
@@ -58,6 +60,7 @@ impl StartScreen {
                 None => vec![host_address::for_clients(listen).into()],
             },
             ports,
+            listens_by_rows: settings.listens_by_rows,
             is_clustered: settings.cluster.is_some() || local_file::is_clustered(&file),
             has_tls: settings.tls.is_some(),
             page: http.map(|(scheme, mut address)| {
@@ -109,6 +112,16 @@ impl StartScreen {
     }
 
     fn write_addresses(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.listens_by_rows {
+            writeln!(
+                out,
+                "Zones connect where a Connection row says. To list those:"
+            )?;
+            return writeln!(
+                out,
+                "  ovn-ic-nbctl get-connection; ovn-ic-sbctl get-connection"
+            );
+        }
         let [northbound, southbound] = self.ports;
         let hosts: Vec<String> = self.hosts.iter().map(ToString::to_string).collect();
         writeln!(
@@ -175,6 +188,7 @@ mod tests {
         StartScreen {
             hosts: vec![Host::V4([192, 168, 65, 3].into())],
             ports: [6645, 6646],
+            listens_by_rows: false,
             is_clustered: false,
             has_tls: false,
             page: None,

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use super::decision::RowFacts;
 use super::mismatch::{self, PortFacts, RowKeys};
 use super::shut_out::ShutOutWatch;
+use crate::row_listeners;
 use crate::view::sessions::is_ovn_ic;
 
 /// Pause between two comparisons.
@@ -104,6 +105,7 @@ impl TlsCheck {
                 has_ssl_row: rows.has_ssl_row,
                 has_keys: in_use.is_some(),
                 authority: self.authority,
+                is_opened_by_rows: port.is_opened_by_rows(),
                 by_rows,
             },
             keys,
@@ -124,6 +126,9 @@ impl TlsCheck {
             foreign_addresses: foreign.map(|it| it.to_string()),
             mismatch: is_closed.then_some(TlsMismatch::Closed).or(mismatch),
             key_error,
+            row_listeners: remotes.row_sockets().map(|sockets| {
+                row_listeners::of_server(&rows, port.port(), self.authority.has_own_keys, sockets)
+            }),
             ..TlsReport::default()
         })
     }
@@ -131,7 +136,9 @@ impl TlsCheck {
     /// Returns the last result, with the hosts and certificates of the open `ovn-ic` sessions.
     pub(crate) fn report(&self, service: &Service) -> TlsReport {
         let mut sessions = service.open_sessions();
-        sessions.retain(|it| it.host != LOCAL_SOCKET && is_ovn_ic(self.database, &it.behavior));
+        sessions.retain(|it| is_ovn_ic(self.database, &it.behavior));
+        let has_local_zone = sessions.iter().any(|it| it.host == LOCAL_SOCKET);
+        sessions.retain(|it| it.host != LOCAL_SOCKET);
         let hosts = |uses_tls| {
             let sessions = sessions.iter().filter(|it| it.uses_tls == uses_tls);
             let hosts: BTreeSet<_> = sessions.map(|it| &it.host).collect();
@@ -142,6 +149,7 @@ impl TlsCheck {
         zone_certificates.sort_by_key(ZoneCertificate::due);
         zone_certificates.truncate(MAX_ZONE_CERTIFICATES);
         TlsReport {
+            has_local_zone,
             zone_certificates,
             plain_hosts: hosts(false),
             tls_hosts: hosts(true),

@@ -16,6 +16,8 @@ pub(super) struct RowFacts<'a> {
     /// Whether any keys are loaded.
     pub has_keys: bool,
     pub authority: RowAuthority,
+    /// Whether the server listens only where a row says, so that a removed row takes its socket with it.
+    pub is_opened_by_rows: bool,
     /// The plaintext policy that the rows have set. `None` if they have not configured TLS.
     pub by_rows: Option<Plaintext>,
 }
@@ -43,7 +45,7 @@ pub(super) fn wanted(facts: &RowFacts) -> Option<Plaintext> {
     let is_tls_only = facts.plain_clients() != PlainClients::Everywhere;
     let wanted = match facts.by_rows {
         _ if is_tls_only && facts.authority.plaintext.is_none() => Plaintext::Refuse,
-        Some(_) if facts.has_opening_row() => Plaintext::Allow,
+        Some(_) if facts.is_opened_by_rows || facts.has_opening_row() => Plaintext::Allow,
         None if !facts.authority.has_own_keys && facts.demand().is_some() => Plaintext::Allow,
         _ => return None,
     };
@@ -73,6 +75,7 @@ impl RowFacts<'_> {
                 plaintext: has("plaintext").then_some(Plaintext::Allow),
                 has_own_keys: has("ssl=true"),
             },
+            is_opened_by_rows: has("listen=rows"),
             by_rows: modes.iter().find(|it| has(it.0)).map(|it| it.1),
             targets,
         }
@@ -106,6 +109,7 @@ mod tests {
             ("pssl:1 plaintext ssl=true", None),
             ("refuses", None),
             ("ptcp:1:10.0.0.1 refuses", None),
+            ("ptcp:1:10.0.0.1 refuses listen=rows", Some(Allow)),
             ("ptcp:1 refuses", Some(Allow)),
             ("ptcp:1 refuses ssl=true", Some(Allow)),
         ] {

@@ -35,7 +35,10 @@ pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
         .filter_map(|it| NetworkTarget::parse(it));
     let has_tls_row = targets.any(|it| it.is_tls);
     let lacks_keys = matches!(facts.keys, RowKeys::Missing | RowKeys::Unusable);
-    let has_tls_by_rows = rows.by_rows.is_some() && rows.has_keys && !has_own_keys;
+    // The socket of a `pssl:` row ends with that row, and not at the next start.
+    let has_tls_socket = !rows.is_opened_by_rows || asked.is_some();
+    let has_tls_by_rows =
+        has_tls_socket && rows.by_rows.is_some() && rows.has_keys && !has_own_keys;
     let has_tls = has_own_keys || rows.by_rows.is_some();
     Some(match facts.keys {
         // `OVN_IC_DB_PLAINTEXT` has no effect on the clients that use TLS now.
@@ -101,6 +104,7 @@ mod tests {
             "pssl:1 plaintext ssl=true other",
             "ptcp:1 refuses keyless",
             "ptcp:1 allows keyless no-row",
+            "ptcp:1:10.0.0.1 allows listen=rows",
         ] {
             assert_eq!(decide(words), None, "{words}");
         }

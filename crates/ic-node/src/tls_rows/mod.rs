@@ -33,7 +33,7 @@ use ovsdb_raft::entry::Index;
 use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_server::remotes::{Addressing, RowAdmission, ServedPort};
+use ovsdb_server::remotes::{Addressing, RemoteManager, RowAdmission, ServedPort};
 use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
@@ -126,10 +126,11 @@ impl TlsRows {
     pub async fn before_member_starts(self: &Arc<Self>, file: &Replayed) -> anyhow::Result<()> {
         let is_restricted = || {
             self.has_addresses_in_file.load(Ordering::Relaxed)
+                || self.port.is_opened_by_rows()
                 || self.authority.plaintext.is_none() && *self.follows_rows.borrow()
         };
         // A repair may have changed the file since startup.
-        if !is_restricted()
+        if (!is_restricted() || self.port.is_opened_by_rows())
             && let Some(version) = run_blocking(|| log::version_with_rows(file, self.port.port()))
         {
             self.examine_file(version, false).await?;
@@ -143,8 +144,7 @@ impl TlsRows {
             FileMembership::Member | FileMembership::Left => None,
         };
         *self.paused_until.lock() = paused_until;
-        let service = &self.context.service;
-        self.port.set_paused(paused_until.is_some(), service);
+        self.remotes().set_paused(paused_until.is_some());
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl TlsRows {
             }
             // A joining server sees the rows of its cluster for the first time.
             self.examine_member(member).await?;
-            self.port.set_paused(false, &self.context.service);
+            self.remotes().set_paused(false);
         }
         // The member owns the sender, so waiting cannot fail.
         drop(leadership.wait_for(|it| it.connected && has_data()).await);
@@ -337,8 +337,12 @@ impl TlsRows {
         Ok(())
     }
 
+    fn remotes(&self) -> &RemoteManager {
+        self.context.remote_reconciler.remotes()
+    }
+
     fn keys(&self) -> &SharedTls {
-        self.context.remote_reconciler.remotes().keys()
+        self.remotes().keys()
     }
 
     /// Loads the keys of the row `SSL`. Returns `None` if the settings supply keys, and those are valid. Blocks.
@@ -362,6 +366,7 @@ impl TlsRows {
             has_ssl_row: rows.has_ssl_row,
             has_keys: self.keys().current().is_some(),
             authority: self.authority,
+            is_opened_by_rows: self.port.is_opened_by_rows(),
             by_rows: self.port.row_admission().map(|it| it.plaintext),
         }
     }

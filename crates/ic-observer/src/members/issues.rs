@@ -79,6 +79,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         issues.extend(certificate(members, now, member));
     }
     issues.extend(super::decisions::issues(members, now));
+    issues.extend(super::row_listeners::issues(members, now, &list));
     issues.extend(super::links::issues(members, now, &list));
     issues.extend(super::untrusted::issue(members, now, &list));
     issues.extend(versions(members, now));

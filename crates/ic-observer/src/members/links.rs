@@ -70,6 +70,7 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
                 && member.loopback_address.is_none()
                 && !(address.ends_with(NOT_CONNECTED) && is_rebuilt(&member.host))
                 && !is_congested(&member.host)
+                && !(is_refusal(address) && members.lacks_row(now, member))
         })
     };
     let mut reports = members
@@ -104,14 +105,29 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
 /// Returns the remedy if a request to a member's client port was refused, as it is where nothing listens. That member's
 /// settings are unknown, because its report would come through the same port.
 fn remedy_for_refusal(members: &Members, host: &str, failure: &str) -> Option<Text> {
-    failure.contains("connection refused").then(|| {
-        text!(
-            "If `OVN_IC_DB_LISTEN` is set on {:address}, add that address to it and restart the node, because members \
-             query each other there. Otherwise run `ovn-ic-db health` on it, and check that no firewall rejects ports {}.",
+    if !is_refusal(failure) {
+        return None;
+    }
+    if members.listens_by_rows() {
+        return Some(text!(
+            "Members query each other at `OVN_IC_DB_NB_PORT` and `OVN_IC_DB_SB_PORT`, so give {:address} a Connection \
+             row for each, or set both to the rows' ports on all nodes. Otherwise run `ovn-ic-db health` on it, and \
+             check that no firewall rejects ports {}.",
             host,
             members.ports()
-        )
-})
+        ));
+    }
+    Some(text!(
+        "If `OVN_IC_DB_LISTEN` is set on {:address}, add that address to it and restart the node, because members \
+         query each other there. Otherwise run `ovn-ic-db health` on it, and check that no firewall rejects ports {}.",
+        host,
+        members.ports()
+    ))
+}
+
+/// Returns whether a failed request has found no listener.
+pub(super) fn is_refusal(failure: &str) -> bool {
+    failure.contains("connection refused")
 }
 
 fn on_loopback(member: &Member) -> Option<Issue> {
@@ -140,6 +156,7 @@ fn without_reports(members: &Members, now: Timestamp, member: &Member) -> Option
     if member.impairment.is_some()
         || members.is_gone(now, member)
         || members.cannot_ask(host)
+        || members.lacks_row(now, member)
         || is_about_certificate(failure)
     {
         return None;

@@ -22,6 +22,7 @@ mod other_cluster;
 mod phrases;
 mod quorum;
 mod row_commands;
+mod row_listeners;
 mod schemas;
 mod settings;
 pub mod shut_out;

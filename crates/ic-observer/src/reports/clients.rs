@@ -32,6 +32,14 @@ impl Side {
         }
     }
 
+    /// Returns the start of a command line of `ovn-ic-nbctl` or `ovn-ic-sbctl`.
+    pub fn tool(self) -> &'static str {
+        match self {
+            Side::Northbound => ic_view::view::IC_NBCTL,
+            Side::Southbound => ic_view::view::IC_SBCTL,
+        }
+    }
+
     /// Returns whether `database` is this side's database name.
     pub fn is_named(self, database: &str) -> bool {
         database.to_ascii_lowercase().ends_with(self.word())

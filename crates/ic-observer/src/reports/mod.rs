@@ -3,6 +3,7 @@
 pub mod clients;
 pub mod guard;
 pub mod member;
+pub mod row_listeners;
 pub mod shut_out;
 pub mod syncs;
 pub mod tls;

@@ -3,6 +3,7 @@
 use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::row_listeners::RowListeners;
 use super::shut_out::ShutOutReport;
 use crate::members::issues::CERTIFICATE_WARNING;
 use crate::time::Time;
@@ -20,6 +21,12 @@ pub struct TlsReport {
     /// The addresses to which the rows limit it, as text, if that leaves none for other hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub foreign_addresses: Option<String>,
+    /// `None` unless the server listens only where a row says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub row_listeners: Option<RowListeners>,
+    /// Whether an `ovn-ic` is connected to the Unix socket.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_local_zone: bool,
     /// `None` if it serves what the rows ask for, or what the operator has chosen.
     pub mismatch: Option<TlsMismatch>,
     /// Why the keys for the port cannot be used. `None` if they can, or are not needed.

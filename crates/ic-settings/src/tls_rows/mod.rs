@@ -11,6 +11,7 @@ use ovsdb_engine::Version;
 use ovsdb_net::tls::{Tls, TlsParameters};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remote_context::SessionOptions;
 use ovsdb_server::remotes::{ColumnPath, DefaultOptions, DesiredRemotes, RowHosts};
 use ovsdb_server::service::DatabaseLookup;
 
@@ -48,6 +49,15 @@ impl TlsConfig {
 
     pub fn targets(&self) -> impl Iterator<Item = &str> {
         self.remotes.keys().map(String::as_str)
+    }
+
+    /// Returns the inactivity probe interval in milliseconds that a row sets, or `None` if none differs from the default.
+    pub fn inactivity_probe(&self) -> Option<u128> {
+        let is_set = |(name, options): &(&String, &SessionOptions)| {
+            options.probe_interval != DefaultOptions::OVSDB_SERVER.of(name).probe_interval
+        };
+        let (_, options) = self.remotes.iter().find(is_set)?;
+        Some(options.probe_interval.map_or(0, |it| it.as_millis()))
     }
 
     /// Returns [where the client port admits plaintext](demand::plain_clients) after a start.

@@ -416,7 +416,7 @@ finding_kinds! {
     /// Fix: Correct the `SSL` and `Connection` tables or the key files, or set `OVN_IC_DB_PLAINTEXT`.
     TlsMismatch,
     /// Nodes: A member accepts no clients, because it lacks the keys that the `Connection` rows ask for, because no
-    /// name in `OVN_IC_DB_LISTEN` resolves to it, or because the `Connection` rows name only addresses that it lacks.
+    /// name in `OVN_IC_DB_LISTEN` resolves to it, or because no `Connection` row opens a port at one of its addresses.
     ///
     /// Fix: Copy the files to its node, or correct the name resolution or the rows. No restart is needed.
     PortClosed,

@@ -95,7 +95,7 @@ pub struct RemoveMemberFlags {
     /// Host to remove, as listed by `cluster members`
     #[arg(value_name = "HOST")]
     pub host: String,
-    /// Remove the member even if the cluster would lose quorum
+    /// Remove the member even if the cluster would lose quorum, or serve no zone
     #[arg(long)]
     pub force: bool,
     /// Succeed, and print "unchanged: ...", if HOST is neither a member nor allowed to join

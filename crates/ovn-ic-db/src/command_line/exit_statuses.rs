@@ -41,8 +41,8 @@ pub const SPECIAL: &[(&str, &str)] = &[
     ("cluster members", SERVED),
     (
         "cluster ok-to-stop",
-        "0 if it is safe to stop, 1 if quorum would be lost, 2 if the answer is unknown, 3 if the node is not in a \
-         cluster or quorum is already lost",
+        "0 if it is safe to stop, 1 if quorum or the zones' last port would be lost, 2 if the answer is unknown, 3 if the \
+         node is not in a cluster or quorum is already lost",
     ),
     ("health", "0 if the server is healthy, 1 if not"),
     ("ovsdb-server", "0 on success, 1 on any error"),

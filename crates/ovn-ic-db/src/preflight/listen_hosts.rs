@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use ic_node::row_listeners::of_rows;
 use ic_settings::Settings;
 use ovsdb_daemon::program;
-use ovsdb_net::names;
+use ovsdb_net::address::Host;
+use ovsdb_net::{interfaces, names};
 
 use super::files::ExistingFile;
 use super::{Objections, Predecessor, own_address};
@@ -20,6 +22,10 @@ pub(super) fn check(
     found: &mut Objections,
 ) {
     found.warnings.extend(foreign_rows(settings, files));
+    if settings.listens_by_rows {
+        let closed = files.iter().filter_map(|it| without_row(settings, it));
+        found.warnings.extend(closed);
+    }
     let running = match predecessor {
         Predecessor::Known(running) => Some(running.listen_hosts.as_slice()),
         Predecessor::None | Predecessor::Unknown => None,
@@ -77,4 +83,23 @@ fn foreign_rows(settings: &Settings, files: &[ExistingFile]) -> Vec<String> {
         })
     };
     files.iter().filter_map(warning).collect()
+}
+
+/// Returns a warning if no row opens a port of a database on this host. It is no error, as the host may get a virtual
+/// address later, and rows can be added at any time. Blocks.
+fn without_row(settings: &Settings, file: &ExistingFile) -> Option<String> {
+    let rows = of_rows(&file.tls_rows()?, settings.port(file.database), false);
+    let hosts = rows.rows.iter().map(|it| Host::parse(it.host.as_ref()?));
+    // A row for all addresses has no host, and leaves nothing to warn of.
+    let hosts: Vec<Host> = hosts.collect::<Option<_>>()?;
+    // A failure leaves the names unresolved.
+    let _ = program::block_on(names::resolve_all(hosts.iter().collect(), LOOKUP_TIME));
+    let is_local_only = hosts.is_empty() && rows.has_loopback_row;
+    (!is_local_only && !hosts.iter().any(interfaces::has_host)).then(|| {
+        format!(
+            "no row Connection of {} names an address of this host, so it serves no zone until set-connection adds \
+             one, or a virtual address moves here",
+            file.database.database()
+        )
+    })
 }

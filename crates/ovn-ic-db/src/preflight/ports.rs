@@ -1,9 +1,11 @@
 //! Checks whether a server's ports will be free once the previous server has stopped.
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
+use ic_settings::tls_rows::TlsConfig;
 use ovsdb_net::names;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text::os_error_text;
@@ -53,12 +55,8 @@ pub(super) fn check(
     files: &[ExistingFile],
     predecessor: Predecessor<'_>,
 ) -> Vec<String> {
-    let rows = Vec::from_iter(files.iter().filter_map(ExistingFile::tls_rows));
-    let targets = rows.iter().flat_map(|it| it.targets());
-    let of_rows = Vec::from_iter(targets.filter_map(NetworkTarget::parse).filter_map(|it| {
-        let ip = it.host?.ip().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        Some(SocketAddr::new(ip, it.port?))
-    }));
+    let rows = files.iter().filter_map(ExistingFile::tls_rows);
+    let of_rows = Vec::from_iter(rows.flat_map(|it| row_sockets(&it)));
     let may_become_free = |name: &str, socket| match predecessor {
         Predecessor::None => false,
         Predecessor::Unknown => true,
@@ -99,5 +97,37 @@ pub(super) fn check(
             os_error_text(&error)
         ))
     };
-    all.iter().filter_map(error).collect()
+    let mut errors = Vec::from_iter(all.iter().filter_map(error));
+    if settings.listens_by_rows && matches!(predecessor, Predecessor::None) {
+        errors.extend(files.iter().filter_map(taken_rows));
+    }
+    errors
+}
+
+/// Returns an error if other programs have the sockets of all rows of a database that name an address of this host.
+fn taken_rows(file: &ExistingFile) -> Option<String> {
+    let mut taken = None;
+    for socket in row_sockets(&file.tls_rows()?) {
+        match TcpListener::bind(socket) {
+            Ok(_) => return None,
+            Err(error) if error.kind() == ErrorKind::AddrInUse => taken = Some((socket, error)),
+            Err(_) => {}
+        }
+    }
+    let (socket, error) = taken?;
+    Some(format!(
+        "the row Connection of {} cannot listen on {socket}: {}",
+        file.database.database(),
+        os_error_text(&error)
+    ))
+}
+
+/// Returns the sockets that the rows ask for. A host name counts as all addresses.
+fn row_sockets(rows: &TlsConfig) -> Vec<SocketAddr> {
+    let socket = |target: NetworkTarget| {
+        let ip = target.host?.ip().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        Some(SocketAddr::new(ip, target.port?))
+    };
+    let targets = rows.targets().filter_map(NetworkTarget::parse);
+    targets.filter_map(socket).collect()
 }

@@ -4,6 +4,7 @@
 mod active_remote;
 mod column;
 mod host_names;
+mod row_sockets;
 mod rows;
 mod served_port;
 mod status;
@@ -32,6 +33,7 @@ use crate::remote_context::{RemoteContext, SessionOptions};
 use crate::service::Service;
 
 pub use column::{ColumnPath, Lookup};
+pub use row_sockets::RowSockets;
 pub use rows::{StatusLookup, differences};
 pub use served_port::{Addressing, RowAdmission, RowHosts, ServedPort};
 
@@ -95,8 +97,12 @@ pub struct RemoteManager {
 struct State {
     open: BTreeMap<String, Open>,
     /// Remotes that could not be opened, with the last logged error.
-    failed: BTreeMap<String, String>,
+    failed: BTreeMap<String, io::Error>,
     names: HostNames,
+    /// Whether the sessions of network remotes are paused, as the rows that have opened those may be out of date.
+    is_paused: bool,
+    /// Whether `pssl:` remotes also admit clients without TLS.
+    is_tls_optional: bool,
     /// Whether clients are accepted.
     accepting: bool,
     /// Whether the server is shutting down. A reconciliation on a blocking thread can still arrive then.
@@ -119,6 +125,10 @@ impl Drop for Open {
     fn drop(&mut self) {
         if let Some(task) = &self.task {
             task.abort();
+        }
+        // The remote that replaces this one may need its port.
+        if let OpenKind::Passive(listener) = &self.kind {
+            listener.release_port();
         }
     }
 }
@@ -152,8 +162,12 @@ impl RemoteManager {
         self.served.as_ref()
     }
 
-    /// Returns whether the served port would serve a client without TLS that connects to an address of this host.
+    /// Returns whether the served port would serve a client without TLS that connects to an address of this host. If
+    /// the rows open that port, any of their sockets counts.
     pub fn serves_plaintext_at(&self, address: std::net::IpAddr) -> bool {
+        if self.is_left_to_rows() {
+            return self.state.lock().serves_plaintext_at(address);
+        }
         let port = self.served.as_ref();
         self.tcp != TcpAdmission::Both(Plaintext::Refuse)
             && port.is_some_and(|it| it.serves_plaintext_at(address))
@@ -194,6 +208,10 @@ impl RemoteManager {
             if !desired.contains_key(&name) {
                 tracing::info!("{name}: remote deconfigured");
             }
+            if self.served.is_some() {
+                // A client that is being accepted at this moment would miss the disconnection.
+                open.set_paused(true, &self.service);
+            }
             let remote = Arc::clone(&open.remote);
             drop(open);
             self.service.disconnect(&remote);
@@ -213,14 +231,17 @@ impl RemoteManager {
                     }
                     Err(_) if has_new_name(name) => {}
                     Err(error) => {
-                        let error = error.to_string();
-                        if state.failed.get(name) != Some(&error) {
+                        let logged = state.failed.get(name).map(io::Error::to_string);
+                        if logged != Some(error.to_string()) {
                             tracing::error!("{name}: listen failed: {error}");
                             state.failed.insert(name.clone(), error);
                         }
                     }
                 },
             }
+        }
+        if let Some(port) = self.served.as_ref().filter(|it| it.is_opened_by_rows()) {
+            port.set_row_error(state.row_sockets().failure());
         }
         new_names
     }
@@ -271,6 +292,7 @@ impl RemoteManager {
     /// Returns the status of a remote. One that is not open counts as not connected.
     pub fn status(&self, name: &str) -> RemoteStatus {
         let served = self.served.as_ref();
+        let served = served.filter(|it| !it.is_opened_by_rows());
         if let Some(status) = served.and_then(|served| served.status(name, &self.service)) {
             return status;
         }
@@ -294,7 +316,7 @@ impl RemoteManager {
     fn open(&self, name: &str, options: &SessionOptions, state: &State) -> io::Result<Open> {
         let resolved = state.names.resolve(name)?;
         let kind = match resolved.parse::<Remote>() {
-            Ok(remote) => OpenKind::Passive(Arc::new(self.listen(&remote, options)?)),
+            Ok(remote) => OpenKind::Passive(Arc::new(self.listen(&remote, options, state)?)),
             Err(why) => match dial::address(name) {
                 Ok(_) => OpenKind::Active(active_remote::RemoteState::new()),
                 Err(_) => return Err(io::Error::new(io::ErrorKind::InvalidInput, why)),
@@ -305,19 +327,26 @@ impl RemoteManager {
             kind,
             task: None,
         };
+        open.set_paused(state.is_paused, &self.service);
         if state.accepting {
             self.start_task(&mut open);
         }
         Ok(open)
     }
 
-    fn listen(&self, remote: &Remote, options: &SessionOptions) -> io::Result<Listener> {
+    fn listen(
+        &self,
+        remote: &Remote,
+        options: &SessionOptions,
+        state: &State,
+    ) -> io::Result<Listener> {
         let mut listener = match remote {
             Remote::Unix(path) => Listener::open(&Remote::Unix(self.directory.join(path)))?,
             other => Listener::open(other)?,
         };
         listener.set_dscp(options.dscp);
         let plaintext = match (remote, self.tcp) {
+            (Remote::Tls(_), _) if state.is_tls_optional => Some(Plaintext::Allow),
             (Remote::Tls(_), _) => Some(Plaintext::Refuse),
             (Remote::Tcp(_), TcpAdmission::Both(plaintext)) => Some(plaintext),
             _ => None,

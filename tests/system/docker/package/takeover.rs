@@ -135,7 +135,7 @@ pub fn databases_stay_on_their_volume(host: &DebianHost) -> Result<()> {
     host.run("ovn-ic-sbctl set-connection ptcp:6646:$(hostname -i)")?;
     host.apt("install /mnt/0.0.1.deb")?;
     check_served(host)?;
-    host.run("ovn-ic-db-node set | grep -x OVN_IC_DB_LISTEN=127.0.0.1")?;
+    host.run("ovn-ic-db-node set | grep -x OVN_IC_DB_LISTEN=rows")?;
     host.run("ovn-ic-nbctl ts-add newer && ovn-ic-db compact")?;
     // The sockets of the rows are no obstacle to a restart.
     host.run("ovn-ic-db-node set OVN_IC_DB_LISTEN=$(hostname -i) && ovn-ic-db-node start")?;

@@ -1,7 +1,9 @@
 //! Tests of servers that daemonize. They need a PID namespace, as nothing else terminates them if the test is killed.
 
+pub mod later_rows;
 mod monitored;
 pub mod ovn_ctl;
+mod ports_of_rows;
 pub mod takeover;
 
 use std::fs;

@@ -131,7 +131,8 @@ fn same_clients_can_write_or_the_start_is_refused() -> Result<()> {
     check_table(
         "INSECURE --db_ic_DB_addr=192.0.2.1 |                                     |   | 2 |
         KEYS                                | pssl:PORT                           | b | 6 |
-                                            | nb/pssl:6645 sb/ptcp:6646:192.0.2.1 | a | 4 | differ",
+        INSECURE --db-ic-nb-addr=192.0.2.1  |                                     |   | 4 | differ
+                                            | nb/pssl:6645 sb/ptcp:6646:192.0.2.1 | a | 4 |",
     )
 }
 

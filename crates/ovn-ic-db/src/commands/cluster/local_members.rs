@@ -12,6 +12,9 @@ use ic_addresses::unquoted;
 use ic_client::flags::ServerFlags;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{ServerAddresses, call_once, database_status, exit};
+use ic_observer::reports::member::MemberReport;
+use ic_observer::reports::tls::TlsReport;
+use ic_protocol::methods::REPORT;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::{Environment, Settings};
@@ -137,6 +140,15 @@ impl LocalMembers {
         };
         let report: DatabaseStatus = serde_json::from_slice(&reply)?;
         Ok(report.member.ok_or(Standalone)?)
+    }
+
+    /// Returns what this machine's server reports about a database's client port, or `None` if it does not reply.
+    pub async fn tls_report(&self, database: IcDatabase) -> Option<TlsReport> {
+        let socket = Directories::socket_name(IcDatabase::Southbound);
+        let reply = self.call(socket, REPORT, &[]).await.ok()?;
+        let report: MemberReport = serde_json::from_slice(&reply).ok()?;
+        let mut databases = report.databases.into_iter();
+        Some(databases.find(|it| it.name == database.database())?.tls)
     }
 
     /// Returns the status of the members on other nodes, as far as their addresses are known and they reply.

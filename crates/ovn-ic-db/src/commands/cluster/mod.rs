@@ -11,6 +11,7 @@ mod quorum;
 mod recover;
 mod remove;
 mod transfer_leader;
+mod zone_ports;
 
 use std::process::ExitCode;
 

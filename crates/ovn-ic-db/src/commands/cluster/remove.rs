@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::local_members::{LocalMembers, canonical, check_has_leader, find_member_to_remove};
 use super::permissions;
-use super::{print_step, quorum};
+use super::{print_step, quorum, zone_ports};
 use crate::command_line::RemoveMemberFlags;
 use crate::screen_output::print_unchanged;
 
@@ -273,7 +273,9 @@ async fn confirm_absence(
 /// # Errors
 /// If it cannot be removed from one of the clusters.
 async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Vec<Removal>> {
-    let reports = local.reports().await;
+    let view = local.query().view(None).await;
+    let view = view.map(|it| it.view).unwrap_or_default();
+    let reports = &view.members;
     let mut found = Vec::new();
     let members = local.all(flags.local.only).await?;
     local.resolve(&flags.host, &members).await;
@@ -287,14 +289,23 @@ async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result
         };
         check_is_only_match(&status, &flags.host, &member.address)?;
         check(&status).context(database.database())?;
-        let remaining = quorum::check_without(&status, &reports, member.id);
-        let is_answering = quorum::is_answering(&status, &reports, member);
+        let remaining = quorum::check_without(&status, reports, member.id);
+        let is_answering = quorum::is_answering(&status, reports, member);
         let leave_time = (is_answering && remaining.is_ok())
             .then(|| Duration::from_millis(status.election_timer) + LEAVE_MARGIN);
         if !flags.force {
             remaining.with_context(|| {
                 format!("{}: {} was not removed", database.database(), flags.host)
             })?;
+            if let Some(it) = zone_ports::without(local, database, &status, &view, member.id).await
+            {
+                bail!(
+                    "{}: {} was not removed: no remaining member would serve a zone, as {}; or pass --force",
+                    database.database(),
+                    flags.host,
+                    it.reason
+                );
+            }
         }
         let may_be_needed = !flags.force && is_answering;
         found.push(Removal {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use ic_settings::file::Values;
-use ic_settings::list_items;
+use ic_settings::{is_listen_by_rows, list_items};
 use ovsdb_net::address::Host;
 
 /// The settings that say who a node is.
@@ -28,6 +28,7 @@ pub fn hosts_in(values: &Values, name: &str) -> Vec<Host> {
     values
         .get(name)
         .into_iter()
+        .filter(|it| !is_listen_by_rows(it))
         .flat_map(|it| list_items(it))
         .filter_map(Host::parse)
         .collect()
@@ -61,7 +62,7 @@ pub fn translate(
     values.remove("LEADER_IP");
     for (name, value) in &mut values {
         let is_listener = LISTENERS.contains(&&**name);
-        if !is_listener && !MENTIONS.contains(&&**name) {
+        if !is_listener && !MENTIONS.contains(&&**name) || is_listen_by_rows(value) {
             continue;
         }
         let mut is_foreign = false;
@@ -123,6 +124,18 @@ mod tests {
             });
             assert_eq!(found, Host::parse(expected), "{known}");
         }
+    }
+
+    #[test]
+    fn rows_are_not_taken_for_a_name_of_the_sender() {
+        let values = |text: &str| SettingsFile::parse(text.as_bytes()).values();
+        let (sent, present) = (
+            values("OVN_IC_DB_LISTEN=rows"),
+            values("OVN_IC_DB_LISTEN=::"),
+        );
+        let nodes = hosts("10.0.0.1 10.0.0.2");
+        let found = translate(&sent, &present, (&nodes[0], &nodes[1]), |_| false);
+        assert_eq!(found, sent);
     }
 
     #[test]

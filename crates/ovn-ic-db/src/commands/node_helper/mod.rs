@@ -12,6 +12,7 @@ mod host_data;
 mod keys;
 mod localize;
 mod migration;
+mod missing_rows;
 mod old_containers;
 mod old_units;
 mod options;

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use ic_observer::reports::clients::Side;
+use ic_observer::reports::row_listeners::RowListeners;
 use ic_settings::config::{Config, database_directory, has_databases};
 use ic_settings::directories::host_data::{Contents, HostFiles};
 use ic_settings::file::{SettingsFile, Values, store};
@@ -17,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::edit::{is_name, resolve};
 use super::keys::Keys;
 use super::start::{IMAGE, IMAGE_ID};
-use super::{OTHER_VERSION, create_dated_directory, localize, warn};
+use super::{OTHER_VERSION, create_dated_directory, localize, missing_rows, warn};
 use crate::commands::config::{changes, running};
 use crate::preflight::files::ExistingFile;
 use crate::preflight::{self, Objections};
@@ -31,6 +33,9 @@ struct Message {
     /// The IDs of the sender's clusters. Empty if it has none yet.
     clusters: BTreeSet<String>,
     keys: Keys,
+    /// The rows `Connection` of each database, if the sender listens only where they say.
+    #[serde(default)]
+    rows: Vec<(Side, RowListeners)>,
 }
 
 impl Message {
@@ -41,6 +46,7 @@ impl Message {
             notes: [IMAGE, IMAGE_ID].iter().filter_map(note).collect(),
             clusters: BTreeSet::new(),
             keys: Keys::default(),
+            rows: Vec::new(),
         }
     }
 }
@@ -74,7 +80,11 @@ pub fn send(config: &Config, keys: &Path) -> Result<String> {
         settings.cluster.is_some(),
         "this node has no LOCAL_IP, so it is not part of a cluster: set NODE_IPS and LOCAL_IP first"
     );
-    message.clusters = cluster_ids(&ExistingFile::all(&database_directory(&message.settings)?));
+    let files = ExistingFile::all(&database_directory(&message.settings)?);
+    message.clusters = cluster_ids(&files);
+    if settings.listens_by_rows {
+        message.rows = missing_rows::read(&settings, &files);
+    }
     message.keys = Keys::read(keys)?;
     Ok(serde_json::to_string(&message)?)
 }
@@ -92,14 +102,22 @@ pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Re
         name,
         is_forced: arguments.contains(&"--force"),
     };
-    let lines =
-        store::edit(path, |file| destination.apply(message, file)).context(name.to_owned())?;
+    let (rows, mut own) = (message.rows.clone(), None);
+    let apply = |file: &mut SettingsFile| {
+        let lines = destination.apply(message, file)?;
+        own = localize::own_address(&file.values());
+        Ok(lines)
+    };
+    let lines = store::edit(path, apply).context(name.to_owned())?;
     changes::print(
         &format!("{name} has changed; settings apply at its next \"ovn-ic-db-node start\":"),
         &lines,
     );
     if lines.is_empty() {
         program::print(&format!("{name} has these settings and keys already.\n"));
+    }
+    if let Some(advice) = own.and_then(|it| missing_rows::advice(&rows, &it)) {
+        program::print(&advice);
     }
     Ok(())
 }

@@ -1,6 +1,8 @@
 //! The client port on which a server listens regardless of the remotes in the database. If a remote there names the
 //! same port, no second socket is opened. Instead, the remote's options apply to the clients that match it, and its row
 //! shows their number. A port that follows the rows also takes its TLS settings and admission rules from them.
+//!
+//! A port that is [opened by the rows](ServedPort::leave_to_rows) has no socket, and only keeps the state of its keys.
 
 mod reach;
 mod row_hosts;
@@ -129,6 +131,10 @@ struct State {
     /// All `ptcp:` and `pssl:` remotes, with the addresses of those host names that have resolved.
     targets: Vec<(NetworkTarget, SessionOptions)>,
     addressing: Addressing,
+    /// Whether each remote has a socket of its own, and the port has none.
+    is_opened_by_rows: bool,
+    /// Why none of those sockets is open, if the cause is not that the host lacks their addresses.
+    row_error: Option<String>,
     /// `None` unless the remotes limit the port's addresses.
     row_hosts: Option<RowHosts>,
     /// Matching remotes, sorted by name.
@@ -233,6 +239,20 @@ impl ServedPort {
         self.state.lock().addressing.clone()
     }
 
+    /// Gives each remote a socket of its own. The port must have no listener, and no remotes yet.
+    pub(super) fn leave_to_rows(&self) {
+        self.state.lock().is_opened_by_rows = true;
+    }
+
+    /// Returns whether the server listens only where a remote says.
+    pub fn is_opened_by_rows(&self) -> bool {
+        self.state.lock().is_opened_by_rows
+    }
+
+    pub(super) fn set_row_error(&self, error: Option<String>) {
+        self.state.lock().row_error = error;
+    }
+
     /// Reserves an address for a further listener. Returns false if the port includes it already.
     pub fn add_address(&self, ip: IpAddr) -> bool {
         let mut state = self.state.lock();
@@ -274,11 +294,17 @@ impl ServedPort {
 
     /// Returns whether a remote stands for this port, so that it needs no socket of its own.
     pub(crate) fn serves(&self, name: &str) -> bool {
+        !self.is_opened_by_rows() && self.is_named_by(name)
+    }
+
+    /// Returns whether a remote has this port's number, and an address that the port has or leaves to it.
+    fn is_named_by(&self, name: &str) -> bool {
         let Ok(Remote::Tcp(address) | Remote::Tls(address)) = name.parse() else {
             return false;
         };
-        let ip = address.ip();
-        address.port() == self.port && (ip.is_unspecified() || self.state.lock().has_address(ip))
+        let (ip, state) = (address.ip(), self.state.lock());
+        address.port() == self.port
+            && (ip.is_unspecified() || state.is_opened_by_rows || state.has_address(ip))
     }
 
     /// Returns whether the port listens at an address, and its rows let it serve clients without TLS there at present.
@@ -326,8 +352,9 @@ impl ServedPort {
     /// Returns why the port rejects all clients from other hosts, or `None` if it admits some.
     pub fn failure(&self) -> Option<String> {
         let closed = |why| format!("port {} is not open yet: {why}", self.port);
-        self.address_error()
-            .map(closed)
+        let row_error = self.state.lock().row_error.clone();
+        row_error
+            .or_else(|| self.address_error().map(closed))
             .or_else(|| self.key_failure())
     }
 
@@ -365,7 +392,7 @@ impl ServedPort {
                     tls: target.is_tls,
                     options: options.clone(),
                 };
-                if self.serves(&resolved) {
+                if self.is_named_by(&resolved) {
                     remotes.push(remote.clone());
                 }
                 tls_remotes.extend(target.is_tls.then_some(remote));

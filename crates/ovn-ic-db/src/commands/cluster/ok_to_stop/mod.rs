@@ -1,4 +1,5 @@
-//! `ovn-ic-db cluster ok-to-stop`: checks whether the other members would keep both quorums without this node.
+//! `ovn-ic-db cluster ok-to-stop`: checks whether the other members would keep both quorums without this node, and
+//! serve the zones.
 
 mod local_server;
 mod verdict;
@@ -10,10 +11,12 @@ use ic_client::flags::OutputFormat;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Finding, FindingKind, Severity, View};
 use ovsdb_daemon::program;
+use ovsdb_raft::status::MemberStatus;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::local_members::{LocalMembers, Standalone};
+use super::zone_ports;
 use crate::command_line::{DatabaseFilter, LocalMemberFlags};
 use crate::screen_output::print_json;
 use verdict::{Answer, Evidence, Verdict};
@@ -74,15 +77,17 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
             let others = local.others(database).await;
             let waited = start.elapsed();
             verdicts.push(match local.status(database).await {
-                Ok(own) => Evidence {
-                    own: &own,
-                    others: &others,
-                    reports: &view.members,
-                    has_invalid_certificate,
-                    has_failed_link,
-                    waited,
+                Ok(own) => {
+                    let evidence = Evidence {
+                        own: &own,
+                        others: &others,
+                        reports: &view.members,
+                        has_invalid_certificate,
+                        has_failed_link,
+                        waited,
+                    };
+                    with_ports(evidence.verdict(), local, database, &own, &view).await
                 }
-                .verdict(),
                 Err(error) if error.is::<Standalone>() => {
                     Verdict::new(Answer::NoQuorum, "this server is standalone")
                 }
@@ -93,6 +98,30 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
             return verdicts;
         }
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Turns a verdict that the quorum stays into an objection if this is the last member to which zones can connect.
+async fn with_ports(
+    verdict: Verdict,
+    local: &LocalMembers,
+    database: IcDatabase,
+    own: &MemberStatus,
+    view: &View,
+) -> Verdict {
+    if verdict.answer != Answer::Yes {
+        return verdict;
+    }
+    match zone_ports::without(local, database, own, view, own.server_id).await {
+        Some(it) if it.is_served_now => Verdict {
+            answer: Answer::No,
+            reason: format!(
+                "Without this node, no member would serve a zone: {}.",
+                it.reason
+            ),
+            is_final: true,
+        },
+        _ => verdict,
     }
 }
 

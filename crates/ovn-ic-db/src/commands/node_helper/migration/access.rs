@@ -21,6 +21,8 @@ pub trait Machine {
     fn has_address(&self, address: IpAddr) -> bool;
     /// Returns whether two paths are equal, or their files are.
     fn is_same_file(&self, a: &str, b: &str) -> bool;
+    /// Returns whether a server could start with these keys.
+    fn can_load(&self, keys: &Keys) -> bool;
 }
 
 /// The paths of the files for TLS.
@@ -51,6 +53,20 @@ pub struct OldServer {
     pub is_plain_ovn: bool,
     /// The Raft addresses of the members, its own first. Empty if it is standalone.
     pub members: Vec<String>,
+}
+
+impl OldServer {
+    /// Returns whether rows have asked for TCP ports, and nothing else is known to have opened one.
+    pub fn has_ports_of_rows_alone(&self, options: &Options) -> bool {
+        let given = |name: &str| options.given(self.database, name);
+        let mut targets = self.targets.iter();
+        options.script.is_none()
+            && !options.is_guess
+            && given(options::INSECURE_REMOTE) != Some("yes")
+            && given(options::USE_ROWS) != Some("no")
+            && options.get(self.database, options::CONFIG_FILE).is_none()
+            && targets.any(|it| NetworkTarget::parse(it).is_some())
+    }
 }
 
 /// The address of a listener.
@@ -145,6 +161,10 @@ impl fmt::Display for Listener {
 pub struct Access<'a> {
     pub server: &'a OldServer,
     pub listeners: Vec<Listener>,
+    /// Whether the new server listens only where a row says, and so needs no list of this host's addresses.
+    follows_rows: bool,
+    /// If it does, the ports of the rows whose addresses this host lacks.
+    ports_elsewhere: Vec<u16>,
     /// The port that the new server takes over. The rows keep opening any others.
     pub port: u16,
     /// The address at which the other members reach it, or `None` if it is standalone.
@@ -164,7 +184,12 @@ pub struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    pub fn of(server: &'a OldServer, options: &Options, machine: &dyn Machine) -> Access<'a> {
+    pub fn of(
+        server: &'a OldServer,
+        options: &Options,
+        follows_rows: bool,
+        machine: &dyn Machine,
+    ) -> Access<'a> {
         let option = |name: &str| options.get(server.database, name);
         let row = server.ssl_row.clone().unwrap_or_default();
         let [key, certificate, ca] = options::KEY_FILES.map(|it| option(it).map(str::to_owned));
@@ -188,6 +213,8 @@ impl<'a> Access<'a> {
                 .flat_map(|it| it.listeners(server.database))
                 .cloned()
                 .collect(),
+            follows_rows,
+            ports_elsewhere: Vec::new(),
             raft_address: server
                 .members
                 .first()
@@ -287,7 +314,7 @@ impl<'a> Access<'a> {
                 self.add_target(target, Source::Row, machine);
             }
         }
-        if self.listeners.is_empty() && self.are_addresses_known {
+        if self.listeners.is_empty() && self.are_addresses_known && !self.follows_rows {
             self.add_doubt(if server.has_rows { format!(
                     "by the options and rows that were found, {name} had no TCP port on this host, but the \
                      new server opens one"
@@ -337,12 +364,17 @@ impl<'a> Access<'a> {
             return self.add_doubt(format!("{subject} has a form that cannot be taken over"));
         };
         let address = ListenAddress::new(host, machine);
+        let is_foreign = address.ip.is_some_and(|it| !machine.has_address(it));
+        if is_foreign && self.follows_rows {
+            return self.ports_elsewhere.push(port);
+        }
         let is_at = |member: &String| {
             Host::of_address(member)
                 .is_some_and(|it| ListenAddress::new(it, machine).covers(&address))
         };
         // The rows are replicated, and each member binds only its own address.
         if source == Source::Row
+            && !self.follows_rows
             && self
                 .server
                 .members
@@ -352,7 +384,7 @@ impl<'a> Access<'a> {
         {
             return;
         }
-        if address.ip.is_some_and(|it| !machine.has_address(it)) {
+        if is_foreign {
             return self.add_doubt(format!("{subject} has an address that this host lacks"));
         }
         self.listeners.push(Listener {
@@ -388,6 +420,11 @@ impl<'a> Access<'a> {
             .listeners
             .iter()
             .min_by_key(|it| (it.is_row(), it.port != self.port));
-        self.port = preferred.map_or(self.port, |it| it.port);
+        let elsewhere = self.ports_elsewhere.iter().copied();
+        let elsewhere = elsewhere.min_by_key(|it| *it != self.port);
+        self.port = preferred
+            .map(|it| it.port)
+            .or(elsewhere)
+            .unwrap_or(self.port);
     }
 }

@@ -3,6 +3,7 @@
 //! They outlive a rollback or a failed start, and the old servers may have been restricted before the next take-over.
 
 use ic_settings::file::{SettingsFile, Values};
+use ic_settings::is_listen_by_rows;
 use ovsdb_util::text::{self, shell_word};
 
 use super::settings::{ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT, PORTS};
@@ -35,10 +36,11 @@ const CONTAINER: &str = "derived-from";
 /// The note with the ID of a container whose servers were found at all addresses, which needs no setting.
 const EVERYWHERE: &str = "found-everywhere";
 
-/// Returns the value that a take-over gave `OVN_IC_DB_LISTEN`, if it still has that, or else the addresses that one has
+/// Returns the addresses that a take-over gave `OVN_IC_DB_LISTEN`, if it still has those, or else the ones that it has
 /// found for the container with this ID.
 pub fn listen(file: &SettingsFile, container: &str) -> Option<String> {
     match file.values().remove(LISTEN) {
+        Some(value) if is_listen_by_rows(&value) => None,
         Some(value) => is_derived(file, LISTEN, &value).then_some(value),
         None => (file.note(EVERYWHERE) == Some(container)).then(|| "::".to_owned()),
     }

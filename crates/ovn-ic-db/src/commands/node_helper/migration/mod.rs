@@ -34,12 +34,13 @@ use ic_files::backup::copied;
 use ic_schemas::IcDatabase;
 use ic_settings::config::{database_directory, with_values};
 use ic_settings::file::{Values, assignment, store};
-use ic_settings::{tls_enabled, variables};
+use ic_settings::{KeyFlags, key_files, tls_enabled, variables};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::own_address;
 use ovsdb_file::Disk;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
+use ovsdb_net::tls::Tls;
 use ovsdb_raft::file::{LogStart, Replayed};
 use ovsdb_util::text;
 
@@ -146,6 +147,9 @@ fn apply(
 ) -> Result<()> {
     let mut earlier = derived::tls(&host.config()?.file);
     earlier.retain(|_, _| migration.may_lack_keys());
+    if migration.follows_rows {
+        earlier.remove(settings::PLAINTEXT);
+    }
     let present = Values::from_iter(earlier.clone().into_iter().chain(migration.present.clone()));
     let migration = &migration.keeping(earlier, &present);
     store::edit(&host.settings_file, |file| {
@@ -259,6 +263,13 @@ impl Machine for ThisMachine {
                 .and_then(|it| store::read_bytes(it).ok()?)
         };
         a == b || read(a).is_some_and(|bytes| read(b) == Some(bytes))
+    }
+
+    fn can_load(&self, keys: &Keys) -> bool {
+        let names = settings::KEYS.map(str::to_owned);
+        let values = Values::from_iter(names.into_iter().zip(keys.paths().map(str::to_owned)));
+        let files = with_values(&values, |it| key_files(&KeyFlags::default(), it));
+        files.is_ok_and(|it| Tls::load(it).is_ok())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ic_settings::LISTEN_BY_ROWS;
 use ovsdb_net::address::Host;
 use ovsdb_util::text::{self, shell_word};
 
@@ -36,6 +37,10 @@ pub fn text(migration: &Migration) -> String {
     lines.push(
         "Check that, and decide who may connect. Then run \"ovn-ic-db-node start\".".to_owned(),
     );
+    if migration.follows_rows && migration.old.iter().all(|it| it.are_addresses_known) {
+        lines.extend(choices_with_rows(migration).iter().map(Choice::text));
+        return lines.join("\n");
+    }
     lines.extend(choices(migration).iter().map(Choice::text));
     if migration.has_tls_sign() {
         lines.push(format!(
@@ -118,6 +123,51 @@ fn choices(migration: &Migration) -> Vec<Choice> {
     choices
 }
 
+/// Returns the commands for old servers whose ports came from rows alone. An unknown word may have narrowed a row for all
+/// addresses, or replaced the CA, so that the rows are not the first choice then.
+fn choices_with_rows(migration: &Migration) -> Vec<Choice> {
+    let mut rows = Choice {
+        effect: "Listen where the rows Connection say, now and after each change of them"
+            .to_owned(),
+        settings: vec![(LISTEN, LISTEN_BY_ROWS.to_owned())],
+    };
+    if migration
+        .present
+        .get(PLAINTEXT)
+        .is_some_and(|it| it.eq_ignore_ascii_case("allow"))
+    {
+        rows.allow_plaintext();
+    }
+    let needs_settings = |old: &Access| {
+        old.uses_tls && (old.has_key_options || old.keys.is_none() || migration.is_tls_enabled())
+    };
+    if migration.old.iter().any(needs_settings) {
+        rows.add_keys(migration);
+    } else if migration.old.iter().any(|it| it.uses_tls) && migration.options.may_hide_tls {
+        rows.effect += ". First verify that the old servers trusted the CA in their row SSL";
+    }
+    let has_wildcard = migration.old_addresses().any(ListenAddress::is_wildcard);
+    let is_narrow = migration.options.unknown.is_empty() || !has_wildcard;
+    if is_narrow && is_ca_known(migration) {
+        return vec![rows];
+    }
+    let loopback = [ListenAddress::new(
+        Host::V4(Ipv4Addr::LOCALHOST),
+        migration.machine,
+    )];
+    let mut closed = Choice::at(&loopback, &migration.old);
+    closed.add_tls(migration, &loopback);
+    vec![closed, rows]
+}
+
+/// Returns whether one known CA stands for both old servers, or they needed none.
+fn is_ca_known(migration: &Migration) -> bool {
+    let (old, keys) = (&migration.old, migration.keys());
+    !migration.options.may_hide_tls
+        && old.iter().all(|it| !it.uses_tls || it.keys.is_some())
+        && keys.is_none_or(|it| migration.with_other_ca(&it.ca).is_empty())
+}
+
 /// Returns the command that keeps the plaintext of Kube-OVN's running servers. Their zones cannot use TLS, and a `pssl:`
 /// row that has never got the port would otherwise put it into every command.
 fn plaintext_as_seen(migration: &Migration) -> Option<Choice> {
@@ -152,12 +202,8 @@ fn address_lists(migration: &Migration) -> Vec<Vec<ListenAddress>> {
         .iter()
         .all(|it| it.are_addresses_known && !it.listeners.is_empty())
         && (migration.options.unknown.is_empty() || !has_wildcard(&of_either));
-    let is_ca_known = !migration.options.may_hide_tls
-        && old.iter().all(|it| !it.uses_tls || it.keys.is_some())
-        && migration
-            .keys()
-            .is_none_or(|it| migration.with_other_ca(&it.ca).is_empty());
-    let is_safe = !of_both.is_empty() && is_ca_known && (are_known || !has_wildcard(&of_both));
+    let is_safe =
+        !of_both.is_empty() && is_ca_known(migration) && (are_known || !has_wildcard(&of_both));
 
     let mut lists = Vec::new();
     for (is_offered, addresses) in [
@@ -252,11 +298,13 @@ impl Choice {
         if migration.old.iter().all(was_plain) || !has_keys && is_loopback(addresses) {
             return self.allow_plaintext();
         }
-        self.settings.extend([
-            (PLAINTEXT, "refuse".to_owned()),
-            (ENABLE_SSL, "true".to_owned()),
-        ]);
+        self.settings.push((PLAINTEXT, "refuse".to_owned()));
         self.effect += ". Clients need a certificate";
+        self.add_keys(migration);
+    }
+
+    fn add_keys(&mut self, migration: &Migration) {
+        self.settings.push((ENABLE_SSL, "true".to_owned()));
         if migration.is_tls_enabled() && migration.keys().is_none() {
             return;
         }
@@ -268,7 +316,7 @@ impl Choice {
                 text::value(ca)
             );
         }
-        if !has_keys {
+        if migration.keys().is_none() {
             self.effect += ". First copy the old servers' keys to these paths";
         } else if !migration.options.unknown.is_empty() {
             self.effect += &format!(

@@ -1,7 +1,11 @@
 //! Looks for settings with which each database admits the same clients as its old server.
 //!
-//! Both databases share one list of addresses, one policy for plaintext and, unless the rows name them, one set of keys.
-//! What these cannot express is a *cause*, which stops the start until the operator has made the deciding settings.
+//! Only options become settings. If rows alone have opened the ports, they keep doing so, as a copy of them in the
+//! settings would override all later ones.
+//!
+//! Otherwise both databases share one list of addresses, one policy for plaintext and, unless the rows name them, one
+//! set of keys. What these cannot express is a *cause*, which stops the start until the operator has made the deciding
+//! settings.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +13,9 @@ use ic_schemas::IcDatabase;
 use ic_settings::config::with_values;
 use ic_settings::file::Values;
 use ic_settings::tls_rows::demand::{self, PlainClients};
-use ic_settings::{KeyFlags, RowAuthority, key_files, list_items, tls_enabled};
+use ic_settings::{
+    KeyFlags, LISTEN_BY_ROWS, RowAuthority, is_listen_by_rows, key_files, list_items, tls_enabled,
+};
 use ovsdb_net::address::{Address, Host};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
@@ -20,7 +26,7 @@ use super::access::{
     Access, Keys, ListenAddress, Listener, Machine, OldServer, listen_value, widest,
 };
 use super::options::Options;
-use super::virtual_addresses::{has_rows, may_move, without_those_of_rows};
+use super::virtual_addresses::{may_move, without_those_of_rows};
 
 pub const LISTEN: &str = "OVN_IC_DB_LISTEN";
 pub const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
@@ -42,6 +48,8 @@ pub struct Migration<'a> {
     /// The operator's settings, which always stay.
     pub present: &'a Values,
     pub machine: &'a dyn Machine,
+    /// Whether rows alone have opened the old ports, and the operator has not chosen addresses instead.
+    pub follows_rows: bool,
     /// The settings to add. After a refusal, none of them concerns clients.
     pub values: Values,
     /// The ways in which the new server could be more open than the old ones.
@@ -59,9 +67,11 @@ impl<'a> Migration<'a> {
         present: &'a Values,
         machine: &'a dyn Machine,
     ) -> Migration<'a> {
+        let follows_rows = servers.iter().all(|it| it.has_ports_of_rows_alone(options))
+            && present.get(LISTEN).is_none_or(|it| is_listen_by_rows(it));
         let old: Vec<Access> = servers
             .iter()
-            .map(|it| Access::of(it, options, machine))
+            .map(|it| Access::of(it, options, follows_rows, machine))
             .collect();
         let causes = options
             .unknown
@@ -75,6 +85,7 @@ impl<'a> Migration<'a> {
             options,
             present,
             machine,
+            follows_rows,
             values: Values::new(),
             causes,
             unconfirmed: Vec::new(),
@@ -82,7 +93,11 @@ impl<'a> Migration<'a> {
         };
         migration.add_ports();
         migration.add_keys();
-        migration.add_addresses();
+        if follows_rows {
+            migration.set(LISTEN, LISTEN_BY_ROWS);
+        } else if !migration.has_chosen_rows() {
+            migration.add_addresses();
+        }
         if migration.is_refused() {
             // Repeating the command must not count as a decision, and `ENABLE_SSL` alone could admit plaintext.
             migration.values.clear();
@@ -116,8 +131,15 @@ impl<'a> Migration<'a> {
 
     pub fn is_refused(&self) -> bool {
         let lacks = |name: &str| !self.present.contains_key(name);
-        !self.unconfirmed.is_empty()
-            || !self.causes.is_empty() && (lacks(LISTEN) || self.has_tls_sign() && lacks(PLAINTEXT))
+        // Each row names its protocol.
+        let lacks_policy = self.has_tls_sign() && lacks(PLAINTEXT) && !self.has_chosen_rows();
+        !self.unconfirmed.is_empty() || !self.causes.is_empty() && (lacks(LISTEN) || lacks_policy)
+    }
+
+    /// Returns whether the operator has set `OVN_IC_DB_LISTEN=rows`.
+    fn has_chosen_rows(&self) -> bool {
+        let value = self.present.get(LISTEN);
+        value.is_some_and(|it| is_listen_by_rows(it))
     }
 
     /// Returns whether Kube-OVN's script is known to have listened at all addresses, as the new server does by default.
@@ -163,8 +185,11 @@ impl<'a> Migration<'a> {
         others.map(|(name, own)| (name, text::value(own))).collect()
     }
 
-    /// Returns the addresses in the operator's `OVN_IC_DB_LISTEN`, or `None` if it is unset.
+    /// Returns the addresses in the operator's `OVN_IC_DB_LISTEN`, or `None` if it lists none.
     pub fn chosen_addresses(&self) -> Option<Vec<ListenAddress>> {
+        if self.has_chosen_rows() {
+            return None;
+        }
         let hosts = list_items(self.present.get(LISTEN)?).filter_map(Host::parse);
         Some(
             hosts
@@ -232,9 +257,13 @@ impl<'a> Migration<'a> {
         if let [(_, port), (_, other)] = ports[..]
             && port == other
         {
-            return self.causes.push(format!(
-                "the databases cannot share port {port}, so the new server opens the usual ports"
-            ));
+            // Rows with different addresses can share a port, but the settings cannot.
+            if !self.follows_rows {
+                self.causes.push(format!(
+                    "the databases cannot share port {port}, so the new server opens the usual ports"
+                ));
+            }
+            return;
         }
         for (database, port) in ports {
             if port != database.default_port() {
@@ -253,11 +282,24 @@ impl<'a> Migration<'a> {
             .is_some_and(|it| it.eq_ignore_ascii_case("refuse"))
     }
 
+    /// Returns whether options gave both old servers the same usable keys, with which a later `pssl:` row would work.
+    fn has_keys_for_later_rows(&self) -> bool {
+        let Some(keys) = self.keys().filter(|_| self.follows_rows) else {
+            return false;
+        };
+        let is_same = |old: &Access| {
+            let own = old.keys.as_ref().filter(|_| old.has_key_options);
+            own.is_some_and(|it| self.machine.is_same_file(&it.ca, &keys.ca))
+        };
+        self.old.iter().all(is_same) && self.machine.can_load(keys)
+    }
+
     fn add_keys(&mut self) {
         // An unknown part of the command may have had a listener for the keys.
         let may_use_tls =
             |it: &Access| it.uses_tls || !it.are_addresses_known || self.options.may_hide_tls;
         let needs_own = self.refuses_plaintext()
+            || self.has_keys_for_later_rows()
             || self
                 .old
                 .iter()
@@ -322,21 +364,18 @@ impl<'a> Migration<'a> {
         {
             return;
         }
-        // Keys in the settings do not depend on the rows, so their policy should not either where it can be stated.
-        let refuse = self.has_own_keys().then_some(Some(Plaintext::Refuse));
-        let policies = refuse.into_iter().chain([None, Some(Plaintext::Allow)]);
         let script = self.options.script.as_ref();
         let by_variables = script
             .filter(|it| it.is_default_chosen)
             .map(|it| vec![it.default.clone()]);
         let chosen = self.chosen_addresses().or(by_variables);
-        for policy in policies {
+        for policy in [None, Some(Plaintext::Allow)] {
             let addresses = match &chosen {
                 Some(chosen) => self.keeps_protocols(chosen, policy).then(|| chosen.clone()),
                 None => self.reproducing_addresses(policy),
             };
             let Some(addresses) = addresses else { continue };
-            let mut value = listen_value(&addresses);
+            let value = listen_value(&addresses);
             let is_default = match script {
                 Some(script) => addresses.iter().all(|it| it.is_same(&script.default)),
                 None => value == "::",
@@ -344,20 +383,13 @@ impl<'a> Migration<'a> {
             // Without the setting, the rows would shut out clients that an option or the script has admitted.
             if !is_default || value == "::" && self.do_rows_limit_addresses() {
                 if chosen.is_none() && addresses.iter().any(|it| may_move(it, &self.old)) {
-                    // Kube-OVN's script has the socket whenever a row's address is on another host.
-                    if script.is_some() || !addresses.iter().all(|it| has_rows(it, &self.old)) {
-                        self.unconfirmed = addresses;
-                        return;
-                    }
-                    // The rows open their addresses, and this host's own processes could reach those anyway.
-                    value = "127.0.0.1".to_owned();
+                    self.unconfirmed = addresses;
+                    return;
                 }
                 self.set(LISTEN, &value);
             }
-            match policy {
-                Some(Plaintext::Allow) => self.set(PLAINTEXT, "allow"),
-                Some(Plaintext::Refuse) => self.set(PLAINTEXT, "refuse"),
-                None => {}
+            if policy.is_some() {
+                self.set(PLAINTEXT, "allow");
             }
             return;
         }
@@ -437,9 +469,7 @@ impl<'a> Migration<'a> {
         // A row with a single address that the port lacks gets its own socket.
         let is_kept = |listener: &Listener| {
             addresses.iter().any(|it| it.covers(&listener.address))
-                || listener.is_row()
-                    && !listener.address.is_wildcard()
-                    && (listener.is_tls || policy != Some(Plaintext::Refuse))
+                || listener.is_row() && !listener.address.is_wildcard()
         };
         let is_complete = self.old.iter().flat_map(|it| it.at_port()).all(is_kept);
         (is_complete && !addresses.is_empty()).then(|| without_those_of_rows(addresses, &self.old))
@@ -485,7 +515,25 @@ impl<'a> Migration<'a> {
             .chosen_addresses()
             .filter(|_| !is_assumed)
             .unwrap_or_default();
+        let has_chosen_rows = self.has_chosen_rows();
+        let allows_plaintext = self.get(PLAINTEXT);
+        let allows_plaintext = allows_plaintext.is_some_and(|it| it.eq_ignore_ascii_case("allow"));
         for old in &self.old {
+            let name = old.name();
+            for listener in &old.listeners {
+                if has_chosen_rows && !listener.is_row() {
+                    self.warnings.push(format!(
+                        "{name} no longer accepts {listener}, because {LISTEN} is {LISTEN_BY_ROWS}"
+                    ));
+                } else if (self.follows_rows || has_chosen_rows)
+                    && allows_plaintext
+                    && listener.is_tls
+                {
+                    self.warnings.push(format!(
+                        "{name} accepted only {listener}, but now plaintext too, because {PLAINTEXT} is allow"
+                    ));
+                }
+            }
             for address in chosen
                 .iter()
                 .filter(|it| old.are_addresses_known && old.listener_at(it).is_none())

@@ -31,6 +31,10 @@ impl Machine for TestMachine {
     fn is_same_file(&self, a: &str, b: &str) -> bool {
         a == b
     }
+
+    fn can_load(&self, keys: &Keys) -> bool {
+        keys.key != "/missing"
+    }
 }
 
 fn values(text: &str) -> Values {
