@@ -135,7 +135,7 @@ fn only_loopback(port: &ServedPort, advice: &Advice, addresses: &[IpAddr]) -> Op
     };
     let addresses = addresses.iter().take(MAX_TARGETS);
     Some(OnlyLoopback {
-        is_by_setting: !addressing.is_left_to_rows,
+        is_by_setting: !addressing.is_left_to_rows && !port.is_opened_by_rows(),
         targets: addresses.map(|ip| advice.for_address(*ip)).collect(),
     })
 }

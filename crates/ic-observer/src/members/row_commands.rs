@@ -1,17 +1,10 @@
 //! Builds the commands that change the `Connection` rows.
 
 use ic_view::finding::{column_argument, tool_argument};
-use ic_view::view::{Command, IC_NBCTL, IC_SBCTL};
+use ic_view::view::Command;
 
 use crate::reports::clients::Side;
 use crate::reports::shut_out::ShutOutReport;
-
-pub(super) fn tool(side: Side) -> &'static str {
-    match side {
-        Side::Northbound => IC_NBCTL,
-        Side::Southbound => IC_SBCTL,
-    }
-}
 
 /// Returns a command that adds rows. `set-connection` would drop the options of the others, such as `read_only`.
 pub(super) fn add<'a>(side: Side, targets: impl IntoIterator<Item = &'a str>) -> String {
@@ -23,7 +16,7 @@ pub(super) fn add<'a>(side: Side, targets: impl IntoIterator<Item = &'a str>) ->
         let (id, target) = (format!("@c{number}"), column_argument("target", target));
         format!(" -- --id={id} create Connection {target} -- add {table} . connections {id}")
     });
-    format!("{}{}", tool(side), String::from_iter(steps))
+    format!("{}{}", side.tool(), String::from_iter(steps))
 }
 
 /// Returns the command that replaces the `pssl:` rows by `ptcp:` rows, or `None` if the report does not list them.
@@ -32,7 +25,7 @@ pub(super) fn end_tls(side: Side, host: &str, report: &ShutOutReport) -> Option<
     if targets.is_empty() {
         return None;
     }
-    let (tool, targets) = (tool(side), targets.join(" "));
+    let (tool, targets) = (side.tool(), targets.join(" "));
     let line = format!("{tool} set-connection {targets}  # admits any client without TLS");
     Some(Command::new(host, line))
 }

@@ -227,7 +227,7 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
     if is_open {
         issue.effect = Text::from("Hosts can connect without a certificate.");
     }
-    let tool = row_commands::tool(side);
+    let tool = side.tool();
     issue.commands = vec![Command::new(
         "",
         format!("{tool} get-connection -- get-ssl"),

@@ -30,6 +30,8 @@ pub struct PlannedPort {
     pub number: u16,
     /// The addresses of its listeners.
     pub addresses: Vec<IpAddr>,
+    /// Whether only the remotes open sockets.
+    pub is_opened_by_rows: bool,
     pub addressing: Addressing,
     pub tls_rule: Option<TlsRule>,
 }
@@ -41,6 +43,7 @@ impl PlannedPort {
         let port = ServedPort::new(self.number, &[], false, SessionOptions::default());
         port.set_addressing(self.addressing);
         port.state.lock().tls_rule = self.tls_rule;
+        port.state.lock().is_opened_by_rows = self.is_opened_by_rows;
         for address in self.addresses {
             port.add_address(address);
         }
@@ -84,7 +87,7 @@ impl ServedPort {
 
     /// Returns whether a remote for this port and address needs no socket of its own.
     fn stands_for(&self, state: &State, ip: IpAddr) -> bool {
-        ip.is_unspecified() || state.has_address(ip)
+        !state.is_opened_by_rows && (ip.is_unspecified() || state.has_address(ip))
     }
 
     /// Returns whether other hosts can connect at one of these addresses of this host, at any port.

@@ -205,6 +205,7 @@ fn planned(addresses: &str, is_left_to_rows: bool, rows: &str) -> Arc<ServedPort
     let plan = PlannedPort {
         number: 1,
         addresses: addresses.collect(),
+        is_opened_by_rows: false,
         addressing: Addressing {
             is_left_to_rows,
             member_address: None,

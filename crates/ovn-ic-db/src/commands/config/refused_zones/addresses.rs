@@ -66,6 +66,7 @@ impl AddressChange {
 fn is_same(running: &Settings, next: &Settings, file: &ExistingFile) -> bool {
     running.port(file.database) == next.port(file.database)
         && running.listen == next.listen
+        && running.listens_by_rows == next.listens_by_rows
         && listen_names(running).eq(listen_names(next))
         && running.listens_everywhere() == next.listens_everywhere()
         && running.row_authority.plaintext == next.row_authority.plaintext
@@ -92,6 +93,7 @@ fn plan(settings: &Settings, file: &ExistingFile) -> PlannedPort {
     PlannedPort {
         number: settings.port(file.database),
         addresses,
+        is_opened_by_rows: settings.listens_by_rows,
         addressing: Addressing {
             is_left_to_rows: settings.leaves_addresses_to_rows(),
             member_address: member_address(settings, file),
