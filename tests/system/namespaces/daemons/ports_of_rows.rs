@@ -25,7 +25,9 @@ fn new_members_join_without_a_row_and_get_one_by_the_printed_commands() -> Resul
     nodes.wait("ic 1 health")?;
     nodes.run(
         "for n in 2 3; do
-            helper 1 send tls | helper $n receive tls 192.0.2.$n >>copied
+            new_settings $n; helper 1 send tls >message
+            # The receiver must not see the sender's databases.
+            unshare --mount bash -ec \". ./functions; mount -t tmpfs empty n1; helper $n receive tls 192.0.2.$n\" <message >>copied
             sed -i \"s,$PWD/n1,$PWD/n$n,\" n$n/settings
         done
         NODES='2 3' start_new",
