@@ -66,6 +66,8 @@ pub async fn without(
     let working = working.filter(|it| it.id != leaving && is_answering(status, &view.members, it));
     let mut remaining = Vec::from_iter(working.filter_map(host_of));
     remaining.retain(|it| !lacks_keys(view, it));
+    // The advice for both databases must name the same member.
+    remaining.sort();
     if remaining.iter().any(has_row) {
         return None;
     }
