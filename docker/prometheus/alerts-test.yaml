@@ -133,7 +133,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="OvnIcDbCriticalFinding", kind="of_a_later_version"}', value: 1 }
 
-  - name: a dead tunnel fires until it answers again, and one that has always been silent does not
+  - name: a dead tunnel fires until it answers again, and a warning after five minutes, also without a zone
     interval: 15s
     input_series:
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_down", severity="critical"}', values: "1x16 0x20" }
@@ -143,7 +143,30 @@ tests:
         eval_time: 3m
         exp_samples:
           - { labels: '{alertname="OvnIcDbCriticalFinding", kind="tunnel_down"}', value: 1 }
-      - { expr: 'ALERTS', eval_time: 6m, exp_samples: [] }
+      - expr: 'count by (alertname, kind, alertstate) (ALERTS)'
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbTunnelWarning", kind="tunnel_silent", alertstate="firing"}', value: 1 }
+
+  - name: the outage of another zone is a new alert
+    interval: 15s
+    input_series:
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_down", severity="critical"}', values: "1x16 2x20" }
+      - { series: 'ovn_ic_db_zone_tunnel_findings{job="ovn-ic-db", instance="a", zone="az1", kind="tunnel_down", severity="critical"}', values: "1x37" }
+      - { series: 'ovn_ic_db_zone_tunnel_findings{job="ovn-ic-db", instance="b", zone="az1", kind="tunnel_down", severity="critical"}', values: "1x37" }
+      - { series: 'ovn_ic_db_zone_tunnel_findings{job="ovn-ic-db", instance="a", zone="az2", kind="tunnel_down", severity="critical"}', values: "_x17 1x20" }
+      - { series: 'ovn_ic_db_zone_tunnel_findings{job="ovn-ic-db", instance="a", zone="az3", kind="gateway_silent", severity="warning"}', values: "1x37" }
+    promql_expr_test:
+      - expr: 'count by (alertname, zone) (ALERTS{alertstate="firing"})'
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbCriticalFinding", zone="az1"}', value: 1 }
+      - expr: 'count by (alertname, zone) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbCriticalFinding", zone="az1"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbCriticalFinding", zone="az2"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbTunnelWarning", zone="az3"}', value: 1 }
 
   - name: each critical finding about zones has its alert
     interval: 15s

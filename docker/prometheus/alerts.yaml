@@ -7,13 +7,16 @@ groups:
     rules:
       # It names no kind, so that it also covers those of later versions. Accepted findings are not in the metric.
       # It fires beside a more specific rule below, so that it is enough to route this one for all findings.
+      # A finding about tunnels has one alert for each of its zones, so that the outage of another zone is a new alert.
       - alert: OvnIcDbCriticalFinding
-        expr: max by (job, kind) (ovn_ic_db_findings{severity="critical"}) > 0
+        expr: >-
+          max by (job, kind, zone) (ovn_ic_db_zone_tunnel_findings{severity="critical"}) > 0
+          or on (job, kind) max by (job, kind) (ovn_ic_db_findings{severity="critical"}) > 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "The interconnection has a critical finding: {{ $labels.kind }}"
+          summary: "The interconnection has a critical finding: {{ $labels.kind }}{{ with $labels.zone }} in zone {{ . }}{{ end }}"
           description: "Run `ovn-ic-db doctor` on a node to see what is wrong and what to do. See also docs/user/troubleshooting.md."
 
       - alert: OvnIcDbDown
@@ -141,6 +144,18 @@ groups:
         annotations:
           summary: "A tunnel key or a tunnel address is used twice"
           description: "Traffic can arrive at the wrong place. `ovn-ic-db doctor` says what to change."
+
+      # The second line is for servers that do not export the zone.
+      - alert: OvnIcDbTunnelWarning
+        expr: >-
+          max by (job, kind, zone) (ovn_ic_db_zone_tunnel_findings{severity="warning"}) > 0
+          or on (job, kind) max by (job, kind) (ovn_ic_db_findings{kind=~"tunnel_loss|tunnel_mtu|tunnel_silent|gateway_silent", severity="warning"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The tunnels{{ with $labels.zone }} of zone {{ . }}{{ end }} have a warning: {{ $labels.kind }}"
+          description: "A tunnel loses packets or has never answered, or a gateway is cut off or no longer publishes. `ovn-ic-db doctor` names the gateways. If that is intended, accept the finding."
 
       - alert: OvnIcDbSwitchMissing
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"switch_mismatch|lock_owner_stalls", severity="critical"}) > 0

@@ -1,4 +1,4 @@
-//! The file that stores across restarts which hosts wrote which zones, and the hold's missing switches and transaction
+//! The file that stores across restarts which hosts wrote which zones, the tunnels' faults, and the hold's missing switches and transaction
 //! IDs. The server can run without it, so a failure is only a warning.
 
 use std::fs::{self, File};

@@ -32,3 +32,4 @@ mod verdict;
 mod wording;
 
 pub use sessions::location::MIN_QUIET_SESSION;
+pub use verdict::{acceptances::AcceptanceChange, lapses::Absence};

@@ -1,5 +1,8 @@
 //! The state that is persisted across a restart.
 
+use std::collections::BTreeMap;
+
+use ic_tunnels::saved::SavedTunnels;
 use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -8,6 +11,7 @@ use crate::findings::deleted_switches::DeletedSwitch;
 use crate::reports::clients::Withdrawal;
 use crate::reports::member::{FindingStart, KnownTransactions};
 use crate::sessions::presence::RememberedZone;
+use crate::verdict::lapses::Absence;
 
 /// The format version. Readers ignore JSON members that they do not know.
 pub const VERSION: u32 = 1;
@@ -30,6 +34,12 @@ pub struct SavedState {
     pub deleted_switches: Vec<DeletedSwitch>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub withdrawals: Vec<Withdrawal>,
+    /// The gateways that have published, and their lasting faults. `None` if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tunnels: Option<SavedTunnels>,
+    /// For how long accepted findings have been over, by their keys.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub absences: BTreeMap<String, Absence>,
     /// `None` if an earlier release has saved the state of a northbound database without the hold's mark.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<KnownTransactions>,
@@ -49,6 +59,8 @@ impl Default for SavedState {
             findings: Vec::new(),
             deleted_switches: Vec::new(),
             withdrawals: Vec::new(),
+            tunnels: None,
+            absences: BTreeMap::new(),
             transactions: None,
             missing_switches: Vec::new(),
             missing_datapaths: Vec::new(),
@@ -65,6 +77,9 @@ impl HasTimes for SavedState {
         }
         for switch in &mut self.deleted_switches {
             change(&mut switch.time);
+        }
+        if let Some(tunnels) = &mut self.tunnels {
+            tunnels.for_each_time(change);
         }
         for finding in &mut self.findings {
             change(&mut finding.since);

@@ -36,6 +36,7 @@ fn item(view: &View, acceptance: &Acceptance) -> Markup {
                 @if !acceptance.user.is_empty() { " by " (name(&acceptance.user)) }
                 @if acceptance.reason.is_empty() { "." } @else { ": " bdi { (visible(&acceptance.reason)) } }
             }
+            p { (acceptance.end(view.time)) }
         }
     }
 }

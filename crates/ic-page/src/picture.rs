@@ -196,7 +196,7 @@ fn dead_class(page: &Page, zone: &Zone, port: &Port) -> Option<&'static str> {
     let own = &page.marks.zone(&zone.name).own;
     let finding = own.iter().find(|it| is_dead_path(it))?;
     let paths = page.view.tunnels.as_ref()?.paths.iter();
-    let mut down = paths.filter(|it| it.state == PathState::Down);
+    let mut down = paths.filter(|it| it.assumed_state() == PathState::Down);
     down.any(|it| it.from.port == port.name || it.to.port == port.name)
         .then(|| class(finding.severity))
 }

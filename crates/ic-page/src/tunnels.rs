@@ -73,7 +73,7 @@ fn rows(view: &View, pair: &PathPair) -> Markup {
                 th scope="row" { (end(&path.from)) }
                 td.other { (end(&path.to)) }
                 td data-is="on" { (name(&path.switch)) }
-                td.health.state { span.(state_class(path.state)) { (text(&pair.words())) } }
+                td.health.state { span.(state_class(path.assumed_state())) { (text(&pair.words())) } }
                 @for (label, figure) in FIGURES.iter().zip(tunnel_wording::figures(pair)) {
                     td.figure data-is=(label.to_lowercase()) { (figure.unwrap_or_default()) }
                 }

@@ -20,11 +20,7 @@ pub fn is_dead_path(finding: &Finding) -> bool {
 
 /// Returns whether a finding stems from what the gateways have measured.
 pub fn is_about_tunnel(finding: &Finding) -> bool {
-    is_dead_path(finding)
-        || matches!(
-            finding.kind,
-            FindingKind::TunnelLoss | FindingKind::TunnelMtu
-        )
+    finding.kind.is_about_tunnels()
 }
 
 /// Returns the words for a finding about a zone. `None` if its number has to be enough.
@@ -41,6 +37,7 @@ pub fn words(view: &View, zone: &Zone, finding: &Finding) -> Option<Markup> {
         FindingKind::TunnelSilent => "tunnel silent",
         FindingKind::TunnelLoss => "packet loss",
         FindingKind::TunnelMtu => "small packets",
+        FindingKind::GatewaySilent => "gateway silent",
         FindingKind::InvalidRow => "invalid row",
         FindingKind::OvnIcTooOld => "old ovn-ic",
         FindingKind::UnknownNextHop => "unknown next hop",

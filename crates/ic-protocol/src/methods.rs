@@ -21,6 +21,8 @@ pub const TRACE: &str = "ovn_ic_db.trace";
 pub const PUBLISH: &str = "ovn_ic_db.publish";
 /// Returns a `Batch` of the publications that follow `[{"after": NUMBER}]`, for the other members.
 pub const PUBLICATIONS: &str = "ovn_ic_db.publications";
+/// Returns the `TunnelMemory`, for a member that has been away.
+pub const TUNNEL_MEMORY: &str = "ovn_ic_db.tunnel_memory";
 
 /// Returns the `GuardClients`.
 pub const GUARD: &str = "ovn_ic_db.guard";

@@ -33,6 +33,11 @@ pub fn write_acceptances<'a>(
         });
         write_headline(&mut lines, (SIGN, SIGN.len()), &what, (&end, end.len()));
         write_item(&mut lines, &" ".repeat(SIGN.len()), &note(view, acceptance));
+        write_item(
+            &mut lines,
+            &" ".repeat(SIGN.len()),
+            &acceptance.end(view.time),
+        );
     }
     if !lines.is_empty() {
         out.push('\n');

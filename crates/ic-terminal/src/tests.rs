@@ -79,6 +79,7 @@ fn accepted() -> View {
         user: "ann".to_owned(),
         time: Some(view.time - 180_000),
         finding,
+        ..Acceptance::default()
     };
     view.accepted = vec![
         acceptance(
@@ -158,6 +159,18 @@ fn screens() -> Vec<(&'static str, String)> {
         (
             "status-tunnels-pending",
             status(&examples::tunnels_pending()),
+        ),
+        (
+            "status-tunnels-unmeasured",
+            status(&examples::tunnels_unmeasured()),
+        ),
+        (
+            "doctor-tunnels-accepted",
+            doctor(&examples::tunnels_accepted()),
+        ),
+        (
+            "doctor-tunnels-one-sided",
+            doctor(&examples::tunnels_one_sided()),
         ),
         ("status-tunnels-names", status(&examples::tunnels_names())),
         (

@@ -34,7 +34,7 @@ pub fn write_failing(out: &mut String, tunnels: &Tunnels, now: Timestamp) {
     let names = names(tunnels);
     write_paragraph(out, &sentence(&tunnels.text, &names), PLAIN);
     let mut pairs = tunnels.pairs();
-    pairs.retain(|pair| pair.first.state.is_failing());
+    pairs.retain(|pair| pair.first.assumed_state().is_failing());
     pairs.truncate(MAX_FAILING);
     write_pairs(out, &pairs, now);
     let mut failing = PathCounts::default();
@@ -95,7 +95,7 @@ fn write_pairs(out: &mut String, pairs: &[PathPair], now: Timestamp) {
 
 fn row(pair: &PathPair, now: Timestamp) -> Vec<Cell> {
     let path = pair.first;
-    let style = match path.state {
+    let style = match path.assumed_state() {
         PathState::Down => RED,
         PathState::Loss | PathState::SmallPackets => YELLOW,
         PathState::Inconclusive | PathState::NotTested => DIM,

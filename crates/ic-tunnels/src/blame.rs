@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rustc_hash::FxHashSet;
+
 use crate::findings::Fault;
 use crate::memory::Memory;
 use crate::survey::{Listed, Survey};
@@ -47,36 +49,31 @@ impl<'a> Survey<'a> {
     pub(crate) fn groups(
         &self,
         fault: Fault,
-        paths: &[Listed<'a>],
+        paths: Vec<Listed<'a>>,
         memory: &mut Memory,
     ) -> Vec<Group<'a>> {
         let paths = &self.without_latecomers(fault, paths, memory);
-        let evident = self.blamed(paths);
-        let mut blamed = evident.clone();
-        let involved: BTreeSet<usize> = paths
-            .iter()
-            .flat_map(|it| self.sides(it))
-            .map(|it| it.0)
-            .collect();
-        for gateway in involved {
+        if paths.is_empty() {
+            return Vec::new();
+        }
+        let peers = self.peers(paths);
+        let mut evident = self.blamed(paths, &peers);
+        evident.extend(self.still_blamed(fault, paths));
+        let mut blamed = vec![false; peers.len()];
+        for gateway in (0..peers.len()).filter(|it| !peers[*it].is_empty()) {
             let key = (fault, self.layout.gateway(gateway).chassis.clone());
-            let last = blamed
-                .contains(&gateway)
-                .then_some(&self.now)
-                .or(self.former.blamed.get(&key));
+            let former = self.former.blamed.get(&key);
+            let last = evident.contains(&gateway).then_some(&self.now).or(former);
             if let Some(last) = last.filter(|it| self.now.saturating_sub(**it) < BLAME_TIME) {
-                blamed.insert(gateway);
+                blamed[gateway] = true;
                 memory.blamed.insert(key, *last);
             }
         }
         let mut by_zone: BTreeMap<usize, Group> = BTreeMap::new();
         let mut others = Vec::new();
         for path in paths {
-            let sides: Vec<_> = self
-                .sides(path)
-                .filter(|it| blamed.contains(&it.0))
-                .collect();
-            if sides.is_empty() {
+            let mut sides = self.sides(path).filter(|it| blamed[it.0]).peekable();
+            if sides.peek().is_none() {
                 others.push(*path);
             }
             for (gateway, zone, _) in sides {
@@ -93,51 +90,79 @@ impl<'a> Survey<'a> {
             .collect()
     }
 
-    fn blamed(&self, paths: &[Listed]) -> BTreeSet<usize> {
-        let failing: BTreeSet<(usize, usize)> = paths.iter().map(|it| self.zones_of(it)).collect();
+    /// Returns the blamed gateways against which no evidence can be had, as their paths are no longer measured. They
+    /// stay blamed while they fail with two zones whose own gateways do not explain that.
+    fn still_blamed(&self, fault: Fault, paths: &[Listed]) -> Vec<usize> {
+        if self.stale.is_empty() {
+            return Vec::new();
+        }
+        let former = self.former.blamed.keys().filter(|it| it.0 == fault);
+        let former = FxHashSet::from_iter(former.filter_map(|it| self.layout.find_chassis(&it.1)));
+        let mut peers: BTreeMap<usize, FxHashSet<usize>> = BTreeMap::new();
+        let mut unmeasured = FxHashSet::default();
+        for path in paths {
+            let mut sides = self.sides(path).filter(|it| former.contains(&it.0));
+            if let (Some((gateway, _, peer)), None) = (sides.next(), sides.next()) {
+                peers.entry(gateway).or_default().insert(peer);
+                unmeasured.extend(path.stale_since.map(|_| gateway));
+            }
+        }
+        peers.retain(|gateway, zones| zones.len() > 1 && unmeasured.contains(gateway));
+        peers.into_keys().collect()
+    }
+
+    /// Returns the zones with which each gateway fails.
+    fn peers(&self, paths: &[Listed]) -> Vec<Vec<u32>> {
+        let mut peers = vec![Vec::new(); self.layout.of_gateway.len()];
+        for (gateway, _, peer) in paths.iter().flat_map(|it| self.sides(it)) {
+            peers[gateway].push(peer as u32);
+        }
+        for zones in &mut peers {
+            zones.sort_unstable();
+            zones.dedup();
+        }
+        peers
+    }
+
+    fn blamed(&self, paths: &[Listed], peers: &[Vec<u32>]) -> BTreeSet<usize> {
+        let pairs = paths.iter().map(|it| self.zones_of(it));
+        let failing = FxHashSet::from_iter(pairs.map(|(one, other)| (one as u32, other as u32)));
         let mut faults = vec![0_usize; self.layout.of_zone.len()];
         for (one, other) in &failing {
-            faults[*one] += 1;
-            faults[*other] += 1;
-        }
-        let mut peers: BTreeMap<(usize, usize), BTreeSet<(usize, usize)>> = BTreeMap::new();
-        for (gateway, zone, peer) in paths.iter().flat_map(|it| self.sides(it)) {
-            peers
-                .entry((gateway, zone))
-                .or_default()
-                .insert((faults[peer], peer));
+            faults[*one as usize] += 1;
+            faults[*other as usize] += 1;
         }
         let reach_each_other = |one: usize, other: usize| {
             let mut both = self
                 .layout
                 .between(one, other)
                 .chain(self.layout.between(other, one));
-            !failing.contains(&(one.min(other), one.max(other)))
+            !failing.contains(&(one.min(other) as u32, one.max(other) as u32))
                 && both.any(|(from, to)| self.state(from, to).answers())
         };
-        let with_witnesses = |excluded: BTreeSet<usize>| -> Vec<(usize, usize)> {
-            let found = peers.iter().filter(|(_, peers)| {
-                let zones = peers
+        let has_witnesses = |gateway: usize, is_excluded: &[bool]| {
+            let zones = peers[gateway].iter().map(|it| *it as usize);
+            let mut zones: Vec<usize> = zones.filter(|it| !is_excluded[*it]).collect();
+            if zones.len() > MAX_WITNESSES {
+                zones.select_nth_unstable_by_key(MAX_WITNESSES, |it| (faults[*it], *it));
+                zones.truncate(MAX_WITNESSES);
+            }
+            (1..zones.len()).any(|last| {
+                zones[..last]
                     .iter()
-                    .map(|it| it.1)
-                    .filter(|it| !excluded.contains(it));
-                let zones: Vec<usize> = zones.take(MAX_WITNESSES).collect();
-                (1..zones.len()).any(|last| {
-                    zones[..last]
-                        .iter()
-                        .any(|it| reach_each_other(*it, zones[last]))
-                })
-            });
-            found.map(|it| *it.0).collect()
+                    .any(|it| reach_each_other(*it, zones[last]))
+            })
         };
         // If the network is split between two groups of zones, each gateway is a suspect, and none is a witness.
-        let suspects = with_witnesses(BTreeSet::new())
-            .into_iter()
-            .map(|it| it.1)
-            .collect();
-        with_witnesses(suspects)
-            .into_iter()
-            .map(|it| it.0)
+        let mut is_suspect = vec![false; faults.len()];
+        let suspects = (0..peers.len()).filter(|it| has_witnesses(*it, &is_suspect));
+        for gateway in Vec::from_iter(suspects) {
+            for port in &self.layout.of_gateway[gateway] {
+                is_suspect[self.layout.ends[*port].zone] = true;
+            }
+        }
+        (0..peers.len())
+            .filter(|it| has_witnesses(*it, &is_suspect))
             .collect()
     }
 
@@ -151,10 +176,13 @@ impl<'a> Survey<'a> {
         }
         let mut groups: BTreeMap<usize, Group> = BTreeMap::new();
         for path in paths {
-            let (one, other) = self.zones_of(&path);
-            let group = groups.entry(root(&mut parents, one)).or_default();
-            group.zones.extend([one, other]);
-            group.paths.push(path);
+            let first = root(&mut parents, self.zones_of(&path).0);
+            groups.entry(first).or_default().paths.push(path);
+        }
+        for zone in 0..parents.len() {
+            if let Some(group) = groups.get_mut(&root(&mut parents, zone)) {
+                group.zones.insert(zone);
+            }
         }
         groups.into_values()
     }

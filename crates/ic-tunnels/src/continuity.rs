@@ -3,19 +3,21 @@
 //! An acceptance covers one key and one wording. If either followed each path that fails for a moment or is no longer
 //! tested, such an event would raise an accepted finding again.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use ic_view::finding::Issue;
 use ic_view::text::Text;
 use ic_view::view::{Subject, Timestamp};
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::blame::Group;
 use crate::findings::{Fault, GRACE};
+use crate::layout::PathKey;
 use crate::memory::Memory;
 use crate::survey::{Listed, Survey};
 
 /// Time within which all paths of one cause begin to fail, in milliseconds.
-const ONSET: u64 = 10_000;
+pub(crate) const ONSET: u64 = 10_000;
 
 /// How a finding was named, and what it was about then.
 #[derive(Debug, Clone)]
@@ -24,10 +26,10 @@ pub(crate) struct Identity {
     key: String,
     what: Text,
     subjects: Vec<Subject>,
-    /// The names of the ports of each path.
-    paths: Vec<(String, String)>,
-    /// The chassis names at the ends of these paths.
-    gateways: BTreeSet<String>,
+    extent: Vec<u32>,
+    paths: Vec<PathKey>,
+    /// The hashes of the gateways at the ends of these paths.
+    gateways: FxHashSet<u64>,
 }
 
 impl Identity {
@@ -35,14 +37,14 @@ impl Identity {
         issue.key.clone_from(&self.key);
         issue.what.clone_from(&self.what);
         issue.subjects.clone_from(&self.subjects);
+        issue.extent.clone_from(&self.extent);
     }
 }
 
 impl<'a> Survey<'a> {
     /// Returns since when the zones of a path have had a fault. It thus does not begin anew when it is grouped otherwise.
     pub(crate) fn since(&self, fault: Fault, path: &Listed, memory: &mut Memory) -> Timestamp {
-        let ((one, other), hashes) = (self.zones_of(path), &self.layout.zone_hashes);
-        let key = (fault, hashes[one], hashes[other]);
+        let key = self.layout.fault_key(fault, path.from, path.to);
         let former = || *self.former.failing.get(&key).unwrap_or(&self.now);
         *memory.failing.entry(key).or_insert_with(former)
     }
@@ -51,36 +53,42 @@ impl<'a> Survey<'a> {
     pub(crate) fn without_latecomers(
         &self,
         fault: Fault,
-        paths: &[Listed<'a>],
+        mut paths: Vec<Listed<'a>>,
         memory: &mut Memory,
     ) -> Vec<Listed<'a>> {
         let starts = Vec::from_iter(paths.iter().map(|it| self.since(fault, it, memory)));
         let has_lasted =
             |it: &&Timestamp| u128::from(self.now.saturating_sub(**it)) >= GRACE.as_millis();
         let last = starts.iter().filter(has_lasted).max();
-        let timely = paths
-            .iter()
-            .zip(&starts)
-            .filter(|it| last.is_none_or(|last| *it.1 <= last + ONSET));
-        timely.map(|it| *it.0).collect()
+        if let Some(last) = last {
+            let mut starts = starts.iter();
+            paths.retain(|_| {
+                starts
+                    .next()
+                    .is_some_and(|it| *it <= last.saturating_add(ONSET))
+            });
+        }
+        paths
     }
 
     /// Returns `None` for a gateway that is only still blamed, which must not last.
     pub(crate) fn identity(&self, fault: Fault, group: &Group, issue: &Issue) -> Option<Identity> {
-        let ports = |it: &Listed| (it.result.from.clone(), it.result.to.clone());
+        let ports = |it: &Listed| self.layout.key(it.from, it.to);
         (group.is_evident || group.gateways.is_empty()).then(|| Identity {
             fault,
             key: issue.key.clone(),
             what: issue.what.clone(),
             subjects: issue.subjects.clone(),
+            extent: issue.extent.clone(),
             paths: group.paths.iter().map(ports).collect(),
-            gateways: self.chassis(group).into_iter().cloned().collect(),
+            gateways: self.gateways(group).collect(),
         })
     }
 
-    fn chassis(&self, group: &Group) -> HashSet<&'a String> {
-        let sides = group.paths.iter().flat_map(|it| self.sides(it));
-        sides.map(|it| &self.layout.gateway(it.0).chassis).collect()
+    /// Returns the hash of the gateway at each end of each path.
+    fn gateways(&self, group: &Group) -> impl Iterator<Item = u64> {
+        let ports = group.paths.iter().flat_map(|it| [it.from, it.to]);
+        ports.map(|it| self.layout.ends[it].gateway_hash)
     }
 
     /// Merges the groups that are only what is still known of a former finding, and gives them its identity.
@@ -89,13 +97,17 @@ impl<'a> Survey<'a> {
         fault: Fault,
         groups: Vec<Group<'a>>,
     ) -> Vec<(Group<'a>, Option<&'a Identity>)> {
+        // Only a group without evidence can be a remnant. A large outage has many paths, so they are looked at only then.
+        if groups.iter().all(|it| it.is_evident) {
+            return groups.into_iter().map(|it| (it, None)).collect();
+        }
         let keys = HashSet::<String>::from_iter(groups.iter().map(|it| self.key(fault, it)));
         let pairs = Vec::from_iter(
             groups
                 .iter()
-                .map(|it| HashSet::from_iter(it.paths.iter().map(|it| self.zones_of(it)))),
+                .map(|it| FxHashSet::from_iter(it.paths.iter().map(|it| self.zones_of(it)))),
         );
-        let mut places: HashMap<(usize, usize), usize> = HashMap::new();
+        let mut places: FxHashMap<(usize, usize), usize> = FxHashMap::default();
         for (place, pairs) in pairs.iter().enumerate() {
             places.extend(pairs.iter().map(|it| (*it, place)));
         }
@@ -111,11 +123,8 @@ impl<'a> Survey<'a> {
                 .collect();
             let is_remnant = |place: &usize| {
                 groups[*place].as_ref().is_some_and(|group| {
-                    let has_same_gateways = || {
-                        self.chassis(group)
-                            .iter()
-                            .all(|it| former.gateways.contains(*it))
-                    };
+                    let has_same_gateways =
+                        || self.gateways(group).all(|it| former.gateways.contains(&it));
                     !group.is_evident
                         && own.is_superset(&pairs[*place])
                         && (!fault.names_gateways() || has_same_gateways())
@@ -141,9 +150,9 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the pairs of zones of a former finding, or `None` if one of its paths has recovered or is gone.
-    fn unrecovered_pairs(&self, former: &Identity) -> Option<HashSet<(usize, usize)>> {
-        let pair = |(from, to): &(String, String)| {
-            let (from, to) = (self.layout.find_port(from)?, self.layout.find_port(to)?);
+    fn unrecovered_pairs(&self, former: &Identity) -> Option<FxHashSet<(usize, usize)>> {
+        let pair = |key: &PathKey| {
+            let (from, to) = self.layout.ports_of(*key)?;
             let has_recovered = former.fault.is_over(self.state(from, to));
             (!has_recovered).then(|| self.layout.zones_of(from, to))
         };

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
+use ic_view::extent::part;
 use ic_view::finding::{Issue, MAX_SENTENCES, key, key_name};
 use ic_view::format::{age, count};
 use ic_view::text::{Text, text};
 use ic_view::view::{FindingKind, PathState, Severity, Subject};
+use rustc_hash::FxHashSet;
 
 use crate::advice::Advice;
 use crate::blame::Group;
@@ -15,6 +17,9 @@ use crate::survey::{Listed, Survey};
 
 /// Time for which a fault must last. A gateway's failover takes less.
 pub(crate) const GRACE: Duration = Duration::from_secs(20);
+/// Time for which a path that was not measured must be up to show that a loss or a small MTU is over, in milliseconds. A
+/// new publisher needs that long to find them.
+const SETTLING_TIME: u64 = 40_000;
 /// Maximum number of items that a list names. The others are counted.
 const MAX_NAMED: usize = 4;
 
@@ -43,6 +48,30 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
+    pub const ALL: [Fault; 4] = [Fault::Down, Fault::Silent, Fault::Loss, Fault::Mtu];
+
+    /// Returns the fault of a failing state. Whether a path that is down is only silent depends on more than its state.
+    pub fn of(state: PathState) -> Fault {
+        match state {
+            PathState::Loss => Fault::Loss,
+            PathState::SmallPackets => Fault::Mtu,
+            _ => Fault::Down,
+        }
+    }
+
+    /// Returns the word that keys and the saved state have.
+    pub fn name(self) -> &'static str {
+        self.words().0
+    }
+
+    /// Returns for how many milliseconds a path must be free of it after a gap in the results.
+    pub fn settling_time(self) -> u64 {
+        match self {
+            Fault::Down | Fault::Silent => 0,
+            Fault::Loss | Fault::Mtu => SETTLING_TIME,
+        }
+    }
+
     fn kind(self) -> FindingKind {
         match self {
             Fault::Down => FindingKind::TunnelDown,
@@ -78,37 +107,59 @@ impl Fault {
     }
 }
 
-/// An issue, with the ports of its paths.
-pub(crate) type Explained = (Issue, Vec<(usize, usize)>);
+/// An issue, with its paths.
+pub(crate) type Explained<'a> = (Issue, Vec<Listed<'a>>);
+
+/// What a survey adds to the other issues.
+#[derive(Debug, Default)]
+pub struct Judgement {
+    issues: Vec<Issue>,
+    /// The evidence for the issues that explain a failure, by their keys.
+    evidence: HashMap<String, Text>,
+}
+
+impl Judgement {
+    pub fn add_to(&self, issues: &mut Vec<Issue>) {
+        for issue in issues.iter_mut() {
+            if let Some(evidence) = self.evidence.get(&issue.key) {
+                let space = if issue.evidence.is_empty() { "" } else { " " };
+                issue.evidence = text!("{}{}{}", issue.evidence, space, evidence);
+            }
+        }
+        issues.extend(self.issues.iter().cloned());
+    }
+}
 
 impl<'a> Survey<'a> {
-    /// Adds the issues of the tunnels to the others. If one of those explains a failure, it gets the evidence instead.
-    /// Returns what the next survey needs to know.
-    pub fn add_issues(
+    /// Returns the issues of the tunnels. If one of the `others` explains a failure, it gets the evidence instead. Also
+    /// returns what the next survey needs to know.
+    pub fn judge(
         &self,
-        issues: &mut Vec<Issue>,
+        others: &[Issue],
         is_accepted: impl Fn(&str) -> bool,
-    ) -> Memory {
-        let causes = causes(issues, is_accepted);
+    ) -> (Judgement, Memory) {
+        let causes = causes(others, is_accepted);
         let mut explained: BTreeMap<usize, Vec<Listed>> = BTreeMap::new();
         let mut own = Vec::new();
-        for path in self.listed.iter().filter(|it| it.result.state.is_failing()) {
+        for path in self.failing() {
             match self.cause_among(&causes, path) {
                 Some(place) => explained.entry(place).or_default().push(*path),
                 None => own.push(*path),
             }
         }
-        for (place, paths) in explained {
-            let evidence = &mut issues[place].evidence;
-            let space = if evidence.is_empty() { "" } else { " " };
-            *evidence = text!("{}{}{}", *evidence, space, self.evidence(&paths));
-        }
         let mut memory = Memory {
             witnesses: self.witnesses.clone(),
+            ways_back: self.ways_back(),
+            ended: self.ended.clone(),
             ..Memory::default()
         };
-        issues.extend(self.issues(&own, &mut memory).into_iter().map(|it| it.0));
-        memory
+        let mut issues = Vec::from_iter(self.issues(own, &mut memory).into_iter().map(|it| it.0));
+        issues.extend(self.silence_issue());
+        let evidence = explained
+            .iter()
+            .map(|(place, paths)| (others[*place].key.clone(), self.evidence(paths)));
+        let evidence = evidence.collect();
+        (Judgement { issues, evidence }, memory)
     }
 
     fn cause_among(&self, causes: &HashMap<Subject, usize>, path: &Listed) -> Option<usize> {
@@ -129,34 +180,36 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the issues of some paths.
-    pub(crate) fn issues(&self, paths: &[Listed<'a>], memory: &mut Memory) -> Vec<Explained> {
+    pub(crate) fn issues(&self, paths: Vec<Listed<'a>>, memory: &mut Memory) -> Vec<Explained<'a>> {
         let with = |has: &dyn Fn(&Listed) -> bool| -> Vec<Listed> {
             paths.iter().copied().filter(has).collect()
         };
-        let down = with(&|it| it.result.state == PathState::Down);
-        let (down, mut silent): (Vec<_>, Vec<_>) =
-            down.into_iter().partition(|it| self.is_critical(it));
-        let down = self.groups(Fault::Down, &down, memory);
-        // A path that is new to a dead gateway, or between zones whose other paths have died, has the same cause.
-        let dead: HashSet<usize> = down
-            .iter()
-            .flat_map(|it| it.gateways.iter().copied())
-            .collect();
-        let cut: HashSet<_> = down
-            .iter()
-            .flat_map(|it| &it.paths)
-            .map(|it| self.zones_of(it))
-            .collect();
-        silent.retain(|it| {
-            !cut.contains(&self.zones_of(it)) && self.sides(it).all(|it| !dead.contains(&it.0))
-        });
         let loss = with(&|it| it.result.is_lossy || it.result.state == PathState::Loss);
         let small = with(&|it| it.result.state == PathState::SmallPackets);
+        let mut silent = with(&|it| it.result.state == PathState::Down && !self.is_critical(it));
+        let mut down = paths;
+        down.retain(|it| it.result.state == PathState::Down && self.is_critical(it));
+        let down = self.groups(Fault::Down, down, memory);
+        if !silent.is_empty() {
+            // A path that is new to a dead gateway, or between zones whose other paths have died, has the same cause.
+            let dead: HashSet<usize> = down
+                .iter()
+                .flat_map(|it| it.gateways.iter().copied())
+                .collect();
+            let cut: FxHashSet<_> = down
+                .iter()
+                .flat_map(|it| &it.paths)
+                .map(|it| self.zones_of(it))
+                .collect();
+            silent.retain(|it| {
+                !cut.contains(&self.zones_of(it)) && self.sides(it).all(|it| !dead.contains(&it.0))
+            });
+        }
         let groups = [
             (Fault::Down, down),
-            (Fault::Silent, self.groups(Fault::Silent, &silent, memory)),
-            (Fault::Loss, self.groups(Fault::Loss, &loss, memory)),
-            (Fault::Mtu, self.groups(Fault::Mtu, &small, memory)),
+            (Fault::Silent, self.groups(Fault::Silent, silent, memory)),
+            (Fault::Loss, self.groups(Fault::Loss, loss, memory)),
+            (Fault::Mtu, self.groups(Fault::Mtu, small, memory)),
         ];
         let mut issues = Vec::new();
         for (fault, groups) in groups {
@@ -171,21 +224,34 @@ impl<'a> Survey<'a> {
                     .cloned()
                     .or_else(|| self.identity(fault, &group, &issue));
                 memory.identities.extend(identity);
-                issues.push((
-                    issue,
-                    group.paths.iter().map(|it| (it.from, it.to)).collect(),
-                ));
+                let measured = group
+                    .paths
+                    .iter()
+                    .map(|it| it.stale_since.unwrap_or(self.now));
+                if let Some(measured) = measured.max().filter(|it| *it < self.now) {
+                    let time = age(self.now, measured);
+                    issue.what = text!("{} (last measured {} ago)", issue.what, time);
+                }
+                issues.push((issue, group.paths));
             }
         }
         issues
     }
 
     /// Returns whether a path that is down cannot be explained by a policy or by isolation on purpose.
-    fn is_critical(&self, path: &Listed) -> bool {
+    pub(crate) fn is_critical(&self, path: &Listed) -> bool {
         let far = self.layout.ends[path.to].gateway;
+        let is_host_dead = || match path.stale_since {
+            // The paths that have shown a host to be up may have expired too, so the last verdict stands.
+            Some(_) => {
+                let pair = self.layout.fault_key(Fault::Down, path.from, path.to);
+                self.former.failing.contains_key(&pair)
+            }
+            None => far.is_some_and(|it| !self.is_reached(it)),
+        };
         path.result.has_answered
             || path.result.cause.is_some_and(|it| it.is_proven_fault())
-            || (path.result.is_host_silent && far.is_some_and(|it| !self.is_reached(it)))
+            || (path.result.is_host_silent && is_host_dead())
     }
 
     pub(crate) fn key(&self, fault: Fault, group: &Group) -> String {
@@ -199,7 +265,7 @@ impl<'a> Survey<'a> {
         } else {
             "gateway"
         };
-        key(&format!("{about}-{}", fault.words().0), &names)
+        key(&format!("{about}-{}", fault.name()), &names)
     }
 
     fn issue(&self, fault: Fault, group: &Group) -> Issue {
@@ -219,6 +285,9 @@ impl<'a> Survey<'a> {
             Text::new(),
         );
         issue.subjects = zones.map(|it| Subject::Zone(it.to_owned())).collect();
+        if !group.gateways.is_empty() {
+            issue.extent = self.far_zones(group);
+        }
         issue.evidence = self.evidence(&group.paths);
         issue.grace = GRACE;
         let cause = group
@@ -266,6 +335,19 @@ impl<'a> Survey<'a> {
         issue
     }
 
+    /// Returns the zones with which a blamed gateway fails, as the extent of its issue.
+    fn far_zones(&self, group: &Group) -> Vec<u32> {
+        let zones = group
+            .paths
+            .iter()
+            .flat_map(|it| <[usize; 2]>::from(self.zones_of(it)));
+        let zones = FxHashSet::from_iter(zones).into_iter();
+        let far = zones.filter(|it| !group.zones.contains(it));
+        let mut parts = Vec::from_iter(far.map(|it| part(self.layout.zone(it))));
+        parts.sort_unstable();
+        parts
+    }
+
     /// Returns where the tunnels are: `of az3's gateway gw3`, or `between az1 (gw1) and az2 (gw2)`.
     fn place(&self, group: &Group, names_gateways: bool) -> Text {
         let hosts = |gateways: &BTreeSet<usize>| {
@@ -277,10 +359,13 @@ impl<'a> Survey<'a> {
             )
         };
         let mut gateways: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
-        for (gateway, zone, _) in group.paths.iter().flat_map(|it| self.sides(it)) {
-            gateways.entry(zone).or_default().insert(gateway);
+        if names_gateways {
+            let sides = group.paths.iter().flat_map(|it| self.sides(it));
+            for (gateway, zone) in FxHashSet::from_iter(sides.map(|it| (it.0, it.1))) {
+                gateways.entry(zone).or_default().insert(gateway);
+            }
         }
-        let end = |zone: &usize| match gateways.get(zone).filter(|_| names_gateways) {
+        let end = |zone: &usize| match gateways.get(zone) {
             Some(own) => text!("{:name} ({})", self.layout.zone(*zone), hosts(own)),
             None => text!("{:name}", self.layout.zone(*zone)),
         };
@@ -297,7 +382,9 @@ impl<'a> Survey<'a> {
 
     /// Returns `between az1 and az2, and between az1 and az3`.
     fn pairs_with(&self, group: &Group, end: impl Fn(&usize) -> Text) -> Text {
-        let pairs: BTreeSet<_> = group.paths.iter().map(|it| self.zones_of(it)).collect();
+        let mut pairs = Vec::from_iter(group.paths.iter().map(|it| self.zones_of(it)));
+        pairs.sort_unstable();
+        pairs.dedup();
         let pairs = pairs
             .iter()
             .map(|(one, other)| text!("between {} and {}", end(one), end(other)));
@@ -307,10 +394,10 @@ impl<'a> Survey<'a> {
     /// Returns what the gateways have seen, once for all switches between two of them, and whose publisher is silent.
     fn evidence(&self, paths: &[Listed]) -> Text {
         let ends = &self.layout.ends;
-        let mut seen = HashSet::new();
+        let mut seen = FxHashSet::default();
         let mut distinct = paths
             .iter()
-            .filter(|it| seen.insert((ends[it.from].gateway, ends[it.to].gateway)));
+            .filter(|it| seen.insert((ends[it.from].gateway_hash, ends[it.to].gateway_hash)));
         let mut sentences: Vec<Text> = distinct
             .by_ref()
             .take(MAX_NAMED)
@@ -321,14 +408,13 @@ impl<'a> Survey<'a> {
             1 => sentences.push("One more tunnel fails.".into()),
             more => sentences.push(text!("{} more tunnels fail.", count(more as u64))),
         }
-        let gateways: BTreeSet<usize> = paths
+        let gateways: FxHashSet<usize> = paths
             .iter()
             .flat_map(|it| self.sides(it))
             .map(|it| it.0)
             .collect();
-        let silent = gateways
-            .iter()
-            .filter_map(|it| Some((self.layout.gateway(*it), self.silent.get(it)?)));
+        let silent = self.silent.iter().filter(|it| gateways.contains(it.0));
+        let silent = silent.map(|(gateway, last)| (self.layout.gateway(*gateway), last));
         sentences.extend(silent.take(MAX_NAMED).map(|(gateway, last)| {
             text!(
                 "The publisher on {:name} of {:name} went silent {} ago.",
@@ -351,10 +437,14 @@ impl<'a> Survey<'a> {
                 self.layout.port(port).zone
             )
         };
+        let time = path
+            .stale_since
+            .map(|it| format!(", {} ago", age(self.now, it)));
         text!(
-            "From {} to {}: {}.",
+            "From {} to {}{}: {}.",
             end(path.from),
             end(path.to),
+            time.unwrap_or_default(),
             self.result(path)
         )
     }

@@ -2,11 +2,38 @@
 //! [`Interconnection`], from which `ping` also takes its targets.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
 
 use ic_view::hashes::digest;
 use ic_zones::interconnection::{Gateway, Interconnection, TransitPort};
+use rustc_hash::FxHashMap;
 
+use crate::entry::Record;
+use crate::findings::Fault;
 use crate::publication::PathResult;
+
+/// Returns a hash that stands for a name while this process runs. Its key is random, so no zone can choose a collision.
+fn name_hash(name: &str) -> u64 {
+    static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    HASHER.hash_one(name)
+}
+
+/// A path, by the hashes of its ports' names. Unlike their places, it stays the same when other rows change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct PathKey {
+    from: u64,
+    to: u64,
+}
+
+impl PathKey {
+    pub fn of(from: &str, to: &str) -> PathKey {
+        PathKey {
+            from: name_hash(from),
+            to: name_hash(to),
+        }
+    }
+}
 
 /// A port with its places.
 #[derive(Debug, Clone, Copy)]
@@ -17,13 +44,16 @@ pub(crate) struct End {
     pub gateway: Option<usize>,
     /// The number of paths that begin at it: one to each port of another zone on its switch.
     pub paths: usize,
+    hash: u64,
+    /// The hash of its gateway's chassis name. 0 without a gateway.
+    pub gateway_hash: u64,
 }
 
 /// The rows that paths depend on.
 #[derive(Debug)]
 pub struct Layout {
     all: Interconnection,
-    by_name: HashMap<String, usize>,
+    by_hash: FxHashMap<u64, usize>,
     pub(crate) ends: Vec<End>,
     /// A hash of each zone's name.
     pub(crate) zone_hashes: Vec<u128>,
@@ -35,10 +65,10 @@ pub struct Layout {
 impl Layout {
     pub fn new(all: Interconnection) -> Layout {
         let mut layout = Layout {
-            by_name: all
+            by_hash: all
                 .ports
                 .iter()
-                .map(|it| it.name.clone())
+                .map(|it| name_hash(&it.name))
                 .zip(0..)
                 .collect(),
             ends: Vec::new(),
@@ -70,6 +100,8 @@ impl Layout {
                 switch,
                 gateway,
                 paths: ports - own[&(&*port.switch, &*port.zone)],
+                hash: name_hash(&port.name),
+                gateway_hash: gateway.map_or(0, |it| name_hash(&layout.gateway(it).chassis)),
             });
         }
         layout
@@ -83,7 +115,24 @@ impl Layout {
     }
 
     pub(crate) fn find_port(&self, name: &str) -> Option<usize> {
-        self.by_name.get(name).copied()
+        self.by_hash.get(&name_hash(name)).copied()
+    }
+
+    pub(crate) fn key(&self, from: usize, to: usize) -> PathKey {
+        PathKey {
+            from: self.ends[from].hash,
+            to: self.ends[to].hash,
+        }
+    }
+
+    pub(crate) fn ports_of(&self, key: PathKey) -> Option<(usize, usize)> {
+        Some((*self.by_hash.get(&key.from)?, *self.by_hash.get(&key.to)?))
+    }
+
+    /// Returns what stands for a fault between the zones of two ports.
+    pub(crate) fn fault_key(&self, fault: Fault, from: usize, to: usize) -> (Fault, u128, u128) {
+        let (one, other) = self.zones_of(from, to);
+        (fault, self.zone_hashes[one], self.zone_hashes[other])
     }
 
     /// Returns the zones of two ports, the lower one first.
@@ -94,22 +143,51 @@ impl Layout {
 
     /// Returns the gateway with a chassis name, if it belongs to the zone.
     pub(crate) fn find_gateway(&self, zone: &str, chassis: &str) -> Option<usize> {
+        self.find_chassis(chassis)
+            .filter(|it| self.gateway(*it).zone == zone)
+    }
+
+    pub(crate) fn find_chassis(&self, chassis: &str) -> Option<usize> {
         let gateways = &self.all.gateways;
         let place = gateways.binary_search_by(|it| it.chassis.as_str().cmp(chassis));
-        place.ok().filter(|it| gateways[*it].zone == zone)
+        place.ok()
     }
 
     /// Returns the ports of a result, if the rows have that path from this gateway. A result for the former gateway of
     /// either port says nothing about the present tunnel.
     pub(crate) fn find_path(&self, gateway: usize, result: &PathResult) -> Option<(usize, usize)> {
         let (from, to) = (self.find_port(&result.from)?, self.find_port(&result.to)?);
-        let far = self.ends[to]
-            .gateway
-            .map_or("", |it| &self.gateway(it).chassis);
         (self.ends[from].gateway == Some(gateway)
             && self.is_path(from, to)
-            && far == result.gateway)
+            && self.chassis(to) == result.gateway)
             .then_some((from, to))
+    }
+
+    /// Like [`Layout::find_path`], for a result that was stored under earlier rows.
+    pub(crate) fn locate(&self, gateway: usize, record: &Record) -> Option<(usize, usize)> {
+        let (from, to) = self.ports_of(record.key)?;
+        (self.ends[from].gateway == Some(gateway)
+            && self.is_path(from, to)
+            && self.ends[to].gateway_hash == record.far_gateway)
+            .then_some((from, to))
+    }
+
+    /// Returns a stored result with its names, or `None` if the rows no longer have its ports at that far gateway.
+    pub(crate) fn named(&self, record: &Record) -> Option<PathResult> {
+        let (from, to) = self.ports_of(record.key)?;
+        (self.ends[to].gateway_hash == record.far_gateway).then(|| PathResult {
+            from: self.port(from).name.clone(),
+            to: self.port(to).name.clone(),
+            gateway: self.chassis(to).to_owned(),
+            ..PathResult::clone(&record.result)
+        })
+    }
+
+    /// Returns the chassis name of a port's gateway. Empty if it has none.
+    fn chassis(&self, port: usize) -> &str {
+        self.ends[port]
+            .gateway
+            .map_or("", |it| &self.gateway(it).chassis)
     }
 
     pub(crate) fn is_path(&self, from: usize, to: usize) -> bool {

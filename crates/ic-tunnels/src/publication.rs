@@ -110,4 +110,7 @@ pub struct Batch {
     pub last: u64,
     /// Each has its age in milliseconds, as the members' clocks may differ.
     pub publications: Vec<(u64, Arc<Publication>)>,
+    /// The age and the chassis name of each publication that did not fit, so that its gateway does not count as silent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<(u64, String)>,
 }

@@ -6,7 +6,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Figures, PathCounts, PathEnd, PathState, TunnelPath, Tunnels, ZoneTunnels};
 
 use crate::findings::named;
-use crate::survey::Survey;
+use crate::survey::{Listed, Survey};
 
 /// Maximum number of paths in the view, besides their ways back.
 const MAX_SHOWN: usize = 500;
@@ -16,8 +16,22 @@ impl Survey<'_> {
     pub fn view(&self, zone: Option<&str>) -> Tunnels {
         let zones = self.zones();
         let counts = zones.iter().map(|it| it.counts).sum();
+        let mut text = sentence(counts, &zones);
+        match self.stale.len() {
+            0 => {}
+            1 => text = text!("{} 1 path failed when it was last measured.", text),
+            number => {
+                let number = count(number as u64);
+                text = text!(
+                    "{} {} paths failed when they were last measured.",
+                    text,
+                    number
+                );
+            }
+        }
         Tunnels {
-            text: sentence(counts, &zones),
+            text,
+            unmeasured_faults: self.stale.len(),
             counts,
             zones,
             paths: self.shown_paths(zone),
@@ -68,15 +82,20 @@ impl Survey<'_> {
         let listed = self
             .listed
             .iter()
+            .filter(|it| self.find_stale(it.from, it.to).is_none())
+            .chain(&self.stale)
             .filter(|it| is_wanted(it.from) || is_wanted(it.to));
         let mut shown: Vec<_> = listed
             .map(|it| (it.result.state.rank(), it.from, it.to))
             .collect();
-        shown.sort_unstable();
-        shown.truncate(MAX_SHOWN);
-        let back = shown
-            .iter()
-            .map(|&(_, from, to)| (self.state(to, from), to, from));
+        if shown.len() > MAX_SHOWN {
+            shown.select_nth_unstable(MAX_SHOWN);
+            shown.truncate(MAX_SHOWN);
+        }
+        let back = shown.iter().map(|&(_, from, to)| {
+            let last = self.find_stale(to, from).map(|it| it.result.state);
+            (last.unwrap_or(self.state(to, from)), to, from)
+        });
         let back = back.filter(|it| it.0 != PathState::NotTested);
         let back: Vec<_> = back
             .map(|(state, from, to)| (state.rank(), from, to))
@@ -97,7 +116,7 @@ impl Survey<'_> {
             gateway: self.layout.host(port).to_owned(),
         };
         let listed = self.find(from, to);
-        TunnelPath {
+        let mut path = TunnelPath {
             switch: self.layout.port(from).switch.clone(),
             from: end(from),
             to: end(to),
@@ -105,7 +124,19 @@ impl Survey<'_> {
             figures: listed.map_or_else(Figures::default, |it| it.result.figures),
             measured: self.publisher(from).map_or(0, |it| it.received),
             note: listed.map(|it| self.note(it)).unwrap_or_default(),
+            last_fault: None,
+        };
+        if let Some(stale) = self.find_stale(from, to) {
+            path.last_fault = Some(stale.result.state);
+            path.measured = stale.stale_since.unwrap_or_default();
+            path.note = self.stale_note(stale);
         }
+        path
+    }
+
+    /// Returns what was last seen of a fault that is no longer measured.
+    pub(crate) fn stale_note(&self, path: &Listed) -> Text {
+        text!("when last measured: {}", self.result(path))
     }
 }
 

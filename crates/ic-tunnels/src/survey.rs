@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use ic_view::text::Text;
 use ic_view::view::{Figures, PathCounts, PathState, Timestamp};
+use rustc_hash::FxHashMap;
 
-use crate::layout::Layout;
-use crate::memory::{Memory, Witness};
+use crate::continuity::ONSET;
+use crate::entry::{Entry, Record};
+use crate::findings::Fault;
+use crate::layout::{Layout, PathKey};
+use crate::memory::{Memory, WayBack, Witness};
 use crate::publication::PathResult;
 use crate::store::Store;
 
@@ -21,6 +25,8 @@ pub(crate) struct Listed<'a> {
     pub from: usize,
     pub to: usize,
     pub result: &'a PathResult,
+    /// When a fault that is no longer measured was last seen. `None` for a fresh result.
+    pub stale_since: Option<Timestamp>,
 }
 
 /// A gateway that publishes.
@@ -42,10 +48,16 @@ pub struct Survey<'a> {
     pub(crate) now: Timestamp,
     pub(crate) listed: Vec<Listed<'a>>,
     /// The places in `listed`, by the ports.
-    places: HashMap<(usize, usize), usize>,
+    places: FxHashMap<(u32, u32), u32>,
+    /// The lasting faults that are no longer measured, and that no answer has ended.
+    pub(crate) stale: Vec<Listed<'a>>,
+    /// See [`Memory::ended`].
+    pub(crate) ended: FxHashMap<PathKey, Timestamp>,
     pub(crate) publishers: BTreeMap<usize, Publisher>,
     /// The gateways that have stopped publishing, each with the time of its last publication.
     pub(crate) silent: BTreeMap<usize, Timestamp>,
+    /// Those of them that have been silent for long enough for a finding.
+    pub(crate) overdue: Vec<usize>,
     /// The silent hosts that are known to be up.
     pub(crate) witnesses: HashMap<String, Witness>,
     pub(crate) former: &'a Memory,
@@ -58,59 +70,159 @@ impl Store {
             layout,
             store: self,
             now,
-            listed: Vec::new(),
-            places: HashMap::new(),
+            listed: Vec::with_capacity(self.size()),
+            places: FxHashMap::with_capacity_and_hasher(self.size(), Default::default()),
+            stale: Vec::new(),
+            ended: FxHashMap::default(),
             publishers: BTreeMap::new(),
             silent: BTreeMap::new(),
+            overdue: Vec::new(),
             witnesses: HashMap::new(),
             former: &self.memory,
         };
-        for entry in self.entries.values() {
-            let (publication, received) = (&*entry.publication, entry.received);
-            let Some(gateway) = layout.find_gateway(&publication.zone, &publication.gateway) else {
-                continue;
-            };
-            if !entry.is_fresh(now) {
-                survey.silent.insert(gateway, received);
-                continue;
+        let entries = self.entries.iter().filter_map(|(chassis, entry)| {
+            Some((
+                layout.find_gateway(&entry.publication.zone, chassis)?,
+                entry,
+            ))
+        });
+        let entries = Vec::from_iter(entries);
+        for &(gateway, entry) in &entries {
+            if entry.is_fresh(now) {
+                survey.add_results(gateway, entry);
+            } else if self.is_silent(now, entry) {
+                survey.silent.insert(gateway, entry.heard);
+                survey.overdue.extend(entry.is_overdue.then_some(gateway));
+            } else if entry.is_publishing(now) {
+                // Its results are on their way from another member.
+                let publisher = Publisher {
+                    received: entry.heard,
+                    counts: PathCounts::default(),
+                    figures: Figures::default(),
+                    are_others_up: false,
+                };
+                survey.publishers.insert(gateway, publisher);
             }
-            let (mut counts, mut figures) = (PathCounts::default(), Figures::default());
-            for result in &publication.paths {
-                if let Some((from, to)) = layout.find_path(gateway, result) {
-                    survey.places.insert((from, to), survey.listed.len());
-                    survey.listed.push(Listed { from, to, result });
-                    counts.add(result.state, 1);
-                    figures = figures.worst(result.figures);
-                }
-            }
-            let others = publication.unlisted;
-            let missing = layout
-                .paths_from(&layout.of_gateway[gateway])
-                .saturating_sub(counts.total());
-            // Counts that exceed what the rows have are about other rows.
-            if others.total() <= missing {
-                counts = [counts, others].into_iter().sum();
-                figures = figures.worst(publication.unlisted_figures);
-            }
-            let are_others_up = missing > 0 && others.total() == missing && others.up == missing;
-            survey.publishers.insert(
-                gateway,
-                Publisher {
-                    received,
-                    counts,
-                    figures,
-                    are_others_up,
-                },
-            );
         }
+        for (gateway, entry) in entries {
+            for record in entry.stale_faults(now) {
+                survey.add_stale(gateway, record);
+            }
+        }
+        survey.stale.sort_unstable_by_key(|it| (it.from, it.to));
         survey.witnesses = survey.find_witnesses();
         survey
     }
 }
 
 impl<'a> Survey<'a> {
+    fn add_results(&mut self, gateway: usize, entry: &'a Entry) {
+        let (layout, publication) = (self.layout, &*entry.publication);
+        let (mut counts, mut figures) = (PathCounts::default(), Figures::default());
+        let first = self.listed.len();
+        for record in &entry.results {
+            if let Some((from, to)) = layout.locate(gateway, record) {
+                let result = &*record.result;
+                self.listed.push(Listed {
+                    from,
+                    to,
+                    result,
+                    stale_since: None,
+                });
+                counts.add(result.state, 1);
+                figures = figures.worst(result.figures);
+            }
+        }
+        // The order of the keys is random, but all members must name the same paths first.
+        self.listed[first..].sort_unstable_by_key(|it| (it.from, it.to));
+        for (place, path) in self.listed.iter().enumerate().skip(first) {
+            self.places
+                .insert((path.from as u32, path.to as u32), place as u32);
+        }
+        let others = publication.unlisted;
+        let missing = layout
+            .paths_from(&layout.of_gateway[gateway])
+            .saturating_sub(counts.total());
+        // Counts that exceed what the rows have are about other rows.
+        if others.total() <= missing {
+            counts = [counts, others].into_iter().sum();
+            figures = figures.worst(publication.unlisted_figures);
+        }
+        let publisher = Publisher {
+            received: entry.received,
+            counts,
+            figures,
+            are_others_up: missing > 0 && others.total() == missing && others.up == missing,
+        };
+        self.publishers.insert(gateway, publisher);
+    }
+
+    /// Adds a fault that is no longer measured, unless the way back shows that it is over. An echo passes the tunnel in
+    /// both directions, so one publisher is enough to end an outage that both have seen.
+    fn add_stale(&mut self, gateway: usize, record: &'a Record) {
+        let Some((from, to)) = self.layout.locate(gateway, record) else {
+            return;
+        };
+        let fault = Fault::of(record.result.state);
+        let back = self.former.ways_back.get(&record.key);
+        let since = back.map_or(self.now, |it| it.since);
+        if fault.is_over(self.state(to, from))
+            && self.now.saturating_sub(since) >= fault.settling_time()
+            && !self.former.is_one_way(record)
+        {
+            self.ended.insert(record.key, record.measured);
+        } else {
+            self.stale.push(Listed {
+                from,
+                to,
+                result: &record.result,
+                stale_since: Some(record.measured),
+            });
+        }
+    }
+
+    /// Returns the paths that fail, or that did when they were last measured.
+    pub(crate) fn failing(&self) -> impl Iterator<Item = &Listed<'a>> {
+        let fresh = self.listed.iter().filter(|it| it.result.state.is_failing());
+        fresh.chain(&self.stale)
+    }
+
+    /// Returns the next value of [`Memory::ways_back`].
+    pub(crate) fn ways_back(&self) -> FxHashMap<PathKey, WayBack> {
+        let way_back = |path: &Listed| {
+            let state = self.state(path.to, path.from);
+            if state == path.result.state {
+                return None;
+            }
+            let key = self.layout.key(path.from, path.to);
+            let former = self.former.ways_back.get(&key).copied();
+            if !Fault::of(path.result.state).is_over(state) {
+                return former.filter(|it| it.is_one_way).map(|it| (key, it));
+            }
+            let mut back = former.unwrap_or(WayBack {
+                since: self.now,
+                is_one_way: false,
+            });
+            // The last results of a gateway that has died still say that all is well, so their time counts.
+            let received = |port| self.publisher(port).map_or(0, |it| it.received);
+            let failed = path.stale_since.unwrap_or(received(path.from));
+            back.is_one_way |= failed.min(received(path.to)).saturating_sub(back.since) >= ONSET;
+            Some((key, back))
+        };
+        self.failing().filter_map(way_back).collect()
+    }
+
     pub(crate) fn find(&self, from: usize, to: usize) -> Option<&Listed<'a>> {
-        self.listed.get(*self.places.get(&(from, to))?)
+        let place = self.places.get(&(from as u32, to as u32))?;
+        self.listed.get(*place as usize)
+    }
+
+    /// Returns the fault of a path that is no longer measured.
+    pub(crate) fn find_stale(&self, from: usize, to: usize) -> Option<&Listed<'a>> {
+        let place = self
+            .stale
+            .binary_search_by_key(&(from, to), |it| (it.from, it.to));
+        self.stale.get(place.ok()?)
     }
 
     /// Returns the publisher of a port's gateway.

@@ -164,14 +164,23 @@ impl Scene {
             }
         }
         self.store.expire(self.now);
-        self.store.memory = self
-            .store
-            .survey(self.now, layout)
-            .add_issues(&mut Vec::new(), |_| false);
+        self.store.memory = self.store.survey(self.now, layout).judge(&[], |_| false).1;
+    }
+
+    /// Restarts the server. Returns the length of what it has saved.
+    fn restart(&mut self) -> usize {
+        let layout = self.layout();
+        let json = serde_json::to_string(&self.store.saved(self.now, &layout)).expect("JSON");
+        self.store = Store::default();
+        let saved = serde_json::from_str(&json).expect("what was saved");
+        self.store.restore(self.now, &layout, saved);
+        self.store.resume(self.now);
+        json.len()
     }
 
     fn show(&mut self, line: Line) -> Vec<String> {
         let layout = self.layout();
+        self.store.keep_rows_of(self.now, &layout);
         for _ in 0..line.value("steps").unwrap_or(8) {
             self.step(&layout);
         }
@@ -193,10 +202,14 @@ impl Scene {
                 }),
         );
         let mut issues = self.others.clone();
-        survey.add_issues(&mut issues, |_| line.has("accepted"));
+        let (judgement, _) = survey.judge(&issues, |_| line.has("accepted"));
+        judgement.add_to(&mut issues);
         for issue in issues {
             assert!(issue.remedy.sentences() <= MAX_SENTENCES, "{issue:?}");
-            assert!(issue.key == "other" || issue.grace == Duration::from_secs(20));
+            assert!(
+                ["other", "publishers-silent"].contains(&&*issue.key)
+                    || issue.grace == Duration::from_secs(20)
+            );
             let age = issue
                 .since
                 .filter(|_| line.has("age"))
@@ -232,6 +245,8 @@ impl Scene {
             "show" => return self.show(line),
             "stop" => self.stopped = zones(),
             "move" => self.moved = zones(),
+            "zones" => self.zones = line.number(1),
+            "restart" => _ = self.restart(),
             "repair" => self.rules.clear(),
             "finding" => {
                 let (zone, switch) = (line.word(2).to_owned(), "ts0".to_owned());
@@ -345,7 +360,13 @@ fn only_names_of_the_rows_and_possible_numbers_are_taken() {
         Vec::from_iter(view.paths.iter().map(|it| (&*it.to.zone, it.figures))),
         [("az2", Figures::default())]
     );
-    assert_eq!(scene.store.batch(1, 0).publications[0].1.paths.len(), 1);
+    assert_eq!(
+        scene.store.batch(1, &layout, 0).publications[0]
+            .1
+            .paths
+            .len(),
+        1
+    );
 }
 
 #[test]
@@ -378,8 +399,8 @@ fn members_get_each_publication_once_with_its_age_and_in_bounded_batches() {
     scene.step(&layout);
     let (mut other, mut after, mut batches) = (Store::default(), u64::MAX, 0);
     loop {
-        let json =
-            serde_json::to_string(&scene.store.batch(scene.now + 1000, after)).expect("JSON");
+        let json = serde_json::to_string(&scene.store.batch(scene.now + 1000, &layout, after))
+            .expect("JSON");
         assert!(json.len() < 5 << 20);
         let batch: Batch = serde_json::from_str(&json).expect("a batch");
         if batch.publications.is_empty() {
@@ -388,14 +409,43 @@ fn members_get_each_publication_once_with_its_age_and_in_bounded_batches() {
         (after, batches) = (batch.last, batches + 1);
         other.take_batch(50_000, &layout, batch);
     }
-    assert_eq!(batches, 2);
+    assert_eq!(batches, 4);
     assert_eq!(
         other.survey(50_000, &layout).view(None).counts.down,
         300 * 299
     );
     assert!(
-        other.batch(50_000, 0).publications.is_empty(),
+        other.batch(50_000, &layout, 0).publications.is_empty(),
         "nothing is passed on twice"
     );
     assert!(other.has_results(63_999) && !other.has_results(64_000));
+
+    // The gateways whose results do not fit are still known to publish.
+    other.take_batch(70_000, &layout, scene.store.batch(scene.now, &layout, 0));
+    let zones = other.survey(70_000, &layout).view(None).zones;
+    assert!(zones.iter().all(|it| it.publishers.len() == 1));
+}
+
+#[test]
+fn saved_state_is_bounded_and_keeps_each_finding() {
+    let (mut scene, layout) = scene(150);
+    let dead = Vec::from_iter((101..=150).map(|it| it.to_string())).join(",");
+    scene.rules = vec![format!("dead * {dead} answered")];
+    scene.stopped = Vec::from_iter(101..=150);
+    let publications = (1..=100).map(|it| scene.publication(it, &format!("gw{it}")));
+    let publications = Vec::from_iter(publications);
+    for now in [1_000, 11_000, 21_000] {
+        for publication in publications.clone() {
+            let taken = scene.store.publish(now, &layout, publication);
+            taken.expect("a gateway");
+        }
+        scene.now = now;
+        scene.store.memory = scene.store.survey(now, &layout).judge(&[], |_| false).1;
+    }
+    assert!(scene.restart() < 1_300_000);
+    let mut issues = Vec::new();
+    let (judgement, _) = scene.store.survey(60_000, &layout).judge(&[], |_| false);
+    judgement.add_to(&mut issues);
+    assert_eq!(issues.len(), 50);
+    assert!(issues.iter().all(|it| it.key.starts_with("gateway-down-")));
 }

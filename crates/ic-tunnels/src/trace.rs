@@ -22,17 +22,19 @@ impl Survey<'_> {
             {
                 link.text = text!("{}: {}", link.text, self.words(path, state));
                 leg.tunnel_state = Some(state);
-                down.extend((state == PathState::Down).then_some(path));
+                let last = self.find_stale(path.0, path.1).map(|it| it.result.state);
+                down.extend((last.unwrap_or(state) == PathState::Down).then_some(path));
             }
         }
         if down.is_empty() || !trace.has_path {
             return;
         }
         let issues = self
-            .issues(&self.listed, &mut Memory::default())
+            .issues(self.failing().copied().collect(), &mut Memory::default())
             .into_iter();
         let mut issues = issues.filter(|(issue, paths)| {
-            issue.kind == FindingKind::TunnelDown && paths.iter().any(|it| down.contains(it))
+            issue.kind == FindingKind::TunnelDown
+                && paths.iter().any(|it| down.contains(&(it.from, it.to)))
         });
         // A policy can drop the echo alone, so it is not known that there is no path.
         if let Some(finding) =
@@ -65,6 +67,9 @@ impl Survey<'_> {
     }
 
     fn words(&self, (from, to): (usize, usize), state: PathState) -> Text {
+        if let Some(path) = self.find_stale(from, to) {
+            return text!("{} ({})", state.words(), self.stale_note(path));
+        }
         match self.find(from, to) {
             Some(path) if path.result.cause.is_some() => {
                 text!("{} ({})", state.words(), self.note(path))

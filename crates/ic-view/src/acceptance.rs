@@ -7,7 +7,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::view::{Finding, Timestamp};
+use crate::extent;
+use crate::finding::hash;
+use crate::view::{Ending, Finding, FindingKind, Severity, Timestamp};
 
 /// The beginning of the key in `external_ids`. The key of the finding follows.
 pub const KEY_PREFIX: &str = "ovn-ic-db-accepted.";
@@ -15,6 +17,8 @@ pub const KEY_PREFIX: &str = "ovn-ic-db-accepted.";
 pub const MAX_ACCEPTANCES: usize = 200;
 /// Maximum length of a reason, in characters. A longer one is refused, or cut if another tool writes it.
 pub const MAX_REASON: usize = 300;
+/// Time for which a finding must have been over before its acceptance lapses, in milliseconds.
+pub const LAPSE_TIME: u64 = 600_000;
 /// Maximum length of a stored value, in bytes. A longer one is not read.
 const MAX_VALUE: usize = 16 << 10;
 
@@ -30,6 +34,17 @@ pub struct StoredAcceptance {
     pub time: Timestamp,
     /// See [`Finding::fingerprint`].
     pub fingerprint: Vec<String>,
+    /// The end that `--for` has set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<Timestamp>,
+    /// Whether it lapses once its finding is over. `None` if 0.11.0 has stored it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lapses: Option<bool>,
+}
+
+/// Returns whether a finding is an outage, whose acceptance must not hide the next one.
+pub fn is_outage(finding: &Finding) -> bool {
+    finding.severity == Severity::Critical || finding.kind.name() == "gateway_cut_off"
 }
 
 impl StoredAcceptance {
@@ -48,8 +63,51 @@ impl StoredAcceptance {
 
     /// Returns whether a finding with this acceptance's key is the accepted one, or what is left of it.
     pub fn covers(&self, finding: &Finding) -> bool {
-        let is_accepted = |hash: &String| self.fingerprint.contains(hash);
-        !finding.fingerprint.is_empty() && finding.fingerprint.iter().all(is_accepted)
+        let is_accepted = |it: &String| extent::is_extent(it) || self.fingerprint.contains(it);
+        if finding.fingerprint.is_empty() || !finding.fingerprint.iter().all(is_accepted) {
+            return false;
+        }
+        // An acceptance of 0.11.0 has no extent until the leader has added the present one.
+        let Some(accepted) = extent::parts(&self.fingerprint) else {
+            return true;
+        };
+        let present = extent::parts(&finding.fingerprint).unwrap_or_default();
+        present.iter().all(|it| accepted.binary_search(it).is_ok())
+    }
+
+    /// Returns whether the time that `--for` has set is over.
+    pub fn has_expired(&self, time_of_day: Timestamp) -> bool {
+        self.until.is_some_and(|it| it <= time_of_day)
+    }
+
+    /// Returns what ends it.
+    pub fn ending(&self) -> Ending {
+        // A server never sees the findings of `doctor --zone`, so it cannot tell that one is over.
+        let is_critical =
+            || self.has(hash(["critical"])) && FindingKind::ALL.iter().any(|it| self.is_of(*it));
+        if self.until.is_some() {
+            Ending::Time
+        } else if self.is_of(FindingKind::GatewaySilent) {
+            Ending::Publication
+        } else if self.lapses.unwrap_or_else(is_critical) {
+            Ending::Recovery
+        } else {
+            Ending::Revocation
+        }
+    }
+
+    /// Returns whether its finding is known to be of a kind.
+    pub fn is_of(&self, kind: FindingKind) -> bool {
+        self.has(hash(["kind", &kind.name()]))
+    }
+
+    /// Returns whether its finding is known to be about a zone or a member.
+    pub fn names(&self, name: &str) -> bool {
+        self.has(hash(["name", name]))
+    }
+
+    fn has(&self, hash: u32) -> bool {
+        self.fingerprint.contains(&format!("{hash:08x}"))
     }
 }
 
@@ -58,7 +116,7 @@ mod tests {
     use super::*;
     use crate::finding::{Issue, fingerprint};
     use crate::text::{Text, text};
-    use crate::view::{FindingKind, Severity, Subject};
+    use crate::view::Subject;
 
     fn overlap(severity: Severity, networks: impl IntoIterator<Item = u8>) -> Issue {
         let (kind, key) = (FindingKind::SubnetOverlap, "overlap-az1".to_owned());
@@ -102,6 +160,47 @@ mod tests {
         assert_eq!(fingerprint(&large).len(), 1);
         assert!(covers(&large, overlap(critical, 0..200)));
         assert!(!covers(&large, overlap(critical, 1..201)));
+    }
+
+    #[test]
+    fn extent_may_shrink_but_not_spread_however_large_it_is() {
+        let reaching = |zones: std::ops::Range<u32>| Issue {
+            extent: zones.map(|it| extent::part(&format!("az{it}"))).collect(),
+            ..overlap(Severity::Warning, [1])
+        };
+        assert!(covers(&reaching(0..1000), reaching(7..900)));
+        assert!(!covers(&reaching(0..1000), reaching(7..1001)));
+        assert!(covers(&reaching(0..0), reaching(0..3)), "stored by 0.11.0");
+        let largest = StoredAcceptance {
+            reason: "\u{1}".repeat(MAX_REASON),
+            fingerprint: fingerprint(&Issue {
+                subjects: overlap(Severity::Warning, 0..30).subjects,
+                ..reaching(0..9000)
+            }),
+            ..StoredAcceptance::default()
+        };
+        assert_eq!(StoredAcceptance::from_value(&largest.to_value()), largest);
+    }
+
+    #[test]
+    fn only_critical_findings_that_a_server_sees_lapse_unless_that_is_stored() {
+        let ending = |issue: &Issue, until, lapses| {
+            let stored = StoredAcceptance {
+                fingerprint: fingerprint(issue),
+                until,
+                lapses,
+                ..StoredAcceptance::default()
+            };
+            stored.ending()
+        };
+        let mut critical = overlap(Severity::Critical, [1]);
+        assert_eq!(ending(&critical, None, None), Ending::Recovery);
+        assert_eq!(ending(&critical, None, Some(false)), Ending::Revocation);
+        assert_eq!(ending(&critical, Some(7), Some(true)), Ending::Time);
+        let warning = overlap(Severity::Warning, [1]);
+        assert_eq!(ending(&warning, None, None), Ending::Revocation);
+        critical.kind = serde_json::from_str(r#""wrong_route""#).expect("a kind");
+        assert_eq!(ending(&critical, None, None), Ending::Revocation);
     }
 
     /// Databases and backups have this value: its finding must stay accepted in every version.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::extent;
 use crate::hashes::{digest, fnv};
 use crate::text::{Span, Text};
 use crate::view::{Command, Finding, FindingKind, Severity, Subject, Timestamp};
@@ -41,6 +42,8 @@ pub struct Issue {
     /// What tells it from another trouble with the same key, beyond its subjects and the names and addresses in `what`.
     /// An acceptance does not cover a detail that the issue did not have.
     pub details: Vec<String>,
+    /// Like `details`, for those that can be many. Each is an [`extent::part`].
+    pub extent: Vec<u32>,
     /// How long it must last before it counts.
     pub grace: Duration,
     /// When it began. `None` if it began when it was first seen.
@@ -68,6 +71,7 @@ impl Issue {
             subjects: Vec::new(),
             unaffected: 0,
             details: Vec::new(),
+            extent: Vec::new(),
             grace: Duration::ZERO,
             since: None,
         }
@@ -104,8 +108,19 @@ impl Issue {
 
 /// Returns a hash for each fact that makes an issue this one: its kind, that it is critical, its subjects, its details,
 /// and the names and addresses in its first sentence. Other words do not count, as they have ages and are reworded.
+/// Its [`extent`] follows.
 pub fn fingerprint(issue: &Issue) -> Vec<String> {
+    let mut hashes = facts(issue);
+    hashes.extend(extent::element(issue.extent.clone()));
+    hashes
+}
+
+fn facts(issue: &Issue) -> Vec<String> {
     let mut hashes = BTreeSet::from([hash(["kind", &issue.kind.name()])]);
+    // Its extent has all gateways. Which of them its sentence names changes when one of them returns.
+    if issue.kind == FindingKind::GatewaySilent {
+        return hashes.iter().map(|hash| format!("{hash:08x}")).collect();
+    }
     if issue.severity == Severity::Critical {
         hashes.insert(hash(["critical"]));
     }
@@ -141,7 +156,7 @@ pub fn fingerprint(issue: &Issue) -> Vec<String> {
 }
 
 /// Returns the hash of texts, each followed by a zero byte.
-fn hash<const N: usize>(texts: [&str; N]) -> u32 {
+pub(crate) fn hash<const N: usize>(texts: [&str; N]) -> u32 {
     fnv(texts.iter().flat_map(|text| text.bytes().chain([0])))
 }
 

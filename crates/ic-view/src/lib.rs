@@ -8,6 +8,7 @@
 pub mod acceptance;
 #[cfg(any(test, feature = "examples"))]
 pub mod examples;
+pub mod extent;
 pub mod finding;
 pub mod format;
 pub mod guard_wording;

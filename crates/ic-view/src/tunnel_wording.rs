@@ -35,7 +35,8 @@ pub fn measured(pair: &PathPair) -> Timestamp {
 pub fn note(pair: &PathPair) -> Text {
     let first = pair.first;
     let adds = |it: &&TunnelPath| {
-        it.state != first.state || !(it.note.is_empty() || it.note == first.note)
+        it.assumed_state() != first.assumed_state()
+            || !(it.note.is_empty() || it.note == first.note)
     };
     let Some(back) = pair.back.filter(adds) else {
         return first.note.clone();

@@ -1,5 +1,6 @@
 //! Suggests checks for problems that the rows cannot show: `ping`, and commands that read the zones' own databases.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use ovsdb_util::text::shell_word;
@@ -107,7 +108,8 @@ pub fn local_zone_check(zone: &str, platform: Platform, command: &[&str]) -> Che
     }
 }
 
-/// Returns the checks for `doctor`. Empty unless two zones have ports with gateways.
+/// Returns the checks for `doctor`. Empty unless two zones have ports with gateways. Tunnels that a publisher tests
+/// need none.
 pub fn checks(view: &View) -> Vec<Check> {
     let zones = view
         .zones
@@ -116,10 +118,22 @@ pub fn checks(view: &View) -> Vec<Check> {
     if zones.clone().nth(1).is_none() {
         return Vec::new();
     }
-    let gateways = zones
-        .flat_map(|zone| &zone.ports)
-        .filter_map(|it| it.gateway.as_ref());
-    let mut checks = distinct(gateways.map(|it| ping(it, None)));
+    let tested = view.tunnels.iter().flat_map(|it| &it.zones);
+    let tested = tested.filter(|it| it.counts.tested() > 0);
+    let publishers: HashSet<(&String, &String)> = tested
+        .flat_map(|zone| zone.publishers.iter().map(|host| (&zone.zone, host)))
+        .collect();
+    let ports = zones.flat_map(|zone| zone.ports.iter().map(|port| (&zone.name, port)));
+    let ports = ports.filter_map(|(zone, port)| Some((zone, port.gateway.as_ref()?, &port.switch)));
+    let unwatched = ports.filter(|(zone, gateway, _)| !publishers.contains(&(*zone, *gateway)));
+    // An echo passes a tunnel in both directions, so a publisher at either end covers it.
+    let mut zones_on: HashMap<&String, HashSet<&String>> = HashMap::new();
+    for (zone, _, switch) in unwatched.clone() {
+        zones_on.entry(switch).or_default().insert(zone);
+    }
+    let untested =
+        unwatched.filter(|(_, _, switch)| publishers.is_empty() || zones_on[switch].len() > 1);
+    let mut checks = distinct(untested.map(|(_, gateway, _)| ping(gateway, None)));
     checks.push(zone_check(&["doctor"]));
     checks
 }

@@ -3,8 +3,9 @@
 //! `ovn-ic` copies the ports and gateways of all other zones in one transaction per database. If one of the copies
 //! violates a unique index, none of `ovn-ic`'s changes to that database take effect any more.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
+use ic_view::finding::column_argument;
 use ic_view::text::{Text, text};
 
 use crate::Evidence;
@@ -79,6 +80,31 @@ impl Evidence {
                 add(&gateway.zone, what, "`system-id`");
             }
         }
+        faults.extend(self.duplicate_switches(zone));
         faults
+    }
+
+    /// Finds the switches that have the name of a transit switch besides the one that `ovn-ic` has created.
+    fn duplicate_switches(&self, zone: &Zone) -> Vec<Fault> {
+        let mut counts: BTreeMap<&String, usize> = BTreeMap::new();
+        for name in &zone.switches {
+            if self.interconnection.switch_keys.contains_key(name) {
+                *counts.entry(name).or_default() += 1;
+            }
+        }
+        let duplicates = counts.into_iter().filter(|(_, count)| *count > 1);
+        let faults = duplicates.map(|(name, count)| {
+            let what = text!("{} switches are named {:name}, as is a transit switch", count, name);
+            let remedy = text!(
+                "Keep the switch that has `other_config:interconn-ts` and the ports of the other zones, and rename or \
+                 delete the others by their UUIDs. Until then, commands that name the switch fail, and a controller \
+                 may connect the router to the wrong one."
+            );
+            let mut fault = Fault::new(Kind::Collision, &zone.name, what, remedy);
+            let condition = column_argument("name", name);
+            fault.nbctl = Some(format!("find Logical_Switch {condition}"));
+            fault
+        });
+        faults.collect()
     }
 }

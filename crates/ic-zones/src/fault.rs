@@ -5,10 +5,13 @@ use ic_view::format::broken_paths;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Platform, Subject};
 
+pub(crate) const EVIDENCE: &str = "This was found in the zone's own databases.";
+
 /// The kinds of findings from the zones. They are in no metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// A port or a chassis inside a zone has the name or the address of one of another zone.
+    /// A port or a chassis inside a zone has the name or the address of one of another zone, or a switch has the
+    /// name of a transit switch.
     Collision,
     /// No tunnel leads to a zone's port. The server has a finding for it, which takes the place of this one.
     NoGateway,
@@ -127,7 +130,7 @@ impl Fault {
             what = text!("{} (and {} more of this kind)", what, others.len());
         }
         let mut issue = Issue::critical(kind, key, what, self.remedy.clone());
-        issue.evidence = "This was found in the zone's own databases.".into();
+        issue.evidence = EVIDENCE.into();
         issue.commands = self.commands(platform);
         // The terminal shows no effect, and an acceptance must not depend on the count.
         if let Some(count) = self.path_count() {

@@ -25,7 +25,7 @@ pub mod zone;
 
 pub use doctor::examine;
 pub use ovn_trace::Packet;
-pub use report::Examination;
+pub use report::{Examination, is_from_zones};
 pub use trace::refine_trace;
 pub use tracer::{TraceOutput, Tracer};
 

@@ -8,7 +8,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Check, Finding, FindingKind, Severity, Subject, View};
 
 use crate::Evidence;
-use crate::fault::{Fault, Kind};
+use crate::fault::{EVIDENCE, Fault, Kind};
 
 /// The result of comparing the zones with the interconnection.
 #[derive(Debug, Default)]
@@ -105,10 +105,16 @@ fn confirm(view: &mut View, evidence: &Evidence, fault: &Fault) -> bool {
     true
 }
 
+/// Returns whether only a look into the zones shows a finding, so that a server cannot tell when it is over.
+pub fn is_from_zones(finding: &Finding) -> bool {
+    finding.evidence.to_string() == EVIDENCE
+}
+
 fn add(view: &mut View, evidence: &Evidence, finding: Finding) {
     let mut stored = evidence.interconnection.acceptances.iter();
     let is_accepted = stored.any(|(key, value)| {
-        *key == finding.key && StoredAcceptance::from_value(value).covers(&finding)
+        let stored = || StoredAcceptance::from_value(value);
+        *key == finding.key && stored().covers(&finding) && !stored().has_expired(view.time)
     });
     match view
         .accepted

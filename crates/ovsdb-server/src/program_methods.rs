@@ -1,7 +1,7 @@
 //! Additional JSON-RPC methods that the embedding program implements.
 //!
-//! They run on blocking threads, so that no transaction waits for them. A session has at most one call in progress: its
-//! next request waits for the reply.
+//! They run on blocking threads, so that no transaction waits for them, unless a quick handler answers at once. A session
+//! has at most one call in progress: its next request waits for the reply.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -48,9 +48,14 @@ pub type MethodResult = Result<Bytes, String>;
 /// Answers calls. It may block.
 pub type MethodHandler = Arc<dyn Fn(&MethodCall) -> MethodResult + Send + Sync>;
 
+/// The error with which a quick handler passes a call on to the handler that may block.
+pub const WOULD_BLOCK: &str = "would block";
+
 /// The methods that the embedding program has registered.
 pub(crate) struct ProgramMethods {
     registered: OnceLock<(&'static [&'static str], MethodHandler)>,
+    /// A method that is called so often that a change of threads would cost more than its work, and its quick handler.
+    pub(crate) quick: OnceLock<(&'static str, MethodHandler)>,
     calls: Arc<Semaphore>,
     /// Total length of large answers that are not read yet, in bytes.
     unread: AtomicUsize,
@@ -60,6 +65,7 @@ impl Default for ProgramMethods {
     fn default() -> ProgramMethods {
         ProgramMethods {
             registered: OnceLock::new(),
+            quick: OnceLock::new(),
             calls: Arc::new(Semaphore::new(MAX_CONCURRENT_CALLS)),
             unread: AtomicUsize::new(0),
         }
@@ -78,7 +84,7 @@ impl ProgramMethods {
         names.contains(&method).then(|| Arc::clone(handler))
     }
 
-    /// Answers a call on a blocking thread, and passes the result to `done`.
+    /// Answers a call on a blocking thread unless a quick handler does, and passes the result to `done`.
     pub(crate) fn run(
         &self,
         handler: MethodHandler,
@@ -87,6 +93,12 @@ impl ProgramMethods {
     ) {
         if call.params.len() > MAX_PARAMS {
             return done(Err(format!("parameters longer than {MAX_PARAMS} bytes")));
+        }
+        if let Some((_, quick)) = self.quick.get().filter(|(name, _)| *name == call.method)
+            && let Some(result) = panics::catch(|| quick(&call))
+            && !result.as_ref().is_err_and(|it| it == WOULD_BLOCK)
+        {
+            return done(result);
         }
         let calls = Arc::clone(&self.calls);
         tokio::spawn(async move {
@@ -152,9 +164,15 @@ mod tests {
             _ => Ok(vec![b' '; MAX_ANSWER + 1].into()),
         });
         methods.register(&["m"], handler);
+        let quick: MethodHandler = Arc::new(|call| match &*call.params {
+            "[2]" => Ok(Bytes::from_static(b"2")),
+            _ => Err(WOULD_BLOCK.to_owned()),
+        });
+        assert!(methods.quick.set(("m", quick)).is_ok());
         assert!(methods.handler("n").is_none());
         for (params, expected) in [
             ("[]".to_owned(), Ok(Bytes::from_static(b"1"))),
+            ("[2]".to_owned(), Ok(Bytes::from_static(b"2"))),
             (
                 "[1]".to_owned(),
                 Err("the result is longer than 50331648 bytes".to_owned()),

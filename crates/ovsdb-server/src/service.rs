@@ -274,6 +274,12 @@ impl Service {
         self.program_methods.register(names, handler);
     }
 
+    /// Lets a handler try one of those methods on the session's own thread first. It must return
+    /// [`WOULD_BLOCK`](crate::program_methods::WOULD_BLOCK) rather than wait, and its answers must be short.
+    pub fn set_quick_method(&self, name: &'static str, handler: MethodHandler) {
+        let _ = self.program_methods.quick.set((name, handler));
+    }
+
     /// Returns the notifier for added, removed and changed databases. Every commit triggers it, so waiting tasks should
     /// pause after each wakeup.
     pub fn database_changes(&self) -> &Notify {

@@ -134,6 +134,10 @@ mod tests {
                 "zone a from=::1,::2 switches=s,t max-prefixes=7",
             ),
             (
+                "zone a from=::1, ::2 , '::3' ,::4 switches=s,\tt",
+                "zone a from=::1,::2,::3,::4 switches=s,t",
+            ),
+            (
                 r#"reader certificate="o'b",d'a"#,
                 "reader certificate=o%27b,d%27a",
             ),
@@ -172,6 +176,7 @@ mod tests {
         for wrong in [
             "zone b from=x",
             "zone a from=::2",
+            "zone b certificate=b, prefixes=10.0.0.0/8",
             "mode on",
             "zone b certificate=\"b",
             "zone b certificate=''",

@@ -103,6 +103,9 @@ pub(super) fn parse_value(value: &str) -> (ZoneRule, Option<String>) {
             first_error.get_or_insert(format!("\"{word}\" is not NAME=VALUE"));
             continue;
         };
+        if items.ends_with(',') {
+            first_error.get_or_insert(format!("\"{word}\" ends with a comma"));
+        }
         for item in items.split(',') {
             if let Err(error) = add_item(&mut rule, name, item) {
                 first_error.get_or_insert(error);

@@ -11,7 +11,7 @@ const QUOTES: [[char; 3]; 2] = [['"', '“', '”'], ['\'', '‘', '’']];
 /// # Errors
 /// If a quote is not closed.
 pub(super) fn split(line: &str) -> Result<Vec<String>, String> {
-    let mut words = Vec::new();
+    let mut words: Vec<String> = Vec::new();
     let mut rest = line.trim_start_matches('\u{feff}').trim_start();
     while !rest.is_empty() && !rest.starts_with('#') {
         let (mut word, mut is_value, mut may_open) = (String::new(), false, true);
@@ -33,7 +33,17 @@ pub(super) fn split(line: &str) -> Result<Vec<String>, String> {
             may_open = next == ',' || (next == '=' && !is_value);
             is_value |= next == '=';
         }
-        words.push(word);
+        // People put spaces around the commas of a list. A word with `=` begins the next part, so it is never an item.
+        match words.last_mut() {
+            Some(list)
+                if list.contains('=')
+                    && !is_value
+                    && (list.ends_with(',') || word.starts_with(',')) =>
+            {
+                *list += &word;
+            }
+            _ => words.push(word),
+        }
         rest = rest.trim_start();
     }
     Ok(words)

@@ -26,6 +26,11 @@ impl Guard {
             if call.method == PUBLISH && guard.rules().mode() == Mode::Enforce {
                 return check_publisher(&caller, call).and_then(|()| handler(call));
             }
+            if call.method == PUBLISH
+                && let Some(peer) = &call.peer
+            {
+                guard.report_publisher(peer);
+            }
             match (caller.filtered, caller.member) {
                 (false, false) if caller.reader && guard.rules().mode() == Mode::Enforce => {
                     handler(&MethodCall {

@@ -8,7 +8,7 @@ use std::time::Instant;
 use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation, protection};
 use ic_guard::rules::{Grant, Mode, Rules};
 use ic_protocol::membership_query::membership_params;
-use ic_protocol::methods::{PUBLICATIONS, REPORT};
+use ic_protocol::methods::{PUBLICATIONS, REPORT, TUNNEL_MEMORY};
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::{Amendments, Placeholder, Proposed, Version};
 use ovsdb_net::address::Host;
@@ -46,6 +46,14 @@ impl Guard {
             Some(grant) => Access::Limited(grant.zones.clone()),
             None if self.is_node(peer.address) => Access::Limited(BTreeSet::new()),
             None => Access::Denied,
+        }
+    }
+
+    /// Reports a publisher whose connection would be refused. It may have connected before the mode `report` began.
+    pub(super) fn report_publisher(&self, peer: &Peer) {
+        let rules = self.rules();
+        if rules.mode() == Mode::Report && self.enforced_access(&rules, peer) == Access::Denied {
+            self.refuse(RefusalKind::Connection, &rules, peer, None);
         }
     }
 
@@ -176,7 +184,7 @@ impl Policy for Guard {
         // often runs on a member's host.
         matches!(
             method,
-            "echo" | "list_dbs" | "set_db_change_aware" | REPORT | PUBLICATIONS
+            "echo" | "list_dbs" | "set_db_change_aware" | REPORT | PUBLICATIONS | TUNNEL_MEMORY
         ) && self
             .nodes
             .iter()

@@ -15,6 +15,8 @@ use crate::zones_file::{ZonesFile, warn};
 
 /// Time after which a write that has not returned is logged, and the free space counts as unknown.
 const HANG_TIME: Duration = Duration::from_secs(10);
+/// Time after which the zones file is written although the publishers report nothing new, in milliseconds.
+const TUNNEL_INTERVAL: u64 = 60_000;
 
 /// The events file, the zones file, and the free space on their disk.
 pub struct Files {
@@ -68,10 +70,18 @@ impl Files {
         self.has_logged_hang = false;
         let is_due = zones == SaveZones::Now
             || (zones == SaveZones::IfDue && (file.is_due(now) || hold.has_news()));
-        let remembered = is_due.then(|| SavedState {
+        let mut remembered = is_due.then(|| SavedState {
             transactions: hold.state_to_save(),
             ..observer.remembered()
         });
+        if let Some(new) = remembered.as_mut().and_then(|it| it.tunnels.as_mut())
+            && let Some(old) = self.remembered.as_ref().and_then(|it| it.tunnels.as_ref())
+            && zones != SaveZones::Now
+            && new.time.abs_diff(old.time) < TUNNEL_INTERVAL
+            && new.is_like(old)
+        {
+            new.time = old.time;
+        }
         if is_due {
             self.remembered.clone_from(&remembered);
         }

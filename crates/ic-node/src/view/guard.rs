@@ -71,7 +71,10 @@ impl Guards {
             }
             let mut clients = guards.clients();
             clients.extend(view.observer().clients_of_other_members(timestamp()));
+            let mut publishers = view.publishers().list(timestamp());
+            publishers.extend(view.observer().publishers_of_other_members(timestamp()));
             json(&GuardClients {
+                publishers: publishers.into_iter().collect(),
                 revision: revision(&guards.rules(IcDatabase::Southbound)),
                 clients: clients.into_iter().collect(),
             })
@@ -98,6 +101,7 @@ impl Guards {
             has_guard: true,
             refusals: refusals.map(shown_refusal).collect(),
             clients: self.clients().into_iter().collect(),
+            publishers: Vec::new(),
             unguarded_members: unguarded.into_iter().collect(),
         }
     }

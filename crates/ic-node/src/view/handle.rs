@@ -13,6 +13,7 @@ use ovsdb_util::{blocking, panics};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
+use super::publishers::Publishers;
 use super::timestamp;
 
 /// Age at which the view counts as stalled. Normally a new one is built every second.
@@ -25,6 +26,7 @@ pub struct InterconnectionHandle(Arc<Shared>);
 struct Shared {
     observer: Mutex<Observer>,
     current: Mutex<Current>,
+    publishers: Publishers,
     /// The number of the current view.
     changes: watch::Sender<u64>,
     /// Notified when there is work to do before the next scheduled pass.
@@ -54,6 +56,7 @@ impl InterconnectionHandle {
                 json: Arc::default(),
                 report: MemberReport::default(),
             }),
+            publishers: Publishers::default(),
             changes: watch::Sender::new(0),
             wake: Notify::new(),
         }))
@@ -125,9 +128,17 @@ impl InterconnectionHandle {
         self.observer().complete_report(timestamp(), own)
     }
 
+    pub(super) fn publishers(&self) -> &Publishers {
+        &self.0.publishers
+    }
+
     /// Locks the observer, which may be reading the rows of a large database.
     pub(super) fn observer(&self) -> MutexGuard<'_, Observer> {
         blocking::lock(&self.0.observer)
+    }
+
+    pub(super) fn try_observer(&self) -> Option<MutexGuard<'_, Observer>> {
+        self.0.observer.try_lock()
     }
 
     /// Runs a step of the observer. Returns false if it has panicked, which makes the view unavailable until the next one.

@@ -4,18 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ic_observer::observer::{Observer, TunnelMemory};
 use ic_observer::reports::clients::ClientReport;
 use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::{
     ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PUBLICATIONS, PUBLISH, RECORD,
-    REPORT, SETTINGS, TRACE, TraceReply,
+    REPORT, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply,
 };
 use ic_settings::startup::StartupSettings;
 use ic_tunnels::publication::{Batch, Publication, Receipt};
 use ic_view::text::Text;
-use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
+use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult, WOULD_BLOCK};
 use ovsdb_util::LogRateLimiter;
+use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
 
 use super::client_changes::local_author;
@@ -35,6 +37,7 @@ pub const NAMES: &[&str] = &[
     EXPECTED,
     PUBLISH,
     PUBLICATIONS,
+    TUNNEL_MEMORY,
 ];
 
 /// Maximum burst of events that clients can record. Further ones are rejected.
@@ -108,25 +111,18 @@ fn answer(
                 report
             })
         }
-        PUBLISH => {
-            if let Some(publication) = parameter::<Publication>(call, "a publication")? {
-                interconnection
-                    .observer()
-                    .publish(timestamp(), publication)?;
-            }
-            let served = interconnection
-                .view()
-                .databases
-                .last()
-                .is_some_and(|it| it.served);
-            json(&Receipt { served })
-        }
+        PUBLISH => publish(interconnection, call, || Some(interconnection.observer())),
         PUBLICATIONS if call.is_paused => json(&Batch::default()),
         PUBLICATIONS => {
             let after =
                 parameter::<AfterParameter>(call, r#"{"after": NUMBER}"#)?.map_or(0, |it| it.after);
             let batch = interconnection.observer().publications(timestamp(), after);
             json(&batch)
+        }
+        TUNNEL_MEMORY if call.is_paused => json(&TunnelMemory::default()),
+        TUNNEL_MEMORY => {
+            let memory = interconnection.observer().tunnel_memory(timestamp());
+            json(&memory)
         }
         RECORD => {
             let text = parameter::<String>(call, "a text")?;
@@ -144,6 +140,36 @@ fn answer(
         }
         other => Err(format!("unknown method {other}")),
     }
+}
+
+/// Returns the function that takes a publication if it need not wait for the observer, and can simply accept it.
+pub fn quick_publish(interconnection: InterconnectionHandle) -> MethodHandler {
+    Arc::new(move |call| {
+        if !call.may_write || interconnection.check_current().is_err() {
+            return Err(WOULD_BLOCK.to_owned());
+        }
+        publish(&interconnection, call, || {
+            let observer = interconnection.try_observer();
+            observer.filter(|it| it.expects_publications())
+        })
+    })
+}
+
+fn publish<'a>(
+    interconnection: &InterconnectionHandle,
+    call: &MethodCall,
+    observer: impl FnOnce() -> Option<MutexGuard<'a, Observer>>,
+) -> MethodResult {
+    let publication = parameter::<Publication>(call, "a publication")?;
+    let zone = publication.as_ref().map(|it| it.zone.clone());
+    if let Some(publication) = publication {
+        let mut observer = observer().ok_or(WOULD_BLOCK)?;
+        observer.publish(timestamp(), publication)?;
+    }
+    interconnection.publishers().add(timestamp(), call, zone);
+    let view = interconnection.view();
+    let served = view.databases.last().is_some_and(|it| it.served);
+    json(&Receipt { served })
 }
 
 /// Returns a report without the parts that come from the rows or name zones.
@@ -196,8 +222,6 @@ pub fn with_settings(settings: StartupSettings, others: MethodHandler) -> Method
 
 #[cfg(test)]
 mod tests {
-    use ic_observer::observer::Observer;
-
     use super::*;
 
     #[test]

@@ -4,6 +4,7 @@
 //! sessions, this server's state and the other members' replies, and builds the view. It runs on a blocking thread, and
 //! the pauses are much longer than the work, so that clients do not notice it.
 
+mod acceptances;
 mod background;
 mod client_changes;
 mod counters;
@@ -20,6 +21,7 @@ mod methods;
 mod moving_sessions;
 mod own_report;
 pub(crate) mod peers;
+mod publishers;
 mod raft_report;
 mod recent_durations;
 mod schedule;
@@ -28,11 +30,12 @@ pub(crate) mod sessions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ic_observer::clock_step::ClockStep;
 use ic_observer::observer::Observer;
 use ic_observer::reports::member::{Commit, MemberReport};
+use ic_protocol::methods::PUBLISH;
 use ic_schemas::IcDatabase;
 use ic_settings::startup::StartupSettings;
 use ic_view::view::{Event, Timestamp};
@@ -44,6 +47,7 @@ use ovsdb_util::LogRateLimiter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use self::acceptances::AcceptanceWriter;
 use self::files::{Files, SaveZones};
 use self::follow::DatabaseFollower;
 use self::guard::Guards;
@@ -65,6 +69,8 @@ pub use self::methods::json;
 
 /// Time between two reports of this server, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;
+/// Time between two passes from which the process counts as having been stopped.
+const MAX_GAP: Duration = Duration::from_secs(15);
 /// Timeout for the last pass when the program exits.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum burst of logged events. After that, one more is logged per interval.
@@ -119,6 +125,8 @@ impl Interconnection {
         for (_, server) in &driver.servers {
             let service = &server.service;
             service.set_program_methods(methods::NAMES, server.guard.protect(Arc::clone(&handler)));
+            let quick = methods::quick_publish(handle.clone());
+            service.set_quick_method(PUBLISH, server.guard.protect(quick));
         }
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(schedule::run(driver, stopped));
@@ -167,6 +175,8 @@ struct Driver {
     aliases: HostAliases,
     peers: Peers,
     files: Files,
+    acceptances: AcceptanceWriter,
+    last_pass: Instant,
     step: ClockStep,
     /// Whether both databases have had data. Until then no file is written, because a failed startup must change
     /// nothing.
@@ -187,6 +197,8 @@ impl Driver {
             hold: config.hold,
             handle: InterconnectionHandle::new(observer),
             files,
+            acceptances: AcceptanceWriter::default(),
+            last_pass: Instant::now(),
             step: ClockStep::default(),
             has_started: false,
             start: Some((timestamp(), config.program)),
@@ -260,6 +272,9 @@ impl Driver {
 
         let mut observer = self.handle.observer();
         observer.set_clock_step(self.step);
+        if std::mem::replace(&mut self.last_pass, Instant::now()).elapsed() >= MAX_GAP {
+            observer.interrupt();
+        }
         if !self.served.contains(&false) {
             // Only now is it known that the startup has succeeded, and how the member's file spells this host.
             if let Some((time, program)) = self.start.take() {
@@ -306,7 +321,19 @@ impl Driver {
         for (time, batch) in self.peers.take_publications() {
             observer.take_publications(time, batch);
         }
+        // The observer is replaced when the databases have loaded, and the replies must reach the new one.
+        if !self.served.contains(&false) {
+            for (host, time, memory) in self.peers.take_memories(observer.wants_tunnel_memory()) {
+                if self.members.contains(&host) {
+                    observer.take_tunnel_memory(time, host, memory);
+                }
+            }
+        }
         let events = observer.tick(now);
+        if let Some((_, southbound)) = self.servers.last() {
+            self.acceptances
+                .write(southbound, &observer.acceptance_changes(now));
+        }
         let view = observer.view(now);
         let hold_end = observer.hold_end();
         self.hold
@@ -411,6 +438,7 @@ impl Driver {
         report.disk_free = disk_free;
         report.has_left_volume = self.files.has_left_volume();
         report.guard = self.guards.report(&report);
+        report.guard.publishers = Vec::from_iter(self.handle.publishers().list(now));
         report.schemas = Some(self.schemas.report());
         report.nodes = self.nodes.iter().cloned().collect();
         report.unreachable.extend(self.peers.unreachable());

@@ -7,9 +7,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_observer::observer::TunnelMemory;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::membership_query::{is_unreachable, server_row};
-use ic_protocol::methods::{EXPECTED, PUBLICATIONS, REPORT};
+use ic_protocol::methods::{EXPECTED, PUBLICATIONS, REPORT, TUNNEL_MEMORY};
 use ic_schemas::IcDatabase;
 use ic_tunnels::publication::Batch;
 use ic_view::view::Timestamp;
@@ -21,7 +22,7 @@ use ovsdb_util::panics;
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::blank_host::{Fence, WITH_QUORUM};
 use crate::clock::{time_of_day, timestamp};
@@ -32,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum length of an answer, in bytes. The report of a member that has seen 1,000 zones has about 200 kB.
 const MAX_REPLY: usize = 8 << 20;
+/// Maximum number of batches of publications from one member that wait for the next pass. Further ones are fetched later.
+const MAX_BATCHES: usize = 8;
 /// Maximum number of members that are asked. Further ones are shown as the leader sees them.
 const MAX_PEERS: usize = 64;
 
@@ -50,7 +53,11 @@ struct PeerState {
     /// The last answer and its time, until it is taken.
     answer: Option<(Timestamp, PeerAnswer)>,
     /// The last publications of its gateways and their time, until they are taken.
-    publications: Option<(Timestamp, Batch)>,
+    publications: Vec<(Timestamp, Batch)>,
+    /// What it remembers of the tunnels and the time of that reply, until it is taken.
+    memory: Option<(Timestamp, TunnelMemory)>,
+    /// Whether this server has no use for that.
+    is_memory_known: bool,
     /// Ports that do not answer, with reasons.
     unreachable: Vec<String>,
     /// Whether zones would mistake a standalone server at that address for a member of this cluster.
@@ -134,8 +141,21 @@ impl Peers {
         let mut states = self.states.lock();
         states
             .values_mut()
-            .filter_map(|it| it.publications.take())
+            .flat_map(|it| std::mem::take(&mut it.publications))
             .collect()
+    }
+
+    /// Returns what the members remember of the tunnels, each with the time of its arrival. They are asked again only if
+    /// it `is_wanted`.
+    pub fn take_memories(&self, is_wanted: bool) -> Vec<(String, Timestamp, TunnelMemory)> {
+        let mut memories = Vec::new();
+        for (host, state) in self.states.lock().iter_mut() {
+            state.is_memory_known = !is_wanted;
+            if let Some((time, memory)) = state.memory.take() {
+                memories.push((host.clone(), time, memory));
+            }
+        }
+        memories
     }
 
     /// Returns the client ports that do not answer, in the format of [`MemberReport::unreachable`].
@@ -171,14 +191,37 @@ async fn ask_always(host: String, ports: [u16; 2], fence: Arc<Fence>, states: Pe
             state.answer = Some((timestamp(), answer));
         }
         // They are apart from the report, so that neither their size nor their failure makes a member count as lost.
-        let publications = async {
-            if let Some(batch) = northbound.publications().await
-                && let Some(state) = states.lock().get_mut(&host)
-            {
-                state.publications = Some((timestamp(), batch));
-            }
+        let tunnels = ask_about_tunnels(&host, &mut northbound, &states);
+        tokio::join!(ticks::pause(INTERVAL), tunnels);
+    }
+}
+
+/// Fetches what a member remembers of the tunnels if that is wanted, and its new publications.
+async fn ask_about_tunnels(host: &str, port: &mut PeerPort, states: &PeerStates) {
+    let is_wanted = states
+        .lock()
+        .get(host)
+        .is_some_and(|it| !it.is_memory_known);
+    if is_wanted
+        && let Some(memory) = port.tunnel_memory().await
+        && let Some(state) = states.lock().get_mut(host)
+    {
+        state.memory = Some((timestamp(), memory));
+    }
+    // The next report must not wait for a large outage's publications.
+    let start = Instant::now();
+    let has_room = |state: &PeerState| state.publications.len() < MAX_BATCHES;
+    while start.elapsed() < INTERVAL && states.lock().get(host).is_some_and(has_room) {
+        let Some(batch) = port.publications().await else {
+            return;
         };
-        tokio::join!(ticks::pause(INTERVAL), publications);
+        let is_complete = batch.waiting.is_empty();
+        if let Some(state) = states.lock().get_mut(host) {
+            state.publications.push((timestamp(), batch));
+        }
+        if is_complete {
+            return;
+        }
     }
 }
 
@@ -219,6 +262,16 @@ impl PeerPort {
             is_standalone: false,
             cluster_id: None,
             last_publication: None,
+        }
+    }
+
+    /// Returns what the member remembers of the tunnels, if it is connected and replies.
+    async fn tunnel_memory(&mut self) -> Option<TunnelMemory> {
+        self.client.as_ref()?;
+        match self.call(TUNNEL_MEMORY, "[]").await {
+            Ok(reply) => block_if_large(reply.len(), || serde_json::from_slice(&reply)).ok(),
+            Err(CallError::UnknownMethod) => Some(TunnelMemory::default()),
+            Err(_) => None,
         }
     }
 

@@ -13,6 +13,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Command, Connection, Refusal, RefusalKind, Zone};
 use ovsdb_util::text::shell_word;
 
+use super::publishers::PublisherHosts;
 use super::refusals::inserted_switch;
 use super::remedies::{command, zone_command};
 use crate::renaming::rename_commands;
@@ -46,6 +47,7 @@ pub struct Adviser<'a> {
     /// The connected clients of all members.
     pub clients: &'a BTreeSet<GuardClient>,
     pub sightings: &'a [Sighting],
+    pub publishers: &'a PublisherHosts,
 }
 
 impl Adviser<'_> {
@@ -170,6 +172,11 @@ impl Adviser<'_> {
     }
 
     fn for_connection(&self, refusal: &Refusal) -> Advice {
+        if let Some(zone) = self.publishers.zone_of(&refusal.host)
+            && let Some(rule) = self.rules.rule_of(zone)
+        {
+            return self.for_publisher(zone, rule, refusal);
+        }
         let owners = self.likely_owners(refusal);
         let away: Vec<_> = self.zones.iter().filter(|it| !is_connected(it)).collect();
         let candidates = if owners.is_empty() { away } else { owners };
@@ -206,6 +213,34 @@ impl Adviser<'_> {
             VERIFY_OWNER
         );
         Advice::new(remedy, [command(line)])
+    }
+
+    /// Any host can publish while the guard is not enforcing, so that is no evidence of its zone.
+    fn for_publisher(&self, zone: &str, rule: &ZoneRule, refusal: &Refusal) -> Advice {
+        let known = text!(
+            "This host has published for a gateway of {:name}. {}",
+            zone,
+            VERIFY_OWNER
+        );
+        if !rule.hosts.certificates.is_empty() {
+            let remedy = text!(
+                "{} Its publisher needs a certificate of that zone's rule.",
+                known
+            );
+            return Advice::new(remedy, None);
+        }
+        let flags = format!("--add-from {}", shell_word(&refusal.host));
+        let command = zone_command(self.rules.present_name(zone), &flags);
+        if refusal.enforced && !self.has_evidence(zone, refusal) {
+            return Advice::new(
+                text!("{} Only then run {:code}.", known, command.line),
+                None,
+            );
+        }
+        Advice::new(
+            text!("{} Only then add it to that zone's rule.", known),
+            [command],
+        )
     }
 
     fn for_zone_rows(&self, refusal: &Refusal, owner: &str) -> Advice {

@@ -24,7 +24,7 @@ impl Lockout {
         Lockout { zone, text }
     }
 
-    fn of_client(text: String) -> Lockout {
+    pub(super) fn of_client(text: String) -> Lockout {
         Lockout { zone: None, text }
     }
 }
@@ -176,7 +176,7 @@ fn without_certificate(host: &str) -> GuardClient {
     }
 }
 
-fn describe(client: &GuardClient) -> String {
+pub(super) fn describe(client: &GuardClient) -> String {
     match &client.certificate {
         Some(name) => format!("{} (certificate {})", client.host, short_name(name)),
         None => client.host.clone(),

@@ -8,6 +8,7 @@ mod issues;
 mod lifted_limits;
 mod lone_default;
 mod privileged_hosts;
+mod publishers;
 mod refusals;
 mod remedies;
 #[cfg(test)]
@@ -31,10 +32,11 @@ use ic_view::hashes::digest;
 use ic_view::text::Text;
 use ic_view::view::{GuardView, RuleHosts, Timestamp, Zone};
 
-use crate::reports::guard::GuardClient;
+use crate::reports::guard::{GuardClient, GuardPublisher};
 use crate::reports::member::{MemberReport, Sighting};
 use advice::Adviser;
 use privileged_hosts::PrivilegedHosts;
+use publishers::PublisherHosts;
 use refusals::GuardReports;
 use routes::GuardedRoutes;
 use unconfined::Unconfined;
@@ -43,6 +45,7 @@ pub use cutoff::{Cutoff, Lockout, cutoff};
 pub use effects::{Effects, Rows, effects, published_from_backup};
 pub use fall_through::{FallThrough, bypassed_certificate, ineffective_removals};
 pub use lifted_limits::lifted_limits;
+pub use publishers::{shut_out_publishers, suggest_publishers};
 pub use rule_changes::{RuleChange, rule_changes};
 pub use suggest::{Advertised, Suggestion, suggest};
 pub use unconfined::shared_hosts;
@@ -55,6 +58,7 @@ pub struct GuardObserver {
     rule_issues: Vec<Issue>,
     routes: GuardedRoutes,
     reports: GuardReports,
+    publishers: PublisherHosts,
     /// The zones as of the last tick. Empty while the guard is off.
     zones: Vec<Arc<Zone>>,
     unconfined: Unconfined,
@@ -97,6 +101,7 @@ impl GuardObserver {
         if !guard.has_guard && !report.program.is_empty() {
             guard.unguarded_members = vec![report.host.clone()];
         }
+        self.publishers.add(now, &guard.publishers);
         self.reports.add(now, &report.host, report.time, guard);
     }
 
@@ -159,6 +164,7 @@ impl GuardObserver {
                 zones: &self.zones,
                 clients: &self.reports.clients(now, ""),
                 sightings,
+                publishers: &self.publishers,
             };
             let refusals = view.refusals.iter();
             let refusals = refusals.filter(|it| !adviser.is_query_of_node(it, &view.refusals));
@@ -185,6 +191,11 @@ impl GuardObserver {
     /// Returns the clients that the other members have reported.
     pub fn clients_of_others(&self, now: Timestamp, own: &str) -> BTreeSet<GuardClient> {
         self.reports.clients(now, own)
+    }
+
+    /// Returns the publishers that the other members have reported.
+    pub fn publishers_of_others(&self, now: Timestamp, own: &str) -> BTreeSet<GuardPublisher> {
+        self.reports.publishers(now, own)
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ic_guard::rules::{Mode, Rules};
 use ic_view::view::{Refusal, RefusalKind, Timestamp};
 
-use crate::reports::guard::{GuardClient, GuardReport, address_of};
+use crate::reports::guard::{GuardClient, GuardPublisher, GuardReport, address_of};
 use crate::time::Time;
 
 /// A refusal is shown for this long after its last repetition.
@@ -36,6 +36,7 @@ impl GuardReports {
         }
         report.refusals.truncate(MAX_ENTRIES);
         report.clients.truncate(MAX_ENTRIES);
+        report.publishers.truncate(MAX_ENTRIES);
         report.unguarded_members.truncate(MAX_MEMBERS);
         if clock.apart(now) >= MIN_CLOCK_DIFFERENCE {
             for refusal in &mut report.refusals {
@@ -58,6 +59,12 @@ impl GuardReports {
     pub fn clients(&self, now: Timestamp, except: &str) -> BTreeSet<GuardClient> {
         let others = self.recent(now).filter(|(host, _)| *host != except);
         others.flat_map(|(_, it)| &it.clients).cloned().collect()
+    }
+
+    /// Returns the publishers of all members other than `except`.
+    pub fn publishers(&self, now: Timestamp, except: &str) -> BTreeSet<GuardPublisher> {
+        let others = self.recent(now).filter(|(host, _)| *host != except);
+        others.flat_map(|(_, it)| &it.publishers).cloned().collect()
     }
 
     /// Returns the members that any member knows to lack the guard.

@@ -48,6 +48,7 @@ fn advised(
         zones: &view.zones,
         clients: &clients.into_iter().collect(),
         sightings,
+        publishers: &Default::default(),
     };
     let advice = adviser.advise(&refusal);
     let remedy = advice.remedy.to_string().to_lowercase();
@@ -134,6 +135,7 @@ fn advised_while_away(
         zones: &Vec::from_iter(zones),
         clients: &std::collections::BTreeSet::new(),
         sightings: &[],
+        publishers: &Default::default(),
     };
     let advice = adviser.advise(refusal);
     let lines = advice.commands.iter().map(|it| it.line.as_str());

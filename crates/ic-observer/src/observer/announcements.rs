@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ic_view::text::{Text, text};
-use ic_view::view::{Connection, Timestamp, is_starting};
+use ic_view::view::{Connection, Timestamp};
 
 use super::Observer;
 use crate::events::finding_events::summarize;
@@ -78,13 +78,14 @@ impl Observer {
 
     /// Adds the events for findings and acceptances. `is_start` is whether the observer has only just started.
     pub(super) fn add_finding_events(&mut self, now: Timestamp, is_start: bool) {
+        let is_served = self.is_served(now);
         let (own, findings) = (self.host.as_str(), &mut self.finding_events);
         let mut events = findings.began(now, own, &self.tracker);
         // Without data or a quorum, findings disappear only because nothing is known about them, so do not end them.
-        let databases = self.members.databases(now);
-        if !is_starting(&databases) && databases.iter().all(|database| database.served) {
+        if is_served {
+            let is_start = is_start || !self.tunnels.recall.is_current;
             events.extend(findings.ended(now, own, &self.tracker, is_start));
-            let changes = self.acceptances.take_events().into_iter();
+            let changes = self.acceptances.take_events(now).into_iter();
             let changes = changes.map(|(key, what)| {
                 let subject = findings.subject_of(&key).unwrap_or(own);
                 (now, subject.to_owned(), what)

@@ -7,7 +7,7 @@ use ic_guard::rules::Rules;
 use ic_view::view::Timestamp;
 
 use super::Observer;
-use crate::reports::guard::GuardClient;
+use crate::reports::guard::{GuardClient, GuardPublisher};
 
 impl Observer {
     /// Sets the guard's northbound and southbound rules.
@@ -20,5 +20,9 @@ impl Observer {
     /// Returns the clients of the other members that monitor the zones' rows.
     pub fn clients_of_other_members(&self, now: Timestamp) -> BTreeSet<GuardClient> {
         self.guard.clients_of_others(now, &self.host)
+    }
+
+    pub fn publishers_of_other_members(&self, now: Timestamp) -> BTreeSet<GuardPublisher> {
+        self.guard.publishers_of_others(now, &self.host)
     }
 }

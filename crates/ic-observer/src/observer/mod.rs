@@ -6,6 +6,7 @@
 //! These times come from a monotonic clock. Views, events, stored values and the reports that members exchange use
 //! wall-clock times ([`ClockStep`]).
 
+mod acceptances;
 mod announcements;
 mod client_changes;
 mod client_issues;
@@ -14,6 +15,7 @@ mod guard;
 mod held_zones;
 mod restart;
 mod trace_notes;
+mod tunnel_memory;
 mod tunnels;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -22,7 +24,7 @@ use std::time::Duration;
 use ic_paths::analysis::Analysis;
 use ic_rows::row::{Row, RowChange, RowId};
 use ic_view::finding::Issue;
-use ic_view::view::{Connection, Event, Role, Timestamp, Verdict, View};
+use ic_view::view::{Connection, Event, Role, Timestamp, Verdict, View, is_starting};
 
 use crate::clock_step::ClockStep;
 use crate::events::finding_events::FindingEvents;
@@ -50,6 +52,8 @@ use crate::time::Time;
 use crate::verdict::acceptances::Acceptances;
 use crate::verdict::tracker::Tracker;
 use crate::verdict::{causes, protection, reservations, sentence};
+
+pub use tunnel_memory::TunnelMemory;
 
 /// How long after startup a finding still counts as a continuation of the same finding from the previous run.
 const START_TIME: Duration = Duration::from_secs(60);
@@ -113,6 +117,7 @@ impl Observer {
     pub fn set_clock_step(&mut self, step: ClockStep) {
         self.step = step;
         self.members.step = step;
+        self.acceptances.step = step;
         self.events.set_clock_step(step);
     }
 
@@ -332,9 +337,16 @@ impl Observer {
         let mut issues = self.issues(now, &sightings);
         self.add_tunnel_issues(now, &mut issues);
         self.tracker.update(now, issues, &self.acceptances);
+        self.update_acceptances(now);
         self.add_finding_events(now, is_start);
         self.events.tick(now);
         self.events.take_new()
+    }
+
+    /// Returns whether the rows are loaded, and each database has a quorum.
+    fn is_served(&self, now: Timestamp) -> bool {
+        let databases = self.members.databases(now);
+        !is_starting(&databases) && databases.iter().all(|database| database.served)
     }
 
     /// Returns all current issues.
@@ -399,7 +411,9 @@ impl Observer {
         });
         view.notes.extend(view.not_joined_note());
         if let Some(tunnels) = &view.tunnels {
-            let is_sound = tunnels.counts.up > 0 && tunnels.counts.up == tunnels.counts.tested();
+            let is_sound = tunnels.counts.up > 0
+                && tunnels.counts.up == tunnels.counts.tested()
+                && tunnels.unmeasured_faults == 0;
             let list = if is_sound {
                 &mut view.checks
             } else {

@@ -38,6 +38,8 @@ impl Observer {
             findings,
             deleted_switches: self.deleted_switches.switches.clone(),
             withdrawals: self.withdrawals.all.clone(),
+            tunnels: self.tunnels.saved(),
+            absences: self.acceptances.lapses.saved(),
             missing_switches: self.hold.missing.iter().cloned().collect(),
             missing_datapaths: self.hold.losses.datapaths.iter().cloned().collect(),
             ..SavedState::default()
@@ -67,6 +69,8 @@ impl Observer {
         );
         self.deleted_switches.restore(remembered.deleted_switches);
         self.withdrawals.replace(remembered.withdrawals);
+        self.tunnels.restore(now, remembered.tunnels);
+        self.acceptances.lapses.0 = remembered.absences;
     }
 
     /// Restores the history from the previous run. Must be called before the first event.

@@ -7,7 +7,7 @@ use ic_view::view::{Evidence, Refusal, Writer, Zone};
 use serde::{Deserialize, Serialize};
 
 /// A client, as the rules identify it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GuardClient {
     /// See [`super::member::Origin::host`].
@@ -38,6 +38,15 @@ impl GuardClient {
     }
 }
 
+/// A client that runs `ping --publish`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GuardPublisher {
+    /// The zone of its gateway. `None` if it has had nothing to publish.
+    pub zone: Option<String>,
+    pub client: GuardClient,
+}
+
 /// Returns the IP address of a host, without the scope of a link-local one.
 pub(crate) fn address_of(host: &str) -> Option<IpAddr> {
     host.split('%').next()?.parse().ok()
@@ -52,6 +61,8 @@ pub struct GuardReport {
     pub refusals: Vec<Refusal>,
     /// Its clients that monitor the zones' rows, as `ovn-ic` does.
     pub clients: Vec<GuardClient>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub publishers: Vec<GuardPublisher>,
     /// The hosts of members that it knows to run a program without the guard.
     pub unguarded_members: Vec<String>,
 }
@@ -64,6 +75,8 @@ pub struct GuardClients {
     pub revision: String,
     /// The clients of all members that monitor the zones' rows.
     pub clients: Vec<GuardClient>,
+    /// The publishers of all members.
+    pub publishers: Vec<GuardPublisher>,
 }
 
 /// Returns the hosts that are known to write a zone. Excludes hosts inferred only from the session count, which may

@@ -211,6 +211,13 @@ fn of_tunnel(state: PathState, has_answered: bool) -> Vec<Finding> {
     observer.view(60_000).findings
 }
 
+fn of_silent_publisher() -> Vec<Finding> {
+    let mut cluster = super::tunnels::Cluster::new();
+    cluster.publishing.pop();
+    cluster.pass(130);
+    cluster.view(0).findings
+}
+
 /// Returns the findings of the set-ups, by their names. Scripts take long, so only the wanted ones run.
 fn all_findings(
     testdata: &Path,
@@ -230,6 +237,7 @@ fn all_findings(
         ("silent", of_tunnel(PathState::Down, false)),
         ("loss", of_tunnel(PathState::Loss, true)),
         ("mtu", of_tunnel(PathState::SmallPackets, true)),
+        ("publishers", of_silent_publisher()),
         ("unconfined", of_unconfined_zones()),
         ("removed", of_members(|_, raft| raft.has_left = true)),
         (

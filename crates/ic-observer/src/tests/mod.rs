@@ -12,6 +12,7 @@ mod scene;
 mod script;
 mod shut_out;
 mod trace;
+mod tunnels;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -54,6 +54,7 @@ fn acceptance_holds_at_all_members_for_the_same_finding() {
         user: "ann".to_owned(),
         time: scene.now,
         fingerprint: finding.fingerprint,
+        ..StoredAcceptance::default()
     };
     store(&mut scene, Some(vec![(finding.key, stored.to_value())]));
     let accepted = "b: finding certificate-b accepted by ann: renewed on Monday";

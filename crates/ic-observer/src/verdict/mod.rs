@@ -2,6 +2,7 @@
 
 pub mod acceptances;
 pub mod causes;
+pub mod lapses;
 pub mod protection;
 mod ranking;
 pub mod reservations;

@@ -202,6 +202,7 @@ fn outage_words(kind: FindingKind) -> Option<&'static str> {
         FindingKind::SwitchDeleted | FindingKind::NoSwitch => "have lost a transit switch",
         FindingKind::NoGateway => "lack a gateway",
         FindingKind::TunnelDown => "have tunnels that are down",
+        FindingKind::GatewaySilent => "have a silent gateway",
         FindingKind::NoPort => "lack a port",
         FindingKind::SubnetOverlap => "have overlapping subnets",
         FindingKind::WritesRejected => "have their writes rejected",

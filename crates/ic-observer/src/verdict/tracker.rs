@@ -86,13 +86,15 @@ impl Tracker {
             let finding = issue.into_finding(tracked.since);
             if tracked.counts {
                 findings.push(finding);
-            } else if !acceptances.covers(&finding) {
+            } else if !acceptances.covers(now, &finding) {
                 pending.push(finding);
             }
         }
         self.tracked
             .retain(|_, tracked| now.since(tracked.seen) <= MAX_ABSENCE);
-        (self.accepted, findings) = findings.into_iter().partition(|it| acceptances.covers(it));
+        (self.accepted, findings) = findings
+            .into_iter()
+            .partition(|it| acceptances.covers(now, it));
         let unaffected = |it: &Finding| self.tracked.get(&it.key).map_or(0, |it| it.unaffected);
         self.outage_size = rank(&mut findings, unaffected);
         rank(&mut pending, unaffected);

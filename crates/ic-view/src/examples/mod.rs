@@ -20,8 +20,8 @@ pub use many::many;
 pub use no_quorum::no_quorum;
 pub use trace::trace;
 pub use tunnels::{
-    tunnels_down, tunnels_five_hundred, tunnels_impaired, tunnels_names, tunnels_one_sided,
-    tunnels_pending, tunnels_up,
+    tunnels_accepted, tunnels_down, tunnels_five_hundred, tunnels_impaired, tunnels_names,
+    tunnels_one_sided, tunnels_pending, tunnels_unmeasured, tunnels_up,
 };
 pub use without_zones::{cloud_members, held, joining};
 
@@ -49,6 +49,8 @@ pub fn all() -> Vec<(&'static str, View)> {
         ("tunnels-one-sided", tunnels_one_sided()),
         ("tunnels-pending", tunnels_pending()),
         ("tunnels-down", tunnels_down()),
+        ("tunnels-unmeasured", tunnels_unmeasured()),
+        ("tunnels-accepted", tunnels_accepted()),
         ("tunnels-impaired", tunnels_impaired()),
         ("tunnels-names", tunnels_names()),
         ("tunnels-five-hundred", tunnels_five_hundred()),

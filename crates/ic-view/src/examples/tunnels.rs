@@ -7,8 +7,8 @@ use super::{five_hundred, four_zones, healthy, many};
 use crate::text::{Text, text};
 use crate::view::PathState::{self, Down, Inconclusive, Loss, NotTested, SmallPackets, Up};
 use crate::view::{
-    Figures, Finding, FindingKind, PathEnd, Port, Severity, Subject, TunnelPath, Tunnels, Verdict,
-    View, Zone, ZoneTunnels,
+    Acceptance, Ending, Figures, Finding, FindingKind, PathEnd, Port, Severity, Subject,
+    TunnelPath, Tunnels, Verdict, View, Zone, ZoneTunnels,
 };
 
 /// Maximum number of listed paths, as in a server's view.
@@ -52,10 +52,12 @@ fn measured(view: View, sentence: &str, state: fn(usize, usize) -> Option<PathSt
         figures: figures(state, to.0),
         measured: NOW - 1000 * (1 + from.0 as u64 % 3),
         note: note(state, &end(to.1, to.2).gateway),
+        last_fault: None,
     });
     let tunnels = Tunnels {
         text: text(sentence),
         counts: zones.iter().map(|it| it.counts).sum(),
+        unmeasured_faults: 0,
         paths: paths.collect(),
         zones,
     };
@@ -165,6 +167,86 @@ pub fn tunnels_down() -> View {
         findings: vec![Finding { number: 1, ..dead }],
         ..view
     }
+}
+
+/// Returns the same zones after the other publishers have stopped too.
+pub fn tunnels_unmeasured() -> View {
+    let mut view = tunnels_down();
+    if let Some(tunnels) = view.tunnels.as_mut().map(Arc::make_mut) {
+        tunnels.paths.retain(|it| it.state == Down);
+        for path in &mut tunnels.paths {
+            path.last_fault = Some(Down);
+            path.state = NotTested;
+            path.measured = NOW - 190_000;
+            path.note = text!("when last measured: {}", path.note);
+        }
+        for zone in &mut tunnels.zones {
+            zone.counts = std::iter::repeat_n(NotTested, zone.counts.total()).collect();
+            zone.silent_publishers.append(&mut zone.publishers);
+        }
+        tunnels.counts = tunnels.zones.iter().map(|it| it.counts).sum();
+        tunnels.unmeasured_faults = tunnels.paths.len();
+        tunnels.text = text(
+            "Nothing is known of the tunnels: 0 of 8 paths were tested. 2 paths failed when they were last measured.",
+        );
+    }
+    let dead = &mut view.findings[0];
+    dead.since = NOW - 600_000;
+    dead.what = text!("{} (last measured 3 min ago)", dead.what);
+    let zones = view.zones.iter().map(|it| Subject::Zone(it.name.clone()));
+    let silent = silent_gateways(
+        zones.collect(),
+        "Gateways {node-1} of {az1}, {node-2} of {az2} and {node-3} of {az3} have",
+    );
+    view.findings.push(Finding {
+        number: 2,
+        ..silent
+    });
+    view.verdict.text = text("3 of 3 zones have problems: {az1}, {az2} and {az3}.");
+    view
+}
+
+fn silent_gateways(zones: Vec<Subject>, subject: &str) -> Finding {
+    let what = format!("{subject} not published for 3 min");
+    let remedy = "Check that each gateway is up. If you have removed the publisher on purpose, accept this finding.";
+    let (kind, texts) = (FindingKind::GatewaySilent, [&*what, remedy, "", ""]);
+    finding(
+        Severity::Warning,
+        kind,
+        "publishers-silent",
+        "18T14:06:22",
+        texts,
+        &[],
+        zones,
+    )
+}
+
+/// Returns three zones with an acceptance of each ending.
+pub fn tunnels_accepted() -> View {
+    let (mut view, dead) = three_with_dead_gateway("18T14:06:26");
+    let silent = silent_gateways(dead.subjects.clone(), "Gateway {node-3} of {az3} has");
+    let acceptance = |key: &str, finding, ending, until| Acceptance {
+        key: key.to_owned(),
+        reason: "planned maintenance".to_owned(),
+        user: "ann".to_owned(),
+        time: Some(NOW - 40_000),
+        finding,
+        ending,
+        until,
+    };
+    view.accepted = vec![
+        acceptance(
+            "tunnel-down-az3",
+            Some(dead),
+            Ending::Time,
+            Some(NOW + 7_160_000),
+        ),
+        acceptance("publishers-silent", Some(silent), Ending::Publication, None),
+        acceptance("gone-az2", None, Ending::Recovery, Some(NOW + 570_000)),
+        acceptance("path-mtu-az1-az2", None, Ending::Revocation, None),
+    ];
+    view.verdict.text = "No findings, apart from 2 that are accepted.".into();
+    view
 }
 
 /// Returns 500 zones, shortly after the only gateway of one has died.

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::later_versions::{KindName, known_subjects};
 use super::{Severity, Timestamp};
+use crate::acceptance::LAPSE_TIME;
+use crate::format::{age, utc};
 use crate::text::Text;
 
 /// Something that is wrong.
@@ -56,6 +58,61 @@ pub struct Acceptance {
     pub time: Option<Timestamp>,
     /// The finding. `None` if there is none now, or if the one with this key is another trouble.
     pub finding: Option<Finding>,
+    /// What ends it.
+    pub ending: Ending,
+    /// When it ends. `None` if that is not known yet.
+    pub until: Option<Timestamp>,
+}
+
+/// What ends an acceptance, apart from `doctor revoke`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ending {
+    /// The time that `--for` has set.
+    Time,
+    /// Its finding has been over for [`LAPSE_TIME`].
+    Recovery,
+    /// Its silent gateways publish again.
+    Publication,
+    /// Nothing. An ending that only a later version knows is read as this one.
+    #[default]
+    #[serde(other)]
+    Revocation,
+}
+
+impl Acceptance {
+    /// Returns the sentence that says when it ends.
+    pub fn end(&self, now: Timestamp) -> String {
+        let when = |until: Timestamp| {
+            let date = utc(until).strftime("%Y-%m-%d %H:%M UTC");
+            // Rounded to the nearest minute, so that two hours are not at once "1 h".
+            let minutes = until.saturating_sub(now).saturating_add(30_000) / 60_000;
+            match minutes {
+                0 => format!("within a minute, at {date}"),
+                1..60 => format!("in {minutes} min, at {date}"),
+                60..2880 if !minutes.is_multiple_of(60) => {
+                    format!("in {} h {} min, at {date}", minutes / 60, minutes % 60)
+                }
+                60..2880 => format!("in {} h, at {date}", minutes / 60),
+                _ => format!("in {} d, at {date}", (minutes + 720) / 1440),
+            }
+        };
+        match (self.ending, self.until) {
+            (Ending::Recovery, Some(until)) => {
+                format!("It ends {}, unless the finding returns.", when(until))
+            }
+            (_, Some(until)) if until <= now => "It has ended.".to_owned(),
+            (_, Some(until)) => format!("It ends {}.", when(until)),
+            (Ending::Recovery, None) => format!(
+                "It ends once the finding has been over for {}.",
+                age(LAPSE_TIME, 0)
+            ),
+            (Ending::Publication, None) => {
+                "It ends for each gateway when that publishes again.".to_owned()
+            }
+            (Ending::Time | Ending::Revocation, None) => "It lasts until it is revoked.".to_owned(),
+        }
+    }
 }
 
 /// What a finding is about, to be marked with its number.
@@ -300,6 +357,11 @@ finding_kinds! {
     ///
     /// Fix: Raise the MTU between the gateways. If the pods' MTU is already low enough, accept the finding.
     TunnelMtu,
+    /// Paths: Gateways that have published their results have not done so for two minutes. All of them share one finding.
+    ///
+    /// Fix: Check that the gateways are up, and read their publishers' logs. If you have removed a publisher on purpose,
+    /// accept the finding.
+    GatewaySilent,
     /// Paths: A row contains a malformed prefix or address, which OVN ignores.
     ///
     /// Fix: Correct or remove the value.
@@ -452,6 +514,15 @@ finding_kinds! {
 }
 
 impl FindingKind {
+    /// Returns whether it stems from what the gateways publish.
+    pub fn is_about_tunnels(self) -> bool {
+        use FindingKind::{GatewaySilent, TunnelDown, TunnelLoss, TunnelMtu, TunnelSilent};
+        matches!(
+            self,
+            TunnelDown | TunnelSilent | TunnelLoss | TunnelMtu | GatewaySilent
+        )
+    }
+
     /// Returns the name that JSON and metrics have.
     pub fn name(self) -> String {
         match serde_json::to_value(self) {

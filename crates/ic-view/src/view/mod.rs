@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::sentence_list;
 use crate::text::{Text, text};
 pub use evidence::Evidence;
-pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
+pub use findings::{Acceptance, Command, Ending, Finding, FindingKind, Subject};
 pub use findings::{IC_NBCTL, IC_SBCTL};
 pub use guard::{
     GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, RuleHosts, ShownRule, WithheldReason,
@@ -134,6 +134,9 @@ impl View {
     /// Returns why an acceptance has no finding, as a sentence without a full stop.
     pub fn why_unused(&self, acceptance: &Acceptance) -> String {
         match self.findings.iter().find(|it| it.key == acceptance.key) {
+            Some(other) if acceptance.until.is_some_and(|it| it <= self.time) => {
+                format!("Finding {} is no longer accepted", other.number)
+            }
             Some(other) => format!("Finding {} differs from what was accepted", other.number),
             None => "No such finding at present".to_owned(),
         }

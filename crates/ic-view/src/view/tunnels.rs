@@ -19,6 +19,8 @@ pub struct Tunnels {
     pub text: Text,
     /// All paths, listed or not.
     pub counts: PathCounts,
+    /// The number of paths that have a [`TunnelPath::last_fault`], listed or not.
+    pub unmeasured_faults: usize,
     /// The zones that have a path or a publisher, by name.
     pub zones: Vec<ZoneTunnels>,
     /// The paths that the gateways have listed, the worst first. A large interconnection has more.
@@ -59,6 +61,15 @@ pub struct TunnelPath {
     pub measured: Timestamp,
     /// What was seen, in lower case and without a full stop. Empty if the state says it all.
     pub note: Text,
+    /// The state of a lasting fault that has had no conclusive result since `measured`.
+    pub last_fault: Option<PathState>,
+}
+
+impl TunnelPath {
+    /// Returns the state that its findings assume: the last fault, or else the present one.
+    pub fn assumed_state(&self) -> PathState {
+        self.last_fault.unwrap_or(self.state)
+    }
 }
 
 /// A port and its gateway.
@@ -253,7 +264,7 @@ impl<'a> PathPair<'a> {
         match other {
             Some(up)
                 if up.state == PathState::Up
-                    && !worse.state.is_failing()
+                    && !worse.assumed_state().is_failing()
                     && worse.state != up.state =>
             {
                 PathPair {
@@ -267,6 +278,17 @@ impl<'a> PathPair<'a> {
 
     /// Returns `up` if both sides have measured that, and otherwise such as `up from az1`.
     pub fn words(&self) -> Text {
+        if let Some(fault) = self.first.last_fault {
+            return text!(
+                "{} {}",
+                if fault == PathState::Down {
+                    "was"
+                } else {
+                    "had"
+                },
+                fault.words()
+            );
+        }
         let state = self.first.state;
         let is_result = state.answers() || state.is_failing();
         if is_result && self.back.is_none_or(|it| it.state != state) {
@@ -304,6 +326,7 @@ impl Tunnels {
             it.zones.iter().map(|it| &it.publishers)
         }
         self.counts != other.counts
+            || self.unmeasured_faults != other.unmeasured_faults
             || states(self).ne(states(other))
             || publishers(self).ne(publishers(other))
     }

@@ -1,8 +1,13 @@
 //! The flags of `doctor`.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 use ic_client::flags::{QueryFlags, ZoneFlags};
 use ic_view::acceptance::MAX_REASON;
+
+/// The longest time of `--for`.
+const MAX_TIME: Duration = Duration::from_secs(36_500 * 86_400);
 
 /// The flags of `doctor`.
 #[derive(Debug, Clone, Args)]
@@ -27,7 +32,9 @@ pub struct DoctorFlags {
 pub enum DoctorCommand {
     /// Accept a finding as a known issue, so that it no longer affects the overall status, exit status or alerts
     ///
-    /// The acceptance is stored in the southbound database and applies to that finding until you revoke it.
+    /// The acceptance is stored in the southbound database. That of a critical finding or a cut-off gateway ends once
+    /// the finding has been over for 10 minutes, and that of a silent gateway when it publishes again. Others last until
+    /// you revoke them.
     Accept(AcceptFlags),
     /// Revoke an acceptance, so that the finding is reported as a problem again
     #[command(alias = "unaccept")]
@@ -43,6 +50,9 @@ pub struct AcceptFlags {
     /// Reason for accepting the finding; shown next to the finding
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = parse_reason)]
     pub reason: Option<String>,
+    /// Accept the finding for exactly this long, such as 30m, 2h or 90d, even if it ends and returns meanwhile
+    #[arg(long = "for", value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
+    pub time: Option<Duration>,
     /// The zones' own databases.
     #[command(flatten)]
     pub zones: ZoneFlags,
@@ -63,6 +73,12 @@ pub struct RevokeFlags {
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,
+}
+
+fn parse_time(text: &str) -> Result<Duration, &'static str> {
+    let time = super::since::age(ic_addresses::unquoted(text));
+    time.filter(|it| (Duration::from_secs(1)..=MAX_TIME).contains(it))
+        .ok_or("must be a time span with a unit, from 1s to 36500d, such as 30m, 2h or 90d")
 }
 
 /// Returns a reason as one line.

@@ -36,7 +36,7 @@ pub const SPECIAL: &[(&str, &str)] = &[
     ),
     (
         "check",
-        "0 if all files are valid, 1 if one is damaged, 2 if one cannot be read",
+        "0 if all files are valid, 1 if one is damaged, 2 if one cannot be read or a directory has only one of the two databases",
     ),
     ("cluster members", SERVED),
     (

@@ -33,7 +33,7 @@ impl Since {
     }
 }
 
-fn age(text: &str) -> Option<Duration> {
+pub(super) fn age(text: &str) -> Option<Duration> {
     let span: Span = text.parse().ok()?;
     let duration = span.to_duration(SpanRelativeTo::days_are_24_hours());
     Duration::try_from(duration.ok()?).ok()

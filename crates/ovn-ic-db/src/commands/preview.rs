@@ -13,8 +13,9 @@ use ic_guard::rules::{Mode, Rules};
 use ic_observer::guard::{
     Cutoff, Effects, FallThrough, Rows, bypassed_certificate, cutoff, effects,
     ineffective_removals, lifted_limits, published_from_backup, revision, shared_hosts,
+    shut_out_publishers,
 };
-use ic_observer::reports::guard::GuardClient;
+use ic_observer::reports::guard::{GuardClient, GuardClients};
 use ic_protocol::methods::AccessReport;
 use ic_rows::reader::RowReader;
 use ovsdb_daemon::program;
@@ -138,16 +139,24 @@ impl Preview {
         let new = rules.unwrap_or(&stored);
         let mut preview = Preview::of_rules(&old, new);
         if new.mode() == Mode::Enforce && *old != *new {
-            let clients = connected_clients(&mut server.client, query.limit)
-                .await?
-                .clients;
+            let GuardClients {
+                clients,
+                publishers,
+                ..
+            } = connected_clients(&mut server.client, query.limit).await?;
             let view = view_with(query, &revision(&old)).await?;
             let caller = caller_of(access);
             let zones: Vec<_> = registered_zones(before)
                 .into_iter()
                 .map(str::to_owned)
                 .collect();
-            let under = |rules| cutoff(rules, &zones, &view, &caller, &clients);
+            let under = |rules| {
+                let mut found = cutoff(rules, &zones, &view, &caller, &clients);
+                found
+                    .warnings
+                    .extend(shut_out_publishers(rules, &publishers));
+                found
+            };
             let known = if old.mode() == Mode::Enforce {
                 under(&old)
             } else {

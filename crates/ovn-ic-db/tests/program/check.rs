@@ -19,6 +19,24 @@ fn check(files: &[&Path]) -> Result<(i32, String)> {
     Ok(Cli::new().output("check", &files)?.merged())
 }
 
+#[test]
+fn directory_needs_both_databases() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let operation = r#"{"op":"insert","table":"Availability_Zone","row":{"name":"z"}}"#;
+    let southbound = directory.path().join("ovn_ic_sb_db.db");
+    old_database(&southbound, "sb", operation)?;
+    let (status, said) = check(&[directory.path()])?;
+    ensure!(
+        status == 2 && said.contains("lacks ovn_ic_nb_db.db"),
+        "{said}"
+    );
+    ensure!(check(&[&southbound])?.0 == 0);
+    let operation = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"ts"}}"#;
+    old_database(&directory.path().join("ovn_ic_nb_db.db"), "nb", operation)?;
+    ensure!(check(&[directory.path()])?.0 == 0);
+    Ok(())
+}
+
 const ONE: &str = "00000000-0000-4000-8000-000000000001";
 const TWO: &str = "00000000-0000-4000-8000-000000000002";
 

@@ -56,6 +56,8 @@ fn acceptance_and_events_outlive_a_restart() -> Result<()> {
         ("doctor accept", &["overlap"][..], 1, key),
         ("doctor accept", &["1"], 1, "type the key"),
         ("doctor accept", &[key, "--reason", &long], 2, "300"),
+        ("doctor accept", &[key, "--for", "2"], 2, "with a unit"),
+        ("doctor accept", &[key, "--for", "-2h"], 2, "with a unit"),
         ("doctor revoke", &[key], 1, "there are no acceptances"),
     ] {
         let (found, shown) = program.cli().output(line, arguments)?.merged();
@@ -103,6 +105,19 @@ fn acceptance_and_events_outlive_a_restart() -> Result<()> {
     program.wait("the new finding", overlap)?;
     let (status, shown) = program.cli().run("doctor")?;
     ensure!(status == 1 && shown.contains("unused"), "{shown}");
+
+    // The server removes an acceptance whose time is over.
+    let accept =
+        |arguments: &[&str]| anyhow::Ok(program.cli().output("doctor accept", arguments)?.merged());
+    let (status, shown) = accept(&[key, "--for", " '2 hours' "])?;
+    ensure!(
+        status == 0 && unwrapped(&shown).contains("ends in 2 h"),
+        "{shown}"
+    );
+    ensure!(accept(&[key, "--for", "1s"])?.0 == 0);
+    wait_for_event(&mut program, "the time of the acceptance has expired")?;
+    ensure!(overlap(&program)?.is_some());
+    ensure!(json_of(&program, "doctor")?["accepted"] == json!([]));
     program.stop()
 }
 

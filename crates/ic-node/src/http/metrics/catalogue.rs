@@ -82,6 +82,8 @@ catalogue! {
     }
 
     tunnels {
+        TUNNEL_FINDINGS: Gauge "ovn_ic_db_zone_tunnel_findings" ["zone", "kind", "severity"]
+            "Findings about the zone's tunnels and gateways that are not accepted. Omitted if there are none.";
         TUNNEL_PATHS: Gauge "ovn_ic_db_zone_tunnel_paths" ["zone", "state"]
             "Paths from the zone that are `up`, `down`, `loss`, `small_packets`, `inconclusive` or `not_tested`.";
         TUNNEL_INBOUND_DOWN: Gauge "ovn_ic_db_zone_tunnel_inbound_down_paths" ["zone"]

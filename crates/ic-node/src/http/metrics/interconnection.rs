@@ -31,6 +31,7 @@ pub fn add(exposition: &mut Exposition, view: &View) {
     if let Some(tunnels) = &view.tunnels {
         super::tunnels::add(exposition, tunnels);
     }
+    super::tunnels::add_findings(exposition, &view.findings);
     for kind in FindingKind::ALL {
         let name = kind.name();
         for severity in [Severity::Critical, Severity::Warning] {

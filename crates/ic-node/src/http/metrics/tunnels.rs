@@ -1,15 +1,50 @@
 //! Metrics of what the gateways have measured.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ic_view::view::{PathState, Tunnels, ZoneTunnels};
+use ic_view::view::{Finding, PathState, Subject, Tunnels, ZoneTunnels};
 
 use super::catalogue::{
-    TUNNEL_INBOUND_DOWN, TUNNEL_LARGEST_PACKET, TUNNEL_LOSS, TUNNEL_PATHS, TUNNEL_PUBLISHERS,
-    TUNNEL_ROUND_TRIP,
+    TUNNEL_FINDINGS, TUNNEL_INBOUND_DOWN, TUNNEL_LARGEST_PACKET, TUNNEL_LOSS, TUNNEL_PATHS,
+    TUNNEL_PUBLISHERS, TUNNEL_ROUND_TRIP,
 };
 use super::exposition::Exposition;
 use super::interconnection::{MAX_ZONES, OTHER_ZONES, is_label};
+
+/// Adds the findings about tunnels under each of their zones, so that an outage of another zone is a new alert.
+pub fn add_findings(exposition: &mut Exposition, findings: &[Finding]) {
+    let mut findings = Vec::from_iter(findings.iter().filter(|it| it.kind.is_about_tunnels()));
+    // One finding about very many zones must not use up the labels, and a new one must not take those of an older one.
+    findings.sort_by_key(|it| (it.severity, it.subjects.len() > MAX_ZONES / 2, it.since));
+    let mut named = BTreeSet::new();
+    let mut counts = BTreeMap::new();
+    for finding in findings {
+        let mut labels = BTreeSet::new();
+        for zone in finding.subjects.iter().filter_map(Subject::zone) {
+            if is_label(zone) && named.len() < MAX_ZONES {
+                named.insert(zone);
+            }
+            labels.insert(if named.contains(zone) {
+                zone
+            } else {
+                OTHER_ZONES
+            });
+        }
+        for label in labels {
+            *counts
+                .entry((label, finding.kind, finding.severity))
+                .or_default() += 1;
+        }
+    }
+    for ((zone, kind, severity), count) in counts {
+        exposition.number(
+            &TUNNEL_FINDINGS,
+            &[zone, &kind.name(), severity.name()],
+            count,
+        );
+    }
+}
 
 /// Adds the samples of each zone.
 pub fn add(exposition: &mut Exposition, tunnels: &Tunnels) {
@@ -60,7 +95,8 @@ fn add_zones(exposition: &mut Exposition, label: &str, zones: &[&ZoneTunnels]) {
 mod tests {
     use std::sync::Arc;
 
-    use ic_view::view::{Figures, PathCounts, View};
+    use ic_view::finding::Issue;
+    use ic_view::view::{Figures, FindingKind, PathCounts, View};
 
     use super::*;
 
@@ -113,6 +149,31 @@ mod tests {
             r#"round_trip_seconds{zone="az1"} 0.0015"#,
         ];
         assert_eq!(samples(Some(vec![zone("az1", 1.5)])), expected);
+    }
+
+    #[test]
+    fn findings_have_their_zones_within_the_limit() {
+        let finding = |kind, zones: std::ops::Range<u64>| {
+            let mut issue = Issue::critical(kind, String::new(), "".into(), "".into());
+            let since = zones.start;
+            issue.subjects = zones.map(|it| Subject::Zone(format!("az{it}"))).collect();
+            issue.into_finding(since)
+        };
+        let findings = [
+            finding(FindingKind::TunnelDown, 0..500),
+            finding(FindingKind::TunnelDown, 499..501),
+            finding(FindingKind::ZoneGone, 700..701),
+        ];
+        let mut exposition = Exposition::default();
+        add_findings(&mut exposition, &findings);
+        let text = exposition.text().expect("text");
+        let samples = Vec::from_iter(text.lines().filter(|it| !it.starts_with('#')));
+        assert_eq!(samples.len(), MAX_ZONES + 1);
+        for (zone, count) in [("az499", 2), ("az500", 1), ("az0", 1), (OTHER_ZONES, 1)] {
+            let labels =
+                format!(r#"{{zone="{zone}",kind="tunnel_down",severity="critical"}} {count}"#);
+            assert!(samples.iter().any(|it| it.ends_with(&labels)), "{labels}");
+        }
     }
 
     #[test]

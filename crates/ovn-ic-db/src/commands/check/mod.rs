@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use ic_files::inspection::{Problem, inspect, recover};
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 use ovsdb_file::TornRecord;
 
@@ -19,7 +20,7 @@ const DAMAGED: u8 = 1;
 const UNREADABLE: u8 = 2;
 
 /// Runs the command. Returns exit status 0 if all files are valid, 1 if a file is damaged, and 2 if a file cannot be
-/// read.
+/// read or is missing.
 pub fn main(flags: &CheckFlags) -> ExitCode {
     let statuses = flags.files.iter().map(|path| {
         if path.is_dir() {
@@ -35,7 +36,10 @@ pub fn main(flags: &CheckFlags) -> ExitCode {
 fn check_directory(directory: &Path) -> u8 {
     let why = match database_files(directory) {
         Ok(files) => match files.iter().map(|file| check(file)).max() {
-            Some(worst) => return worst,
+            Some(worst) => match missing_database(&files) {
+                Some(name) => format!("lacks {name}, so it has only one of the two databases"),
+                None => return worst,
+            },
             None => "contains no file *.db; name the files to check".to_owned(),
         },
         Err(error) => format!("cannot be read: {error}"),
@@ -43,6 +47,14 @@ fn check_directory(directory: &Path) -> u8 {
     let error = format!("{}: {why}", directory.display());
     program::fail(&error, ExitCode::FAILURE);
     UNREADABLE
+}
+
+/// Returns the name of the other database's file if a directory has only one of the two, which no backup may.
+fn missing_database(files: &[PathBuf]) -> Option<String> {
+    let names = IcDatabase::BOTH.map(|it| format!("ovn_ic_{}_db.db", it.short()));
+    let is_missing = |name: &String| !files.iter().any(|it| it.ends_with(name));
+    let mut missing = names.into_iter().filter(is_missing);
+    missing.next().filter(|_| missing.next().is_none())
 }
 
 fn database_files(directory: &Path) -> std::io::Result<Vec<PathBuf>> {

@@ -9,9 +9,11 @@ use ic_client::view_query::{ViewQuery, user_name};
 use ic_client::{GlobalExternalIds, exit};
 use ic_schemas::IcDatabase;
 use ic_terminal::paragraph;
-use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance};
+use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance, is_outage};
 use ic_view::format::short_name;
-use ic_view::view::{Finding, View};
+use ic_view::view::{Acceptance, Finding, View};
+use ic_zones::is_from_zones;
+use ovsdb_daemon::program;
 use ovsdb_util::text::{line, shell_word};
 use serde_json::json;
 
@@ -42,7 +44,19 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
         user: short_name(&user_name().unwrap_or_default()),
         time: view.time,
         fingerprint: finding.fingerprint.clone(),
+        until: flags
+            .time
+            .map(|it| view.time.saturating_add(it.as_millis() as u64)),
+        lapses: Some(is_outage(finding) && !is_from_zones(finding)),
     };
+    let acceptance = Acceptance {
+        ending: stored.ending(),
+        until: stored.until,
+        ..Acceptance::default()
+    };
+    if flags.time.is_some() {
+        warn_of_other_versions(&view);
+    }
     exit::block_on(async {
         let decide = |keys: &[&str]| {
             ensure!(
@@ -62,14 +76,29 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
     Ok(match flags.query.format {
         OutputFormat::Text => {
             let what = paragraph(&format!("Accepted: {}.", line(&finding.what.to_string())));
-            let effect = "It will not affect the verdict, exit status or alerts until you run:";
+            let effect = format!(
+                "The acceptance keeps it out of the verdict, exit status and alerts. {} To revoke it, run:",
+                acceptance.end(view.time)
+            );
             let command = format!("ovn-ic-db doctor revoke {}", shell_word(key));
-            print_screen(&format!("{what}{}  {command}\n", paragraph(effect)))
+            print_screen(&format!("{what}{}  {command}\n", paragraph(&effect)))
         }
-        OutputFormat::Json => {
-            print_json(&json!({"accepted": key, "reason": stored.reason, "finding": finding}))
-        }
+        OutputFormat::Json => print_json(
+            &json!({"accepted": key, "reason": stored.reason, "finding": finding,
+                "ending": acceptance.ending, "until": acceptance.until}),
+        ),
     })
+}
+
+/// Warns if a member keeps an acceptance beyond its end.
+fn warn_of_other_versions(view: &View) {
+    let mut members = view.members.iter();
+    if let Some(member) = members.find(|it| it.program.starts_with("ovn-ic-db 0.11.")) {
+        program::notice(&format!(
+            "warning: {} runs 0.11, which does not end acceptances; upgrade it, or revoke this one yourself",
+            line(&member.host)
+        ));
+    }
 }
 
 /// Takes an acceptance back. Returns the exit status.

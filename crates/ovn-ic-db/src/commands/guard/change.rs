@@ -7,7 +7,9 @@ use anyhow::{bail, ensure};
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_guard::rules::{MODE_KEY, Mode, Rules};
-use ic_observer::guard::{RuleChange, bypassed_certificate, revision, rule_changes};
+use ic_observer::guard::{
+    RuleChange, bypassed_certificate, revision, rule_changes, shut_out_publishers,
+};
 use ic_schemas::IcDatabase;
 use ic_view::format::{sentence_list, short_name};
 use ic_view::view::GuardMode;
@@ -16,7 +18,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::store::{self, RulesCopy, StoredChange, StoredRules};
-use super::{edit, view_with};
+use super::{connected_clients, edit, view_with};
 use crate::command_line::{ChangeFlags, GuardZoneFlags};
 use crate::commands::preview::{Preview, listed, present_rows};
 use crate::screen_output::{print_json, print_screen, print_unchanged};
@@ -198,6 +200,14 @@ impl<'a> Change<'a> {
                 Err(error) if begins && !self.force => return Err(error.context("not changed")),
                 Err(error) => preview.or_unknown(&error),
             };
+        }
+        if new.mode() == Mode::Report && (self.is_of_mode || old.mode() != Mode::Report) {
+            let connected = connected_clients(&mut southbound.ids.server.client, query.limit).await;
+            // The change must stay possible without this hint, as it may be the way out of an enforcement.
+            let publishers = connected.map(|it| it.publishers).unwrap_or_default();
+            let refused = shut_out_publishers(new, &publishers).into_iter();
+            let notes = refused.map(|it| format!("once enforced: {}", it.text));
+            preview.effects.notes.extend(notes);
         }
         if begins && !self.force && !preview.obstacles.is_empty() {
             bail!(

@@ -8,7 +8,7 @@ use ic_addresses::{network_text, route_prefix};
 use ic_client::flags::{OutputFormat, QueryFlags, ServerFlags};
 use ic_client::view_query::ViewQuery;
 use ic_guard::rules::typed;
-use ic_observer::guard::{Advertised, Suggestion, suggest};
+use ic_observer::guard::{Advertised, Suggestion, suggest, suggest_publishers};
 use ic_rows::reader::RowReader;
 use ic_rows::row::{Row, RowId};
 use ic_schemas::IcDatabase;
@@ -36,13 +36,14 @@ pub async fn main(query: &ViewQuery, flags: &QueryFlags) -> anyhow::Result<ExitC
         .wait(|view| view.zones.len() >= advertised.len())
         .await;
     let view = query.view(None).await?.view;
-    let suggestions = suggest(
+    let mut suggestions = suggest(
         &copy.rules,
         &advertised,
         &view,
         &copy.caller(),
         &clients.clients,
     );
+    suggest_publishers(&mut suggestions, &copy.rules, &view, &clients.publishers);
     let shell = Shell::new(&flags.servers);
     Ok(match flags.format {
         OutputFormat::Text => program::print(&shell.script(&suggestions)),

@@ -4,6 +4,7 @@
 //! last rows stay in use.
 
 mod measuring;
+mod resolver_files;
 mod sending;
 
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use super::{rounds, sockets};
 /// The zones, gateways and ports. `None` until a server has sent them.
 type Rows = Option<Arc<[(RowId, Row)]>>;
 
-/// Runs until the process is stopped. Returns only why it cannot run at all.
+/// Runs until the process is stopped. Returns only why it cannot run at all, or must be started again.
 pub async fn run(query: &ViewQuery) -> String {
     // A standby would otherwise learn this only when it is needed.
     if let Err(error) = sockets::check_permission() {
@@ -29,6 +30,9 @@ pub async fn run(query: &ViewQuery) -> String {
     tokio::select! {
         never = measuring::run(rows, new_results, query.limit) => match never {},
         never = sending::run(query, new_rows, results) => match never {},
+        path = resolver_files::replaced() => {
+            format!("{path} was replaced; exiting, so that systemd starts the publisher with the new file")
+        }
     }
 }
 
