@@ -29,7 +29,7 @@ lookup is empty; with one, a list is returned even if it has no items. That is t
 {{/*
 TS_NUM and ENABLE_SSL, as a JSON list of a container's variables. Where the value is unset, the variable stays as it is in
 the running Deployment, even if it is absent there: a default would delete transit switches, or turn TLS off. The list also has
-the chart's own OVN_IC_DB_PLAINTEXT.
+OVN_IC_DB_PLAINTEXT.
 */}}
 {{- define "ovn-ic-db.inheritedVariables" -}}
 {{- include "ovn-ic-db.requireValuesWithoutCluster" . -}}
@@ -45,7 +45,7 @@ the chart's own OVN_IC_DB_PLAINTEXT.
 {{- range $name, $value := dict "TS_NUM" .Values.transitSwitches "ENABLE_SSL" .Values.tls -}}
   {{- if not (kindIs "invalid" $value) }}{{ $_ := set $byName $name (dict "name" $name "value" (toString $value)) }}{{ end -}}
 {{- end -}}
-{{- $plaintext := and (include "ovn-ic-db.keepsPlaintext" .) (dict "name" "OVN_IC_DB_PLAINTEXT" "value" "allow") -}}
+{{- $plaintext := (include "ovn-ic-db.plaintext" . | fromJson).variable -}}
 {{- list (get $byName "TS_NUM") (get $byName "ENABLE_SSL") $plaintext | compact | toJson -}}
 {{- end -}}
 
@@ -54,10 +54,10 @@ the chart's own OVN_IC_DB_PLAINTEXT.
 {{- ternary . (toJson . | trimPrefix "null") (kindIs "string" .) -}}
 {{- end -}}
 
-{{/* The variables of the value env, as items of a container's list. */}}
+{{/* The other variables of the value env, as items of a container's list. */}}
 {{- define "ovn-ic-db.furtherVariables" -}}
 {{- $setBy := dict "NODE_IPS" "nodes" "LOCAL_IP" "nodes" "POD_IP" "nodes" "POD_IPS" "nodes" "TS_NUM" "transitSwitches" "ENABLE_SSL" "tls" -}}
-{{- range $name, $value := .Values.env -}}
+{{- range $name, $value := omit (.Values.env | default dict) "OVN_IC_DB_PLAINTEXT" -}}
   {{- if hasKey $setBy $name -}}
     {{- fail (printf "env: %s follows from the value %s: set that instead" $name (get $setBy $name)) -}}
   {{- else if has $name (list "POD_NAME" "POD_NAMESPACE") -}}

@@ -1,10 +1,13 @@
 {{/*
-"true" if the chart sets OVN_IC_DB_PLAINTEXT=allow. Helm cannot read the rows, and those that require TLS had no effect on
-Kube-OVN's servers, nor on ours before 0.11.0 if they had ENABLE_SSL. Their zones must not be shut out.
+OVN_IC_DB_PLAINTEXT as JSON: `variable` is the container's variable, if it gets one, and `isOwn` says whether that is the
+chart's own `allow`.
 
-The annotation ovn-ic-db/keeps-plaintext tells our later Deployments from those, and the chart's variable from the user's.
+Helm cannot read the rows, and those that require TLS had no effect on Kube-OVN's servers. Their zones must not be shut out,
+so the chart adds `allow` over Kube-OVN's Deployment. An upgrade inherits that, and any value that may refuse clients. It does
+not inherit the user's `allow`, which the annotation ovn-ic-db/keeps-plaintext tells from the chart's.
 */}}
-{{- define "ovn-ic-db.keepsPlaintext" -}}
+{{- define "ovn-ic-db.plaintext" -}}
+{{- $name := "OVN_IC_DB_PLAINTEXT" -}}
 {{- $source := lookup "v1" "ServiceAccount" .Release.Namespace "ovn-ic-server" -}}
 {{- $variables := dig "metadata" "annotations" "ovn-ic-db/variables" "[]" $source | fromJsonArray -}}
 {{- $isKubeOvn := false -}}
@@ -16,13 +19,28 @@ The annotation ovn-ic-db/keeps-plaintext tells our later Deployments from those,
     {{- $isKubeOvn = not (has "ovn-ic-db" (.command | default list)) -}}
   {{- end -}}
 {{- end -}}
-{{- $values := dict -}}
-{{- range $variables }}{{ $_ := set $values .name (.value | default .valueFrom) }}{{ end -}}
-{{- $mark := dig "metadata" "annotations" "ovn-ic-db/keeps-plaintext" "" $source -}}
-{{- if hasKey (.Values.env | default dict) "OVN_IC_DB_PLAINTEXT" -}}
-{{- else if $values.OVN_IC_DB_PLAINTEXT -}}
-  {{- if and (eq $mark "true") (eq (toString $values.OVN_IC_DB_PLAINTEXT) "allow") }}true{{ end -}}
-{{- else if or $isKubeOvn (and (not $mark) $values.ENABLE_SSL) -}}
-  true
+{{- $running := dict -}}
+{{- range $variables }}{{ if eq .name $name }}{{ $running = . }}{{ end }}{{ end -}}
+{{- $word := $running.value | default "" | trimAll " \t\r\n\"'" | lower -}}
+{{- $isMarked := eq (dig "metadata" "annotations" "ovn-ic-db/keeps-plaintext" "" $source) "true" -}}
+{{- $isTlsOff := has (toString .Values.tls | lower) (list "false" "no" "off" "0") -}}
+{{- $result := dict -}}
+{{- if hasKey (.Values.env | default dict) $name -}}
+  {{- $value := include "ovn-ic-db.text" (get .Values.env $name) -}}
+  {{- if and $isTlsOff (eq (trim $value | lower) "refuse") -}}
+    {{- fail (printf "env: %s=refuse needs TLS: set tls=true, or clear it with --set env.%s=" $name $name) -}}
+  {{- end -}}
+  {{- $result = dict "variable" (dict "name" $name "value" $value) -}}
+{{- else if or $running.valueFrom (not (has $word (list "" "allow"))) -}}
+  {{- /* Without TLS, a server that is to refuse plaintext exits. */ -}}
+  {{- if not $isTlsOff }}{{ $result = dict "variable" $running }}{{ end -}}
+{{- else if or $isKubeOvn (and $isMarked (eq $word "allow")) -}}
+  {{- $result = dict "variable" (dict "name" $name "value" "allow") "isOwn" true -}}
 {{- end -}}
+{{- toJson $result -}}
+{{- end -}}
+
+{{/* "true" if the container has the chart's own OVN_IC_DB_PLAINTEXT=allow. */}}
+{{- define "ovn-ic-db.keepsPlaintext" -}}
+{{- if (include "ovn-ic-db.plaintext" . | fromJson).isOwn }}true{{ end -}}
 {{- end -}}

@@ -159,7 +159,7 @@ fn earlier_release_is_upgraded_with_quorum_and_data() -> Result<()> {
             release.check_replaced_with_quorum(if is_same { 0 } else { 3 })?;
             release.wait_for_leader_labels()?;
             release.check_row(&THREE)?;
-            ensure!(release.variable(PLAINTEXT)? == "allow");
+            ensure!(release.variable(PLAINTEXT)?.is_null());
         }
         Ok(())
     })
@@ -167,7 +167,7 @@ fn earlier_release_is_upgraded_with_quorum_and_data() -> Result<()> {
 
 #[test]
 #[ignore = "needs a control plane: make kubernetes-test"]
-fn plaintext_is_kept_only_for_the_zones_of_earlier_servers() -> Result<()> {
+fn upgrade_inherits_refused_plaintext_and_allows_it_only_after_kube_ovn() -> Result<()> {
     with_masters(1, |release| {
         let (plane, one, missing) = (&release.plane, nodes(&[0]), image(MISSING_IMAGE));
         // Each step has the flags of an upgrade, and the variable's value after it.
@@ -189,6 +189,12 @@ fn plaintext_is_kept_only_for_the_zones_of_earlier_servers() -> Result<()> {
         let (unset, allowed) = ((&[][..], Value::Null), (&[][..], json!("allow")));
         check(&[unset.clone(), unset.clone()])?;
         check(&[(&[&set("allow")], json!("allow")), unset.clone()])?;
+        let (refuse, refused) = (set("refuse"), (&[][..], json!("refuse")));
+        let require_tls = (&["--set=tls=true", &refuse][..], json!("refuse"));
+        check(&[require_tls.clone(), refused.clone(), refused.clone()])?;
+        check(&[(&[&set("")], json!("")), unset.clone(), require_tls])?;
+        plane.run(&["kubectl", "delete", "deployment", "ovn-ic-server"])?;
+        check(&[refused, (&["--set=tls=false"], Value::Null), unset.clone()])?;
 
         plane.run(&["helm", "uninstall", "ovn-ic-db"])?;
         let labels = json!({"app": "ovn-ic-server"});
