@@ -84,7 +84,7 @@ pub fn check_spelling(
     let of_file = config.into_iter().flat_map(|config| {
         let values = config.file.values().into_iter();
         values.filter_map(|(name, value)| {
-            let intended = misspelled::restriction_in_file(&name)?;
+            let intended = misspelled::restriction_in_file(&name, &value)?;
             let error = misspelled::error(&name, &value, intended, settings)?;
             Some(config.at_line((config.file.line_of(&name)?, error)))
         })
@@ -263,6 +263,24 @@ mod tests {
             ("OVN_IC_DB_LISTEN=::1\nOVN_IC_DB_LISTN=::1", false),
             ("ENABLE_SSL=True\nUSE_TLS=0", false),
             ("ENABLE_TLS=", false),
+            (
+                "ENABLE_TLS=false\nUSE_SSL='Off'\nOVN_IC_DB_HTTPS=0\r",
+                false,
+            ),
+            ("ENABLE_TLS=maybe", true),
+            ("OVN_IC_DB_CACERT=false", true),
+            ("OVN_IC_DB_LISTN=[::]", false),
+            ("OVN_IC_DB_PLAINTXT=Allow", false),
+            ("OVN_IC_DB_ALLOW_PLAINTEXT=true", false),
+            ("OVN_IC_DB_ALLOW_PLAINTEXT=false", true),
+            ("OVN_IC_DB_REFUSE_PLAINTEXT=no", false),
+            ("OVN_IC_DB_REQUIRE_TLS=true", true),
+            ("ENABLE_SSL=true\nssl_required=1", true),
+            ("OVN_IC_DB_REQUIRE_TLS=false", false),
+            (
+                "OVN_IC_DB_PLAINTEXT=refuse\nOVN_IC_DB_REQUIRE_TLS=true",
+                false,
+            ),
             ("TS_NUMM=1\nOVN_IC_DB_OF_A_LATER_VERSION=1", false),
         ] {
             let config = Config {

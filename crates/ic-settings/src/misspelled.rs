@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use ovsdb_daemon::settings::is_service_address;
+use ovsdb_daemon::settings::{Given, is_service_address};
 
 use crate::startup::Setting;
 use crate::variables::VARIABLES;
@@ -35,12 +35,17 @@ const RESTRICTIONS: [(&str, Option<&str>); 9] = [
     ("ENABLE_BIND_LOCAL_IP", Some("true")),
 ];
 /// Likely guesses at names, without the prefix, that are neither typos nor synonyms of each word.
-const GUESSES: [(&str, &str); 4] = [
+const GUESSES: [(&str, &str); 7] = [
     ("HTTPS", "OVN_IC_DB_HTTP_TLS"),
     ("LISTEN_IP", "OVN_IC_DB_LISTEN"),
     ("ALLOW_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
     ("REFUSE_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
+    ("REQUIRE_TLS", "OVN_IC_DB_PLAINTEXT"),
+    ("FORCE_TLS", "OVN_IC_DB_PLAINTEXT"),
+    ("TLS_ONLY", "OVN_IC_DB_PLAINTEXT"),
 ];
+/// The words with which a guess at `OVN_IC_DB_PLAINTEXT` asks for a restriction if its value is true.
+const REFUSING_WORDS: [&str; 4] = ["REFUSE", "REQUIRE", "FORCE", "ONLY"];
 
 /// An environment variable that starts with `OVN_IC_DB_` or resembles a known one, and has no effect.
 #[derive(Debug)]
@@ -84,33 +89,58 @@ impl UnknownVariable {
         format!("unknown environment variable {name} has no effect{hint}")
     }
 
-    /// Returns whether it has no value, and so would count as unset under any name.
-    pub fn is_empty(&self) -> bool {
-        self.value.trim().is_empty()
-    }
-
-    /// Returns the TLS or listen setting that the variable is meant as, if any.
+    /// Returns the TLS or listen setting that the variable is meant as, if its value would restrict anything there.
     pub fn restriction(&self) -> Option<&'static str> {
-        self.intended.filter(|it| is_restriction(it))
+        self.intended
+            .filter(|it| would_restrict(&self.name, &self.value, it))
     }
 
     /// Returns why a server with these settings must not start, or `None` if the variable only deserves a warning.
     pub fn error(&self, settings: &[Setting]) -> Option<String> {
-        error(&self.name, &self.value, self.intended?, settings)
+        error(&self.name, &self.value, self.restriction()?, settings)
     }
 }
 
-fn is_restriction(known: &str) -> bool {
-    RESTRICTIONS.iter().any(|(name, _)| *name == known)
+fn unquoted(value: &str) -> &str {
+    value.trim().trim_matches(['"', '\'']).trim()
 }
 
-/// Returns the TLS or listen setting that an unknown name in a settings file is meant as, if any.
-pub fn restriction_in_file(name: &str) -> Option<&'static str> {
-    intended_in_file(name).filter(|it| !crate::variables::has_effect(name) && is_restriction(it))
+/// Returns whether a value might keep clients out if its name were that of the setting `intended`. One that cannot be
+/// understood might.
+fn would_restrict(name: &str, value: &str, intended: &'static str) -> bool {
+    let Some((_, strictest)) = RESTRICTIONS.iter().find(|(it, _)| *it == intended) else {
+        return false;
+    };
+    let given = Given {
+        source: intended,
+        value: unquoted(value).to_owned(),
+    };
+    if given.value.is_empty() {
+        return false;
+    }
+    let switch = given.boolean().ok();
+    match intended {
+        "OVN_IC_DB_LISTEN" => !["::", "[::]"].contains(&&*given.value),
+        "OVN_IC_DB_PLAINTEXT" => {
+            let name = name.to_ascii_uppercase();
+            let true_refuses = REFUSING_WORDS.iter().any(|it| name.contains(it));
+            switch.map_or(given.word() != "allow", |it| it == true_refuses)
+        }
+        _ => *strictest != Some("true") || switch != Some(false),
+    }
 }
 
-/// Returns the error for a name that is meant as the setting `intended`. There is none if correcting the name could not
-/// restrict anything: the value is empty, or the setting has that value or its strictest one already.
+/// Returns the TLS or listen setting that an unknown name in a settings file is meant as, if its value would restrict
+/// anything there.
+pub fn restriction_in_file(name: &str, value: &str) -> Option<&'static str> {
+    if crate::variables::has_effect(name) {
+        return None;
+    }
+    intended_in_file(name).filter(|it| would_restrict(name, value, it))
+}
+
+/// Returns the error for a restriction that is meant as the setting `intended`. There is none if the setting has that
+/// value or its strictest one already.
 pub(crate) fn error(
     name: &str,
     value: &str,
@@ -124,8 +154,7 @@ pub(crate) fn error(
             .as_ref()
             .is_some_and(|it| it.eq_ignore_ascii_case(value))
     };
-    let value = value.trim().trim_matches(['"', '\'']);
-    let is_harmless = value.is_empty() || has(value) || strictest.is_some_and(has);
+    let is_harmless = has(unquoted(value)) || strictest.is_some_and(has);
     (!is_harmless).then(|| {
         format!(
             "{} is not a setting, and the server might admit more clients than it was meant to; the setting is named \
@@ -182,6 +211,7 @@ fn words(name: &str) -> Vec<&str> {
     let words = name.split('_').filter_map(|word| match word {
         "" | "ENABLE" | "ENABLED" | "USE" => None,
         "TLS" => Some("SSL"),
+        "REQUIRED" => Some("REQUIRE"),
         "NODES" | "MEMBER" | "MEMBERS" | "PEER" | "PEERS" => Some("NODE"),
         "IPS" | "ADDR" | "ADDRS" | "ADDRESS" | "ADDRESSES" => Some("IP"),
         "CERTIFICATE" => Some("CERT"),

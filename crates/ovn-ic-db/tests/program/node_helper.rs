@@ -379,6 +379,8 @@ fn set_rejects_only_a_misspelled_restriction() -> Result<()> {
     )?;
     ensure!(!node.path("file").exists());
     set("TS_NUMM=1", 0, "is named TS_NUM")?;
+    set("ENABLE_TLS=false", 0, "is named ENABLE_SSL")?;
+    set("OVN_IC_DB_REQUIRE_TLS=true", 1, "OVN_IC_DB_PLAINTEXT")?;
     std::fs::write(node.path("file"), "ENABLE_TLS=true\n")?;
     set("TS_NUM=1", 0, "would not start").map(drop)
 }

@@ -89,7 +89,7 @@ impl Container {
     pub fn misspelled_restrictions(&self) -> Vec<UnknownVariable> {
         let variables = self.variables().into_iter();
         let mut all = UnknownVariable::all(variables.map(|(a, b)| (a.into(), b.into())));
-        all.retain(|it| it.restriction().is_some() && !it.is_empty());
+        all.retain(|it| it.restriction().is_some());
         all
     }
 

@@ -146,7 +146,7 @@ fn parse_argument(argument: &str) -> Result<(String, String)> {
         !value.contains(['\n', '\r']),
         "the value of {name} has several lines"
     );
-    if let Some(intended) = ic_settings::misspelled::restriction_in_file(name) {
+    if let Some(intended) = ic_settings::misspelled::restriction_in_file(name, &value) {
         bail!("nothing was changed: {name} is not a setting; the setting is named {intended}");
     }
     ensure!(name != CONFIG, "a settings file cannot name another one");
