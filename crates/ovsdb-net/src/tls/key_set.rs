@@ -82,6 +82,11 @@ pub enum LoadError {
         /// The expected content.
         role: PemFileRole,
     },
+    /// The word with which Open vSwitch turns off the verification of peers was configured in place of a path.
+    #[error(
+        "the CA certificate `none` is not supported, as peers are always verified; configure the file of the CA that has signed their certificates"
+    )]
+    NoAuthority,
     /// The file does not have the expected content.
     #[error("{}: is not {role} in PEM form: {why}", name(path))]
     InvalidContent {
@@ -333,6 +338,9 @@ fn read(path: &Path, role: PemFileRole) -> Result<Vec<u8>, LoadError> {
     bytes.map_err(|error| {
         if ovsdb_util::text::is_pem_content(&path.to_string_lossy()) {
             LoadError::ContentAsPath { role }
+        } else if role == PemFileRole::Authorities && path.ends_with("none") {
+            // Callers may have made the word an absolute path.
+            LoadError::NoAuthority
         } else {
             LoadError::Read {
                 path: path.to_owned(),

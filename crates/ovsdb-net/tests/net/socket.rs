@@ -170,6 +170,18 @@ async fn handshake_fails_without_tls_and_after_timeout() {
 }
 
 #[test]
+fn authority_none_is_refused_by_name() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut files = create_key_set(dir.path(), (2020, 2120));
+    files.authorities = "none".into();
+    for bootstrap in [false, true] {
+        files.bootstrap = bootstrap;
+        let error = KeySet::load(&files, &TlsParameters::default()).expect_err("no CA");
+        assert!(matches!(error, LoadError::NoAuthority), "{error}");
+    }
+}
+
+#[test]
 fn key_sets_are_only_loaded_while_valid() {
     let dir = tempfile::tempdir().expect("a directory");
     let year = 31_557_600;
