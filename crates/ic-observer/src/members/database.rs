@@ -85,6 +85,7 @@ impl Members {
             let has_stepped_down = reported.is_some_and(|it| it.term > own.term);
             host != self.own
                 && !has_stepped_down
+                && !self.is_replaced(host)
                 && seen.is_none_or(|age| Duration::from_millis(age) <= MAX_SILENCE)
         });
         (leader, own)

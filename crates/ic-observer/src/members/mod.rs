@@ -394,6 +394,9 @@ impl Members {
             }
             return Some(raft.map_or(Role::Standalone, |raft| raft.role));
         }
+        if self.is_replaced(host) {
+            return None;
+        }
         let raft = raft_of(self.own_report()?, name)?;
         if raft.leader.as_deref() == Some(host) {
             return Some(Role::Leader);

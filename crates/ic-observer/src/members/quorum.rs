@@ -155,8 +155,14 @@ impl Members {
         };
         let (leader, seen) = self.leader_of(now, name, own);
         leader.is_some()
+            && !self.is_replaced(host)
             && seen.role != Role::Leader
             && raft_member(own, host).is_some_and(|it| !it.disconnected)
+    }
+
+    /// Returns whether another server answers in the place of a member. That is known sooner than the member's silence.
+    pub(super) fn is_replaced(&self, host: &str) -> bool {
+        self.other_cluster.contains_key(host) || self.standalone.contains_key(host)
     }
 
     /// Returns whether a voter is connected, meaning that the leader hears from it. Without the leader's report, a
@@ -169,6 +175,9 @@ impl Members {
         seen: &RaftReport,
         host: &str,
     ) -> bool {
+        if self.is_replaced(host) {
+            return false;
+        }
         if leader == Some(host) || (leader.is_none() && host == self.own) {
             return true;
         }

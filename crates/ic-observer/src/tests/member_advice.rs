@@ -239,6 +239,24 @@ fn issues_with_reused_host(voters: &[&str], has_id: bool, has_quorum: bool) -> V
 }
 
 #[test]
+fn host_with_another_server_does_not_count_while_its_last_message_is_recent() {
+    for set_other in [Members::set_other_cluster, Members::set_standalone] {
+        // The host was a follower, or the leader.
+        for (other, has_leader) in [("c", true), ("a", false)] {
+            let mut members = Members::new("b".to_owned());
+            members.report(1, report("b", &["a", "b", "c"]));
+            set_other(&mut members, 1, other);
+            for database in members.databases(1) {
+                assert_eq!((database.connected, database.voters), (2, 3), "{other}");
+                assert_eq!(database.leader.is_some(), has_leader, "{other}");
+            }
+            let shown = members.members(1).into_iter().find(|it| it.host == other);
+            assert_eq!(shown.expect("a member").northbound, None);
+        }
+    }
+}
+
+#[test]
 fn reused_host_is_named_instead_of_the_firewall() {
     for (voters, has_id, kind) in [
         (&["a", "b", "c"][..], true, FindingKind::MemberGone),

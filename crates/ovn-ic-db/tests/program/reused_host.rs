@@ -20,7 +20,9 @@ fn host_of_another_cluster_is_neither_a_member_nor_changed() -> Result<()> {
     cluster.launch_with(2, "NODE_IPS=@2 LOCAL_IP=@2")?;
     cluster.wait(2, "health", 0, "healthy")?;
     let shown = cluster.wait(0, "cluster members", 0, "in another cluster")?;
-    ensure!(shown.contains("Quorum: 2 of 3"), "{shown}");
+    // If the host has led, the others may still be electing.
+    ensure!(shown.contains(": 2 of 3"), "{shown}");
+    cluster.wait(0, "cluster members", 0, "Quorum: 2 of 3")?;
     cluster.wait_shown(0, "doctor --json", "other-cluster-@2")?;
 
     // A stopped node cannot tell which of the two clusters is its own.
