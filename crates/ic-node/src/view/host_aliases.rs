@@ -129,6 +129,7 @@ mod tests {
             member.connections.push(ConnectionStatus {
                 server: Some(id(running)),
                 address: String::new(),
+                peer_address: None,
                 dialled: false,
                 connected: true,
                 waiting: 0,

@@ -181,6 +181,7 @@ mod tests {
         let connection = |id| ConnectionStatus {
             server: Some(ServerId::from_u128(id)),
             address: String::new(),
+            peer_address: None,
             dialled: id == 3,
             connected: true,
             waiting: 0,

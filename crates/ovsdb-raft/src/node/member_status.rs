@@ -157,6 +157,7 @@ impl RunningMember {
         let open = peers.links().into_iter().map(|link| ConnectionStatus {
             server: link.server,
             address: link.address,
+            peer_address: link.peer_address,
             dialled: link.dialled,
             connected: true,
             waiting: u64::try_from(link.waiting_bytes).unwrap_or(u64::MAX),
@@ -165,6 +166,7 @@ impl RunningMember {
         let broken = broken.map(|(address, server)| ConnectionStatus {
             server,
             address,
+            peer_address: None,
             dialled: true,
             connected: false,
             waiting: 0,

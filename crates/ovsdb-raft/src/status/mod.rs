@@ -172,6 +172,9 @@ pub struct ConnectionStatus {
     pub server: Option<ServerId>,
     /// Address that was connected to, or that the peer has connected from.
     pub address: String,
+    /// The address that the peer has named as its own, or `None` before it has. Behind NAT, it has another host.
+    #[serde(default)]
+    pub peer_address: Option<String>,
     /// Whether this server has opened the connection.
     pub dialled: bool,
     /// Whether the connection can be used.

@@ -246,6 +246,7 @@ mod tests {
             connections: vec![ConnectionStatus {
                 server: None,
                 address: "unix:s3.raft".to_owned(),
+                peer_address: None,
                 dialled: true,
                 connected: false,
                 waiting: 0,

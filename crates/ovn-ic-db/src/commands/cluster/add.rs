@@ -2,17 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use ic_protocol::added_nodes::AddedNodes;
+use ic_schemas::IcDatabase;
+use ic_view::view::RefusalKind;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
+use ovsdb_raft::status::{ConnectionStatus, MemberStatus};
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, Standalone, check_has_leader, find_member};
 use super::{permissions, print_step};
 use crate::command_line::AddNodeFlags;
+
+/// Time to wait for a node that the guard has turned away. It tries again every 4 s.
+const RECONNECT_TIME: Duration = Duration::from_secs(6);
 
 /// Runs the command. Returns the result for JSON output.
 pub async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value> {
@@ -43,8 +50,23 @@ pub async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<V
         has_changed |= is_change;
         added.0.extend(nodes.0);
     }
-    let settings = NewSettings::of(host, members, &added);
-    print_step(&flags.local, &settings.text(host, is_member));
+    let mut connections = Vec::from_iter(all.iter().flat_map(|(_, it)| it.connections.clone()));
+    if has_changed && incoming(&connections, &addresses).next().is_none() {
+        connections.extend(after_reconnection(local, &all, &addresses).await);
+    }
+    // An address that NAT has translated needs the permission, but is not a node.
+    added
+        .0
+        .retain(|name, its| node_behind(&connections, name, its).is_none());
+    let behind = node_behind(&connections, host, &addresses).filter(|_| !is_member);
+    if let Some(node) = &behind {
+        let text = format!("{} connects from {host}.\n", node.escape_debug());
+        print_step(&flags.local, &text);
+        is_member = members.contains(node);
+    }
+    let node = behind.as_ref().unwrap_or(host);
+    let settings = NewSettings::of(node, members, &added);
+    print_step(&flags.local, &settings.text(node, is_member));
     if has_changed {
         let event = format!("allowed node {host} to join");
         local.announce(&event, |_| true).await;
@@ -56,6 +78,61 @@ pub async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<V
         "node_ips": settings.nodes,
         "not_joined": settings.not_joined,
     }))
+}
+
+/// Returns the hosts that the servers which connect from these addresses name as their own.
+fn incoming<'a>(
+    connections: &'a [ConnectionStatus],
+    addresses: &'a [IpAddr],
+) -> impl Iterator<Item = Host> + 'a {
+    let accepted = connections.iter().filter(|it| !it.dialled);
+    accepted.filter_map(|connection| {
+        let source = Host::of_address(&connection.address)?.ip()?.to_canonical();
+        let own = Host::of_address(connection.peer_address.as_ref()?)?;
+        addresses.contains(&source).then_some(own)
+    })
+}
+
+/// Returns the node that connects from the addresses of `host` under another address or name, as it does behind NAT.
+fn node_behind(
+    connections: &[ConnectionStatus],
+    host: &str,
+    addresses: &[IpAddr],
+) -> Option<String> {
+    let nodes = Vec::from_iter(incoming(connections, addresses).map(|it| it.to_string()));
+    if nodes.iter().any(|it| it == host) {
+        return None;
+    }
+    // Of several nodes behind one address, the one that waits to join has connected last.
+    nodes.last().cloned()
+}
+
+/// Returns the member's connections once a node that the guard has turned away is back, or none if there is no such node.
+async fn after_reconnection(
+    local: &LocalMembers,
+    members: &[(IcDatabase, MemberStatus)],
+    addresses: &[IpAddr],
+) -> Vec<ConnectionStatus> {
+    let guard = local
+        .query()
+        .view(None)
+        .await
+        .ok()
+        .and_then(|it| it.view.guard);
+    let mut refusals = guard.iter().flat_map(|it| &it.refusals);
+    let was_refused = refusals.any(|refusal| {
+        let is_source = refusal.host.parse().is_ok_and(|it| addresses.contains(&it));
+        refusal.kind == RefusalKind::Raft && is_source
+    });
+    let Some((database, _)) = members.first().filter(|_| was_refused) else {
+        return Vec::new();
+    };
+    let is_back = |it: &MemberStatus| incoming(&it.connections, addresses).next().is_some();
+    let waiting = local.wait(*database, "the node has not connected", is_back);
+    match tokio::time::timeout(RECONNECT_TIME, waiting).await {
+        Ok(Ok(status)) => status.connections,
+        _ => Vec::new(),
+    }
 }
 
 /// Returns the addresses of a host that was looked up, sorted.
@@ -160,6 +237,34 @@ mod tests {
         assert_eq!(settings.not_joined, ["10.0.0.2"]);
         let again = NewSettings::of("10.0.0.9", members, &AddedNodes::default());
         assert_eq!(again.nodes, hosts("10.0.0.10,10.0.0.9"));
+    }
+
+    #[test]
+    fn translated_address_stands_for_the_node_that_connects_from_it() {
+        let connection = |source: &str, own: &str| ConnectionStatus {
+            server: None,
+            address: format!("tcp:{source}:40000"),
+            peer_address: Some(format!("tcp:{own}:6647")),
+            dialled: false,
+            connected: true,
+            waiting: 0,
+        };
+        let connections = [
+            connection("192.0.2.1", "10.0.0.4"),
+            connection("[::ffff:192.0.2.2]", "node-5"),
+            connection("192.0.2.3", "192.0.2.3"),
+            connection("192.0.2.3", "10.0.0.6"),
+        ];
+        for (host, node) in [
+            ("192.0.2.1", Some("10.0.0.4")),
+            ("192.0.2.2", Some("node-5")),
+            ("192.0.2.3", None),
+            ("192.0.2.4", None),
+        ] {
+            let addresses = [host.parse().expect("an address")];
+            let found = node_behind(&connections, host, &addresses);
+            assert_eq!(found.as_deref(), node, "{host}");
+        }
     }
 
     #[test]

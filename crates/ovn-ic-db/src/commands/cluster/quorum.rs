@@ -104,6 +104,7 @@ pub mod tests {
             status.connections.push(ConnectionStatus {
                 server: Some(server.id),
                 address: server.address.clone(),
+                peer_address: None,
                 dialled: false,
                 connected: true,
                 waiting: 0,

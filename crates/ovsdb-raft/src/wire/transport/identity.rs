@@ -94,11 +94,7 @@ pub(super) fn check_sender(
     if head.from == local.server {
         return Err(PeerRejection::DuplicateServerId(head.from).into());
     }
-    let address = match &message.body {
-        Body::HelloRequest(hello) => Some(&hello.address),
-        Body::AddServerRequest(request) => Some(&request.address),
-        _ => None,
-    };
+    let address = own_address(&message.body);
     if let (Some(theirs), Some(ours)) = (head.cluster, local.cluster)
         && theirs != ours
     {
@@ -127,6 +123,15 @@ pub(super) fn check_sender(
         }));
     }
     Ok(())
+}
+
+/// Returns the address that a message names as its sender's.
+pub(super) fn own_address(body: &Body) -> Option<&String> {
+    match body {
+        Body::HelloRequest(hello) => Some(&hello.address),
+        Body::AddServerRequest(request) => Some(&request.address),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -17,11 +17,11 @@ use super::config::TransportConfig;
 use super::connection_table::{ConnectionTable, DialTarget, PeerConnection};
 use super::event::{ConnectionEvent, ConnectionId};
 use super::hand_over::HandOverState;
-use super::identity::{LocalMember, PeerRejection, check_sender};
+use super::identity::{LocalMember, PeerRejection, check_sender, own_address};
 use super::progress::SharedProgress;
 use super::send_queue::{QueueLimits, SendQueue};
 use crate::entry::{ServerId, Servers};
-use crate::wire::{Announcement, Body, Message};
+use crate::wire::{Announcement, Message};
 
 /// Maximum number of incoming connections from one server. When there are more, the oldest one is closed.
 const MAX_INCOMING_PER_SERVER: usize = 3;
@@ -188,6 +188,7 @@ impl Shared {
         let connection = PeerConnection {
             server: target.and_then(DialTarget::server),
             address,
+            peer_address: None,
             dialled: target.is_some(),
             queue: queue.clone(),
             progress: SharedProgress::default(),
@@ -271,10 +272,8 @@ impl Shared {
         };
         check_sender(local, members, connection.server, message)?;
         connection.is_confirmed = true;
-        if matches!(
-            message.body,
-            Body::HelloRequest(_) | Body::AddServerRequest(_)
-        ) {
+        if let Some(address) = own_address(&message.body) {
+            connection.peer_address = Some(address.clone());
             let comment = message.head.comment.as_deref();
             connection.announcement = comment.and_then(Announcement::parse);
             match &connection.announcement {

@@ -70,6 +70,7 @@ impl<'a> Lines<'a> {
         ConnectionStatus {
             server: (name != "0000").then(|| self.server(name)),
             address: "tcp:".to_owned(),
+            peer_address: None,
             dialled: match arrow {
                 "->" => true,
                 "<-" => false,
