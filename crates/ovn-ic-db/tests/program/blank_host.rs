@@ -59,7 +59,7 @@ fn fence_lasts_until_a_restart_outside_the_cluster() -> Result<()> {
     let mut cluster = start_three(None)?;
     start_blank(&mut cluster)?;
     cluster.wait_shown(BLANK, "doctor", "remove it from that cluster")?;
-    cluster.wait(0, "cluster remove @2", 0, "")?;
+    cluster.wait(0, "cluster remove --if-exists @2", 0, "")?;
     for node in [0, 1] {
         cluster.node_mut(node).stop()?;
         cluster.launch_with(node, &format!("NODE_IPS=@0,@1 LOCAL_IP=@{node}"))?;

@@ -129,7 +129,7 @@ fn guard_tells_unlisted_old_members_of_the_recovery_and_nothing_else() -> Result
 fn removed_node_stays_out_until_it_is_added() -> Result<()> {
     let mut cluster = start_three(None)?;
     cluster.node_mut(2).kill9();
-    cluster.wait(0, "cluster remove @2", 0, "")?;
+    cluster.wait(0, "cluster remove --if-exists @2", 0, "")?;
     for node in [0, 1] {
         cluster.node_mut(node).stop()?;
         cluster.launch_with(node, &format!("NODE_IPS=@0,@1 LOCAL_IP=@{node}"))?;

@@ -34,7 +34,7 @@ fn host_of_another_cluster_is_neither_a_member_nor_changed() -> Result<()> {
         "serve different data",
     )?;
     cluster.node_mut(0).launch()?;
-    cluster.wait(0, "cluster remove @2", 0, "")?;
+    cluster.wait(0, "cluster remove --if-exists @2", 0, "")?;
     cluster.wait(0, "cluster members", 0, "Quorum: 2 of 2")?;
     cluster.wait(2, "cluster members", 0, "Quorum: 1 of 1")?;
     Ok(())
@@ -78,7 +78,7 @@ fn removed_node_and_members_say_that_the_guard_keeps_it_out() -> Result<()> {
     let mut cluster = start_three(Some(1_000))?;
     cluster.wait(0, "guard enforce", 0, "")?;
     cluster.node_mut(2).kill9();
-    cluster.wait(0, "cluster remove @2", 0, "")?;
+    cluster.wait(0, "cluster remove --if-exists @2", 0, "")?;
     for node in [0, 1] {
         cluster.node_mut(node).stop()?;
         cluster.launch_with(node, &format!("NODE_IPS=@0,@1 LOCAL_IP=@{node}"))?;
