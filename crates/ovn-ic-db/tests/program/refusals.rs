@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use test_harness::node::{Node, old_database, old_schema};
+use test_harness::node::{Node, clustered_database, old_database, old_schema};
 use test_harness::server::create_database;
 
 const SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"old"}}"#;
@@ -28,6 +28,51 @@ fn refuses(program: &mut Node, file: &Path, words: &[&str]) -> Result<()> {
         assert!(of_file || name == ".ovn_ic_sb_db.db.~lock~", "{name:?}");
     }
     Ok(())
+}
+
+#[test]
+fn first_start_beside_databases_with_other_names_prints_their_renaming() -> Result<()> {
+    let mut program = Node::new()?;
+    let usual = program.database("nb")?;
+    let named = |name: &str| usual.with_file_name(name);
+    old_database(&named("it's a.db"), "nb", SWITCH)?;
+    clustered_database(&named("b.db"), "sb", "tcp:127.0.0.1:1")?;
+    fs::copy(named("it's a.db"), named("a.db.backup1.0.0-1"))?;
+    fs::write(named("text.db"), "no database")?;
+    let refusal = |program: &mut Node| -> Result<String> {
+        let (status, said) = program.run_to_end()?;
+        assert_eq!(status, 1, "{said}");
+        assert!(
+            !said.contains("backup1") && !said.contains("text.db"),
+            "{said}"
+        );
+        let mut commands = said.split('`').filter(|it| it.starts_with("mv "));
+        Ok(commands.next_back().context(said.clone())?.to_owned())
+    };
+    let command = refusal(&mut program)?;
+    assert!(
+        command.contains("b.db ") && command.ends_with("ovn_ic_sb_db.db"),
+        "{command}"
+    );
+    assert!(!usual.exists() && !program.file("sb").exists());
+
+    fs::remove_file(named("b.db"))?;
+    let command = refusal(&mut program)?;
+    assert_eq!(program.cli().shell(&command)?.0, 0);
+    program.start()?;
+    assert!(program.switches()?.contains("old"));
+    program.wait("its auxiliary file", |_| {
+        Ok(named("ovn_ic_events.jsonl").exists().then_some(()))
+    })?;
+    program.stop()?;
+
+    // The command overwrites nothing, and a node that has served ignores such a file.
+    let served = fs::read(&usual)?;
+    fs::copy(named("a.db.backup1.0.0-1"), named("it's a.db"))?;
+    program.cli().shell(&command)?;
+    assert!(fs::read(&usual)? == served);
+    fs::remove_file(&usual)?;
+    program.start()
 }
 
 #[test]

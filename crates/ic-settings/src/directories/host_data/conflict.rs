@@ -7,6 +7,7 @@ use ic_schemas::IcDatabase;
 use jiff::Timestamp;
 use ovsdb_util::text::shell_word;
 
+use super::other_names::{self, OtherNames};
 use super::{Contents, DISTRIBUTION_DIRECTORY, HostFile};
 use crate::directories::Directories;
 
@@ -25,6 +26,8 @@ pub struct Conflict {
     /// The directory's databases, or else its auxiliary files.
     pub(super) own: Vec<HostFile>,
     pub(super) others: Vec<HostFile>,
+    /// The databases that the directory itself has under other names. If there are any, the message is only about them.
+    pub(super) other_names: Vec<OtherNames>,
 }
 
 /// Returns the paths of files with their dates, each on an indented line.
@@ -109,6 +112,9 @@ impl Conflict {
 
 impl fmt::Display for Conflict {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.other_names.is_empty() {
+            return other_names::explain(out, &self.directory, &self.other_names);
+        }
         let directory = shell_word(&self.directory);
         let (own, others) = (describe(&self.own), describe(&self.others));
         match self.contents {

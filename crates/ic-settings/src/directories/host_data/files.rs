@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result};
 use ic_schemas::IcDatabase;
 
+use super::other_names::read_schema_name;
 use super::{Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, OTHER_DIRECTORIES};
 use crate::directories::Directories;
 
@@ -32,6 +33,8 @@ pub struct HostFiles {
     all: Vec<HostFile>,
     /// The entries of the default directory if the server has that of the distributions. Otherwise none.
     pub(super) of_default_directory: Vec<HostFile>,
+    /// Returns the name of the database in a file, if it is known. Only a first start needs it, and files can be large.
+    pub(super) schema_name: fn(&Path) -> Option<String>,
 }
 
 /// Patterns for the entries which show that this server has used a directory. `ovn-ctl` creates none of them.
@@ -99,6 +102,7 @@ impl HostFiles {
             has_directory: true,
             all: Vec::new(),
             of_default_directory: Vec::new(),
+            schema_name: |_| None,
         };
         files.add(all);
         files
@@ -115,6 +119,7 @@ impl HostFiles {
         let all = entries.filter_map(|it| HostFile::read(it.path()));
         HostFiles {
             has_directory: directory.exists(),
+            schema_name: read_schema_name,
             ..HostFiles::new(directory, all.collect())
         }
     }
@@ -147,7 +152,7 @@ impl HostFiles {
         self.all.iter().find(|it| it.path == path)
     }
 
-    fn own(&self) -> impl Iterator<Item = &HostFile> {
+    pub(super) fn own(&self) -> impl Iterator<Item = &HostFile> {
         let all = self.all.iter();
         all.filter(|it| it.directory() == self.directory)
     }
@@ -184,11 +189,18 @@ impl HostFiles {
         all.filter(|it| it.directory() != self.directory && it.database().is_some())
     }
 
-    /// Returns all files that have the name of an interconnection database, or a similar one.
+    /// Returns all files that have the name of an interconnection database, or a similar one, unless they are known to
+    /// hold another database.
     pub(super) fn possible_databases(&self) -> impl Iterator<Item = &HostFile> {
-        self.all.iter().filter(|it| {
+        let is_foreign = |file: &HostFile| {
+            let name = (self.schema_name)(&file.path);
+            name.is_some_and(|name| IcDatabase::BOTH.iter().all(|it| it.database() != name))
+        };
+        self.all.iter().filter(move |it| {
             let name = it.name();
-            (name.starts_with("ovn_ic") || name.starts_with("ovn-ic")) && name.ends_with(".db")
+            let is_similar =
+                (name.starts_with("ovn_ic") || name.starts_with("ovn-ic")) && name.ends_with(".db");
+            it.database().is_some() || is_similar && !is_foreign(it)
         })
     }
 }

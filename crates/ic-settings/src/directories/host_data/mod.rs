@@ -6,6 +6,7 @@
 
 mod conflict;
 mod files;
+mod other_names;
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -81,6 +82,13 @@ impl Host {
     }
 
     pub fn decide(&self, starter: Starter) -> Decision {
+        let other_names = self.files.under_other_names();
+        if !other_names.is_empty() {
+            return Decision::Refuse(Conflict {
+                other_names,
+                ..self.conflict_of(Vec::new(), Vec::new())
+            });
+        }
         if let Some(conflict) = self.conflict_with_default() {
             return Decision::Refuse(conflict);
         }
@@ -133,6 +141,7 @@ impl Host {
             contents: self.files.contents(),
             own,
             others,
+            other_names: Vec::new(),
         }
     }
 

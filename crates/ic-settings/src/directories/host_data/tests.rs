@@ -110,6 +110,44 @@ fn files_decide_who_may_start_the_server() {
 }
 
 #[test]
+fn first_start_refuses_beside_a_missing_database_under_another_name() {
+    for (words, is_refused) in [
+        ("etc/north.db@1 etc/south.db@1", true),
+        ("chosen=/srv srv/north.db@1", true),
+        ("chosen=/srv srv/north.db@1 served cluster", true),
+        ("chosen=/srv srv/nb@2 srv/south.db@1", true),
+        ("chosen=/srv srv/nb@1 srv/north.db@2", false),
+        ("chosen=/srv srv/nb@1 srv/sb@1 srv/south.db@2", false),
+        // A zone has these, whatever their names are.
+        ("chosen=/srv srv/zone.db@1", false),
+        ("etc/ovn-ic-zone.db@1", false),
+        ("chosen=/srv srv/north.db.backup1.0.0-1@1", false),
+        ("chosen=/srv srv/north.db@2 srv/zones@1", false),
+        ("chosen=/srv srv/north.db@2 srv/aside-1@1", false),
+        ("chosen=/srv lib/north.db@1", false),
+    ] {
+        let mut host = host(words);
+        host.files.schema_name = |path| {
+            let name = match path.to_str()? {
+                it if it.contains("north") => "OVN_IC_Northbound",
+                it if it.contains("south") => "OVN_IC_Southbound",
+                _ => "OVN_Northbound",
+            };
+            Some(name.to_owned())
+        };
+        for starter in [Starter::Server, Starter::Operator, Starter::Installer] {
+            match host.decide(starter) {
+                Decision::Refuse(it) if is_refused => {
+                    assert!(it.to_string().contains("`mv --no-clobber "), "{it}");
+                }
+                Decision::Start if !is_refused => {}
+                other => panic!("{words}: {other:?}"),
+            }
+        }
+    }
+}
+
+#[test]
 fn only_the_plain_databases_of_a_package_are_served_in_place() {
     for (words, expected) in [
         ("lib/nb@1 lib/sb@1", true),
