@@ -47,3 +47,8 @@ pub fn is_client_at_raft_port(text: &str) -> bool {
 pub fn is_overwritten_file(text: &str) -> bool {
     text.contains("overwritten by another program")
 }
+
+/// Returns whether a disk failure says that no file has a database's data, so that a restart would lose it.
+pub fn is_only_in_memory(text: &str) -> bool {
+    is_overwritten_file(text) || text.contains(": is missing: ")
+}

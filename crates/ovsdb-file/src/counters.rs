@@ -48,12 +48,18 @@ impl Counters {
         self.disk_wait() >= STALL_TIME
     }
 
-    /// Returns an error if the file at `path` is unwritable even though no write has failed: the disk has stalled, or
-    /// the records are in no named file.
+    /// Returns why the records are in no named file, or `None` if they are in one. It matters more than any other
+    /// failure, as a restart would lose them.
+    pub fn loss(&self) -> Option<Arc<LogError>> {
+        lock(&self.loss).clone()
+    }
+
+    /// Returns an error if the file at `path` is unwritable even though no write has failed: the records are in no named
+    /// file, or the disk has stalled.
     pub(crate) fn obstacle(&self, path: &Path) -> Option<Arc<LogError>> {
-        let wait = self.disk_wait();
-        if wait < STALL_TIME {
-            return lock(&self.loss).clone();
+        let (loss, wait) = (self.loss(), self.disk_wait());
+        if loss.is_some() || wait < STALL_TIME {
+            return loss;
         }
         let (file, seconds) = (path.to_owned(), wait.as_secs());
         Some(Arc::new(LogError::Stalled { file, seconds }))

@@ -106,6 +106,12 @@ pub enum LogError {
         file.display()
     )]
     Overwritten { file: PathBuf },
+    /// The file in use has been deleted, and cannot be written again.
+    #[error(
+        "{}: is missing: {cause}; the data in use is only in memory, so run `ovn-ic-db backup` before a restart",
+        file.display()
+    )]
+    Missing { file: PathBuf, cause: String },
     /// A caller's encoder panicked. None of the records in that commit were written.
     #[error("{}: encoding a record panicked", file.display())]
     Encoder { file: PathBuf },

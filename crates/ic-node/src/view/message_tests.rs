@@ -97,3 +97,21 @@ fn overwritten_file_is_recognized() {
     .to_string();
     assert!(messages::is_overwritten_file(&text), "{text}");
 }
+
+#[test]
+fn data_without_a_file_is_recognized() {
+    let file = || "nb.db".into();
+    let missing = LogError::Missing {
+        file: file(),
+        cause: "No space left on device".to_owned(),
+    };
+    let displaced = LogError::Displaced {
+        file: file(),
+        kept: file(),
+    };
+    assert!(messages::is_only_in_memory(&missing.to_string()));
+    assert!(messages::is_only_in_memory(
+        &LogError::Overwritten { file: file() }.to_string()
+    ));
+    assert!(!messages::is_only_in_memory(&displaced.to_string()));
+}

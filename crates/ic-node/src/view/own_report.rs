@@ -133,6 +133,11 @@ impl OwnReporter {
             .filter_map(|(database, server)| server.service.load(database.database()));
         let transactions = loads.map(|load| load.transactions.minute).sum();
         let stalled = handles.iter().find(|handle| handle.is_disk_stalled());
+        let loss = files().find_map(|(_, file)| Some(file.loss()?.to_string()));
+        let failure = || {
+            let mut all = stalled.into_iter().chain(&handles);
+            all.find_map(|it| it.write_failure())
+        };
         MemberReport {
             host: self.host(),
             time: now,
@@ -141,10 +146,7 @@ impl OwnReporter {
                 .iter()
                 .map(|(database, server)| database_report(*database, server, &node_of))
                 .collect(),
-            disk_failure: stalled
-                .into_iter()
-                .chain(&handles)
-                .find_map(|it| it.write_failure()),
+            disk_failure: loss.or_else(failure),
             is_disk_stalled: stalled.is_some(),
             displacement: files()
                 .find_map(|(path, file)| Some(file.displacement(path)?.to_string())),

@@ -271,6 +271,9 @@ fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     issue
 }
 
+const BACKUP_FIRST: &str = "Run ovn-ic-db backup before any restart, as the data in use may exist only in memory. Then see \
+    docs/user/reference/files.md.";
+
 fn disk(
     members: &Members,
     now: Timestamp,
@@ -288,8 +291,21 @@ fn disk(
         }
     };
     let has_failed = report.disk_failure.is_some();
+    let has_other_copies = databases.iter().any(|it| it.clustered && it.voters > 1);
+    let is_in_memory = report
+        .disk_failure
+        .as_deref()
+        .is_some_and(messages::is_only_in_memory);
+    let needs_backup = is_in_memory && !has_other_copies;
     let (what, remedy) = match (&report.disk_failure, report.disk_free) {
-        (Some(_), _) if report.is_disk_stalled => (
+        (Some(failure), _) if needs_backup && !messages::is_overwritten_file(failure) => (
+            text!(
+                "{} was deleted, and cannot be written again",
+                of_member("A database file")
+            ),
+            BACKUP_FIRST,
+        ),
+        (Some(_), _) if report.is_disk_stalled && !needs_backup => (
             text!("{} hangs", of_member("The disk")),
             "Find out what is blocking disk I/O, such as a lost storage path or a frozen file \
              system. The server resumes automatically once that is fixed.",
@@ -299,8 +315,7 @@ fn disk(
                 "{} was overwritten by another program",
                 of_member("A database file")
             ),
-            "Run ovn-ic-db backup before any restart, as the data in use may exist only in memory. Then see \
-             docs/user/reference/files.md.",
+            BACKUP_FIRST,
         ),
         (Some(_), _) if is_disk_full(report) => (
             text!("{} is full", of_member("The disk")),
@@ -361,6 +376,16 @@ fn disk(
     } else {
         with_path(host, "df -h", &report.directory, "/etc/ovn")
     }];
+    if needs_backup {
+        // A member that cannot write does not lead.
+        let flag = if is_clustered {
+            " --without-leader"
+        } else {
+            ""
+        };
+        let backup = format!("ovn-ic-db backup{flag} /var/backups/ovn-ic-db/rescued");
+        issue.commands.insert(0, Command::new(host, backup));
+    }
     Some(issue)
 }
 

@@ -145,6 +145,38 @@ fn overwritten_file_calls_for_a_backup() {
 }
 
 #[test]
+fn deleted_file_calls_for_a_backup_unless_other_members_have_the_data() {
+    const DELETED: &str = "a.db: is missing: a.db.restoring: No space left on device";
+    for (voters, failure, needs_backup) in [
+        (&[][..], DELETED, true),
+        (&["a"], DELETED, true),
+        (&["a", "b", "c"], DELETED, false),
+        (&[], "a.db: cannot write: No space left on device", false),
+    ] {
+        let mut own = report("a", voters);
+        if voters.is_empty() {
+            own.databases.iter_mut().for_each(|it| it.raft = None);
+        }
+        own.disk_failure = Some(failure.to_owned());
+        let mut all = issues(&members_at_a(vec![own]), 1).into_iter();
+        let issue = all
+            .find(|it| it.kind == FindingKind::DiskFull)
+            .expect("an issue");
+        let (remedy, command) = (issue.remedy.to_string(), &issue.commands[0].line);
+        assert_eq!(
+            remedy.starts_with("Run ovn-ic-db backup"),
+            needs_backup,
+            "{remedy}"
+        );
+        assert_eq!(
+            command.starts_with("ovn-ic-db backup"),
+            needs_backup,
+            "{command}"
+        );
+    }
+}
+
+#[test]
 fn former_id_with_another_name_is_counted_and_removed_by_that_name() {
     for (lost_files, command) in [
         (2, "ovn-ic-db cluster remove c.old"),

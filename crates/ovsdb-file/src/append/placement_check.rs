@@ -78,10 +78,10 @@ impl Appender {
                 self.is_lost = true;
                 let copy = match &error {
                     LogError::Overwritten { file } => LogError::Overwritten { file: file.clone() },
-                    other => {
-                        let cause = std::io::Error::other(other.to_string());
-                        LogError::io(&path, "is missing", cause)
-                    }
+                    other => LogError::Missing {
+                        file: path,
+                        cause: other.to_string(),
+                    },
                 };
                 self.counters.note_loss(&placement, copy);
                 Err(error)

@@ -88,7 +88,7 @@ impl StandaloneLog {
         // A disk that hangs matters more than an earlier failure.
         let failed = failed.filter(|_| !self.counters().is_stalled());
         Status {
-            failed: failed.or(status.failed),
+            failed: self.counters().loss().or(failed).or(status.failed),
             ..status
         }
     }
