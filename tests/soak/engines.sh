@@ -120,12 +120,6 @@ has_policy() {
     says "^$2\$" docker inspect --format '{{.HostConfig.RestartPolicy.Name}}' "$1"
 }
 
-# Checks that a start is refused with a text, and runs the commands that it prints.
-follow_refusal() {
-    says "$1" sh -c '! ovn-ic-db-node start'
-    sed -n 's/^  //p' $work/said | sh -e
-}
-
 clear_host() {
     docker ps --all --quiet --filter name=ic | xargs docker rm --force
     rm -rf /etc/ovn
@@ -140,8 +134,10 @@ old_containers_scenario() {
     # The old server has another directory, so a rollback must not start it.
     run_old ic /var/lib/site
     eventually nbctl ts-add first
-    follow_refusal "container ic does not use the host's /etc/ovn"
-    docker update --restart=always ic
+    says "container ic does not use the host's /etc/ovn" sh -c '! ovn-ic-db-node start'
+    docker stop ic
+    mkdir -p /etc/ovn
+    cp -p /var/lib/site/ovn_ic_?b_db.db /etc/ovn/
     ovn-ic-db-node set OVN_IC_DB_LISTEN=0.0.0.0
     ovn-ic-db-node start
     nbctl list Transit_Switch first

@@ -9,6 +9,7 @@ pub mod hold_mark;
 pub mod inspection;
 pub mod local_file;
 mod marker;
+pub mod misfits;
 pub mod repair;
 pub mod replaced_mark;
 pub mod replaced_members;

@@ -57,7 +57,11 @@ pub fn converted_size(version: &Version, schema: &Schema) -> usize {
     sizes.fold(0, usize::saturating_add)
 }
 
-fn convert_value(value: &Datum, old: &Column, new: &Column) -> Result<Datum, Error> {
+/// Converts a value to the type of another column.
+///
+/// # Errors
+/// If that type cannot hold it.
+pub fn convert_value(value: &Datum, old: &Column, new: &Column) -> Result<Datum, Error> {
     if old.column_type == new.column_type {
         return Ok(value.clone());
     }

@@ -3,13 +3,17 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::bail;
+use ic_schemas::SchemaVersion;
+use ovsdb::Schema;
 use ovsdb_engine::Version;
 use ovsdb_file::sync_parent_dir;
 
 use crate::backup::write::{OverwritePolicy, write};
 use crate::backup_name::{MAX_BACKUPS, candidates};
+use crate::inspection::recover;
 
 /// Copies `file` to `FILE.backupVERSION-CKSUM` in the same directory and returns the path of the copy, which is durable
 /// then. Of the schema's `cksum`, only the first word is part of the name.
@@ -52,6 +56,26 @@ pub fn keep_contents(file: &Path, version: &Version, comment: &str) -> anyhow::R
         }
     }
     bail!("{MAX_BACKUPS} copies like {} exist", base.display())
+}
+
+/// Returns the copy of `file` with the lowest schema version, and that schema. Returns `None` if no copy can be read.
+/// Blocks.
+pub fn oldest_schema(file: &Path) -> Option<(PathBuf, Arc<Schema>)> {
+    // The copies are beside the target of a link.
+    let file = file.canonicalize().ok()?;
+    let prefix = format!("{}.backup", file.file_name()?.to_str()?);
+    let entries = fs::read_dir(file.parent()?).ok()?.flatten();
+    let mut copies = Vec::from_iter(entries.filter_map(|entry| {
+        let name = entry.file_name();
+        let (version, _) = name.to_str()?.strip_prefix(&prefix)?.split_once('-')?;
+        let modified = entry.metadata().ok()?.modified().ok()?;
+        Some((SchemaVersion::parse(version)?, modified, entry.path()))
+    }));
+    copies.sort();
+    copies.into_iter().find_map(|(_, _, path)| {
+        let version = recover(&path, &|_| ()).ok()?.file.version?;
+        Some((path, Arc::clone(version.schema())))
+    })
 }
 
 fn base_name(file: &Path, version: &str, cksum: &str) -> PathBuf {

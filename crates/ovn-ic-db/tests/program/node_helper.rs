@@ -1,8 +1,9 @@
 //! What the helper of `ovn-ic-db-node` finds out about a server and its files.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::Signal;
 use serde_json::{Value, json};
-use test_harness::node::Node;
+use test_harness::node::{Node, old_database};
 use test_harness::wait::eventually;
 
 use crate::cluster_commands::{LONG_TIMER, start_three};
@@ -199,68 +200,264 @@ fn sockets_of_the_host_count_only_for_a_container_in_its_network() -> Result<()>
 }
 
 #[test]
-fn second_take_over_follows_a_container_that_was_created_again() -> Result<()> {
-    // The server leaves its auxiliary files, as it does at a rollback.
+fn stopped_container_keeps_only_the_addresses_that_were_recorded_for_it() -> Result<()> {
     let mut node = Node::started()?;
-    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
-    let mut container = container_with_ports_of(&node)?;
-    take_over(&node, &container, "OVN_IC_DB_LISTEN=127.0.0.1")?;
+    let plain = container_with_ports_of(&node)?;
+    // The variables of this one select the address of its sockets, so no setting records that.
+    let mut bound = plain.clone();
+    let variables = bound["Config"]["Env"].as_array_mut().context("a list")?;
+    variables.extend(["NODE_IPS", "LOCAL_IP", "POD_IP"].map(|it| json!(format!("{it}=127.0.0.1"))));
+    let mut recorded = Vec::new();
+    for (container, has_setting) in [(plain, true), (bound, false)] {
+        std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
+        let file = take_over(&node, &container, "")?;
+        recorded.push((container, has_setting, file));
+    }
     node.stop()?;
-    container["State"]["Running"] = json!(false);
-    // A host without IPv6 would need no decision.
-    container["HostConfig"]["NetworkMode"] = json!("container:other");
-    let mut created_again = |id: &str, more: &[&str]| {
-        let member = ["NODE_IPS=127.0.0.2", "LOCAL_IP=127.0.0.2"];
-        container["Id"] = json!(id);
-        container["Config"]["Env"] = json!([&member, more].concat());
-        container.clone()
-    };
-    let file = take_over(&node, &created_again("2", &["POD_IP=127.0.0.2"]), "")?;
-    ensure!(
-        file.contains("POD_IP=") && !file.contains("OVN_IC_DB_LISTEN"),
-        "{file}"
-    );
-    let file = refuse_unknown_addresses(&node, &created_again("3", &[]))?;
-    ensure!(!file.contains("POD_IP"), "{file}");
-
-    take_over(&node, &created_again("4", &["POD_IP=127.0.0.2"]), "")?;
-    let own = "node-helper file set POD_IP=127.0.0.2 </dev/null";
-    node.cli().expect(own, 0, "")?;
-    let file = take_over(&node, &created_again("5", &[]), "")?;
-    ensure!(file.contains("POD_IP=127.0.0.2"), "{file}");
+    for (mut container, has_setting, file) in recorded {
+        std::fs::write(node.path("file"), file)?;
+        container["State"]["Running"] = json!(false);
+        for _ in 0..2 {
+            let file = take_over(&node, &container, "")?;
+            ensure!(
+                file.contains("OVN_IC_DB_LISTEN=127.0.0.1") == has_setting,
+                "{file}"
+            );
+        }
+        container["Id"] = json!("2");
+        refuse_unknown_addresses(&node, &container)?;
+        node.cli().expect(
+            "node-helper file set OVN_IC_DB_LISTEN=127.0.0.1 <container",
+            0,
+            "",
+        )?;
+        take_over(&node, &container, "")?;
+    }
     Ok(())
 }
 
 #[test]
-fn address_variables_without_a_note_follow_a_new_container() -> Result<()> {
+fn address_variables_of_an_earlier_container_contradict_the_next_one() -> Result<()> {
     let node = Node::new()?;
     let member = ["NODE_IPS=127.0.0.2", "LOCAL_IP=127.0.0.2"];
-    let container = |more: &[&str]| {
-        json!({"Id": "2", "Path": "bash", "Args": ["start-ic-db.sh"], "State": {"Running": false},
-            "Config": {"Env": ([&member, more].concat())}, "HostConfig": {"NetworkMode": "host"}})
-    };
-    let earlier = "OVN_DBDIR=.\n# taken-from=1\n# derived-from=1\n# derived-listen=0.0.0.0\nOVN_IC_DB_LISTEN=0.0.0.0\n";
     let bound = ["POD_IP=127.0.0.2"];
-    for (stale, variables, expected) in [
-        ("POD_IP=127.0.0.2", &[][..], "OVN_IC_DB_LISTEN=0.0.0.0"),
-        ("ENABLE_BIND_LOCAL_IP=false", &bound, bound[0]),
+    for (stale, variables, advice) in [
+        ("POD_IP=127.0.0.2", &[][..], "POD_IP="),
+        (
+            "ENABLE_BIND_LOCAL_IP=false",
+            &bound,
+            "ENABLE_BIND_LOCAL_IP=",
+        ),
         ("POD_IP=127.0.0.3", &bound, bound[0]),
     ] {
-        std::fs::write(node.path("file"), format!("{earlier}{stale}\n"))?;
-        let container = container(variables);
+        std::fs::write(
+            node.path("file"),
+            format!("OVN_DBDIR=.\n# taken-from=1\n{stale}\n"),
+        )?;
+        let container = json!({"Id": "2", "Path": "bash", "Args": ["start-ic-db.sh"],
+            "Config": {"Env": ([&member, variables].concat())}});
         std::fs::write(node.path("container"), container.to_string())?;
-        let advice = format!("to keep it: ovn-ic-db-node set {stale}");
-        node.cli()
-            .expect("node-helper file adopt <container", 0, &advice)?;
-        let file = take_over(&node, &container, "")?;
-        ensure!(!file.contains(stale) && file.contains(expected), "{file}");
-
-        let own = format!("node-helper file set {stale} <container");
-        node.cli().expect(&own, 0, "")?;
-        let file = take_over(&node, &container, "the new server listens at")?;
-        ensure!(file.contains(stale), "{file}");
+        let helper = |words: &str, status, part: &str| {
+            let line = format!("node-helper file {words} <container");
+            node.cli().expect(&line, status, part)
+        };
+        let said = helper("adopt", 1, "contradicts the container")?;
+        let command = said
+            .rsplit_once("ovn-ic-db-node ")
+            .context("a command")?
+            .1
+            .trim();
+        ensure!(
+            command.replace('\'', "") == format!("set {advice}"),
+            "{said}"
+        );
+        let said = helper(command, 0, "")?;
+        ensure!(!said.contains("would not start"), "{said}");
+        helper("adopt", 0, "")?;
+        let file = std::fs::read_to_string(node.path("file"))?;
+        ensure!(!file.contains(stale), "{file}");
     }
     Ok(())
+}
+
+/// Gives the helper a survey of the host, and checks the exit status and a part of the output.
+fn judge(node: &Node, question: &str, records: &str, status: i32, part: &str) -> Result<String> {
+    std::fs::write(node.path("survey"), format!("{records}survey complete\n\0"))?;
+    let line = format!("node-helper file old-units judge {question} <survey");
+    node.cli().expect(&line, status, part)
+}
+
+#[test]
+fn silent_docker_refuses_only_a_take_over() -> Result<()> {
+    const SILENT: &str = "docker silent\n\0";
+    let mut node = Node::new()?;
+    std::fs::write(node.path("file"), "OVN_DBDIR=db\n")?;
+    ensure!(judge(&node, "files", SILENT, 0, "")?.trim().is_empty());
+    old_database(
+        &node.database("nb")?,
+        "nb",
+        r#"{"op":"comment","comment":"x"}"#,
+    )?;
+    judge(&node, "files", "", 0, "")?;
+    judge(&node, "files", SILENT, 1, "systemctl start docker")?;
+    let of_installer = format!("{SILENT}server variables installer\n\0");
+    judge(
+        &node,
+        "files",
+        &of_installer,
+        0,
+        "warning: Docker does not answer",
+    )?;
+    node.start()?;
+    node.cli().expect("backup saved", 0, "")?;
+    node.wait("its auxiliary file", |it| {
+        Ok(it.path("db/ovn_ic_events.jsonl").exists().then_some(()))
+    })?;
+    node.stop()?;
+    judge(&node, "files", SILENT, 0, "")?;
+    node.lose_disk()?;
+    node.cli().expect("restore --to db saved", 0, "")?;
+    judge(&node, "files", SILENT, 0, "")?;
+
+    let unfinished = "node-helper file old-units judge files </dev/null";
+    node.cli()
+        .expect(unfinished, 1, "survey of this host")
+        .map(drop)
+}
+
+#[test]
+fn container_at_another_address_than_the_derived_one_is_no_rival() -> Result<()> {
+    let node = Node::new()?;
+    let settings = "OVN_DBDIR=.\n# derived-listen=127.0.0.2\nOVN_IC_DB_LISTEN=127.0.0.2\n";
+    std::fs::write(node.path("file"), settings)?;
+    for (address, status, part) in [("127.0.0.3", 0, ""), ("127.0.0.2", 1, "docker stop second")] {
+        let container = json!({"Id": "2", "Name": "/second", "Path": "bash", "Args": ["start-ic-db.sh"],
+            "State": {"Status": "running"},
+            "HostConfig": {"PortBindings": {"6645/tcp": [{"HostIp": address, "HostPort": "6645"}]}}});
+        judge(
+            &node,
+            "starters",
+            &format!("docker container \n{container}\0"),
+            status,
+            part,
+        )?;
+    }
+    Ok(())
+}
+
+#[test]
+fn server_with_data_only_in_memory_gets_the_steps_that_save_it() -> Result<()> {
+    for node in [Node::new()?, Node::new()?.single_member()?] {
+        let mut node = node;
+        node.start()?;
+        node.cli().wait("health", 0, "")?;
+        node.add_switch("kept")?;
+        ensure!(helper(&node, "unsaved podman")?.is_empty());
+        // The server cannot create its directory again while a file has that name.
+        node.signal(Signal::STOP)?;
+        std::fs::remove_dir_all(node.path("db"))?;
+        std::fs::write(node.path("db"), "")?;
+        node.signal(Signal::CONT)?;
+        node.cli().wait_shown("doctor", "ovn-ic-db backup")?;
+        let said = helper(&node, "unsaved podman")?;
+        let line = said
+            .lines()
+            .find_map(|it| it.strip_prefix("  "))
+            .context(said.clone())?;
+        let line = line.replace("/var/backups/", "");
+        let [
+            backup,
+            "podman stop ovn-ic-db",
+            "ovn-ic-db-node set-aside",
+            restore,
+            "ovn-ic-db-node start",
+        ] = Vec::from_iter(line.split(" && "))[..]
+        else {
+            bail!("{said}");
+        };
+        let run = |node: &Node, command: &str| -> Result<()> {
+            let (status, said) = node.cli().shell(command)?;
+            ensure!(status == 0, "{command}: {said}");
+            Ok(())
+        };
+        run(&node, backup)?;
+        node.kill9();
+        ensure!(helper(&node, "unsaved podman")?.is_empty());
+        std::fs::remove_file(node.path("db"))?;
+        run(&node, restore)?;
+        node.start()?;
+        node.cli().wait("health", 0, "")?;
+        ensure!(node.switches()?.contains("kept"));
+    }
+    Ok(())
+}
+
+#[test]
+fn rollback_is_refused_while_rows_do_not_fit_the_old_schema() -> Result<()> {
+    // A restored northbound database leads to no refusal, whichever databases this machine has in /var/lib/ovn.
+    let mut node = Node::started()?;
+    node.cli().expect("backup --only nb saved", 0, "")?;
+    node.stop()?;
+    node.lose_disk()?;
+    node.cli()
+        .expect("restore --only nb --to db saved", 0, "")?;
+    let zone = r#"{"op":"insert","table":"Availability_Zone","row":{"name":"az1"}}"#;
+    old_database(&node.database("sb")?, "sb", zone)?;
+    let mut node = node.set("OVN_IC_DB_SCHEMA", "latest");
+    node.start()?;
+    let mut client = node.client("sb")?;
+    let mut write = |operation: Value| -> Result<Value> {
+        let results = client.transact("OVN_IC_Southbound", &[operation])?;
+        ensure!(
+            results.iter().all(|it| it["error"].is_null()),
+            "{results:?}"
+        );
+        Ok(results[0].clone())
+    };
+    let zones = write(json!({"op": "select", "table": "Availability_Zone", "where": []}))?;
+    let route = |prefix: &str, origin: &str| {
+        let row = json!({"ip_prefix": prefix, "origin": origin, "availability_zone": zones["rows"][0]["_uuid"]});
+        json!({"op": "insert", "table": "Route", "row": row})
+    };
+    let datapath = |name: &str, uuid: u8| {
+        let uuid = format!("00000000-0000-4000-8000-00000000000{uuid}");
+        let row = json!({"transit_switch": name, "tunnel_key": 7, "nb_ic_uuid": ["uuid", uuid]});
+        json!({"op": "insert", "table": "Datapath_Binding", "row": row})
+    };
+    // This datapath only loses a column.
+    write(datapath("red", 1))?;
+    write(route("10.1.0.0/16", "static"))?;
+    roll_back(&node, 0, "confirm")?;
+
+    write(datapath("blue", 2))?;
+    write(route("10.2.0.0/16", "loadbalancer"))?;
+    write(route("10.3.0.0/16", "loadbalancer"))?;
+    let said = node.cli().expect(ROLL_BACK, 1, "by an empty database")?;
+    for part in [
+        "(ip_prefix 10.2.0.0/16, zone az1): origin cannot be loadbalancer",
+        "10.3.0.0/16",
+        "(transit_switch red): another row has the same tunnel_key",
+        "transit_switch blue",
+        "`ovn-ic-db-node stop`",
+    ] {
+        ensure!(said.contains(part), "{part}: {said}");
+    }
+    ensure!(!said.contains("10.1.0.0"), "{said}");
+
+    // A later copy does not count while the oldest is there.
+    let later = node.path("db/ovn_ic_sb_db.db.backup10.0.0-1");
+    std::fs::copy(node.file("sb"), later)?;
+    node.stop()?;
+    roll_back(&node, 1, "backup1.1.1-")?;
+    node.cli()
+        .shell("mv db/ovn_ic_sb_db.db.backup1.1.1-* saved/")?;
+    roll_back(&node, 0, "confirm")?;
+
+    node.cli().shell("mv saved/*.backup* db/")?;
+    let mut node = node.single_member()?;
+    node.start()?;
+    node.cli().wait("health", 0, "leader")?;
+    eventually(|| roll_back(&node, 0, "confirm"))
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ic_client::{call_once, local_socket};
+use ic_client::{call_once, database_status, local_socket};
 use ic_protocol::methods::INTERCONNECTION;
 use ic_schemas::IcDatabase;
 use ic_settings::startup::StartupSettings;
@@ -12,6 +12,7 @@ use ic_view::view::View;
 use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Host};
 use ovsdb_net::names;
+use ovsdb_server::report::DatabaseStatus;
 use tokio::time::timeout;
 
 use crate::commands::report::query_settings;
@@ -24,6 +25,12 @@ pub fn settings(directory: &Path) -> Option<StartupSettings> {
     program::block_on(query_settings(&server, TIMEOUT))
         .ok()?
         .ok()
+}
+
+/// Returns the status of a database of the server with this run directory, or `None` if none tells it.
+pub fn status(directory: &Path, database: IcDatabase) -> Option<DatabaseStatus> {
+    let server = local_socket(directory, database);
+    program::block_on(database_status(&server, database, TIMEOUT)).ok()?
 }
 
 /// Returns the views of those servers that tell theirs.

@@ -15,7 +15,7 @@ use super::migration::derived;
 use crate::command_line::{self, Command};
 
 /// The note with the ID of the container whose settings the file has got. Later changes of the file then count.
-pub const TAKEN_FROM: &str = "taken-from";
+const TAKEN_FROM: &str = "taken-from";
 
 pub struct Container(Value);
 
@@ -200,10 +200,17 @@ impl Container {
         }
         let mut own = self.settings()?;
         if !self.is_own() {
-            let warnings = derived::replace_adopted(file, &own);
-            warnings.iter().for_each(|it| super::warn(it));
+            derived::make_room(file, &own);
         }
         let present = file.values();
+        // What an earlier container has left of these would move the server to other addresses than this one has.
+        if !self.is_own() && file.note(TAKEN_FROM).is_some() {
+            for name in ["POD_IP", "ENABLE_BIND_LOCAL_IP"] {
+                if present.contains_key(name) {
+                    own.entry(name.to_owned()).or_default();
+                }
+            }
+        }
         if let Some(other) = own.remove(CONFIG).filter(|it| Path::new(it) != path) {
             bail!(
                 "a new container would lose the settings in {other}: copy them to {}, and remove the container",

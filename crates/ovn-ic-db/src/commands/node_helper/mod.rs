@@ -21,6 +21,7 @@ mod service;
 mod start;
 mod transfer;
 mod unmounted_keys;
+mod unsaved;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -103,6 +104,9 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
             reply(&[old_units::survey::judge(host, question, &input()?)?])
         }
         ["old-units", "unblock"] => reply(&[old_units::unblock()]),
+        ["unsaved", engine, variables @ ..] => {
+            reply(unsaved::refusal(&host.with_unit(variables), engine).as_slice())
+        }
         ["unit"] => service::unit::check_not_hidden(),
         ["sandbox", variables @ ..] => service::sandbox::adapt(&host.with_unit(variables)),
         ["selinux", variables @ ..] => service::selinux::adapt(&host.with_unit(variables)),

@@ -57,6 +57,10 @@ pub fn check(host: &ThisHost, replaces_server: bool) -> Result<ExitCode> {
             .push(format!("{expiry}. Until then, only connections without TLS work")),
         None => {}
     }
+    // Debian's installer restarts the service after this check alone.
+    if replaces_server && host.is_service() {
+        forecast.errors.extend(super::unsaved::refusal(host, ""));
+    }
     super::unmounted_keys::explain(host, &mut forecast);
     super::service::sandbox::check(host, &mut forecast);
     forecast.print();

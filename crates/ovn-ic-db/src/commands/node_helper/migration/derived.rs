@@ -4,10 +4,8 @@
 
 use ic_settings::file::{SettingsFile, Values};
 use ic_settings::is_listen_by_rows;
-use ovsdb_util::text::{self, shell_word};
 
 use super::settings::{ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT, PORTS};
-use crate::commands::node_helper::container::TAKEN_FROM;
 
 /// The settings for clients, each with the key of the note that has its derived value.
 const NOTES: [(&str, &str); 8] = [
@@ -21,29 +19,26 @@ const NOTES: [(&str, &str); 8] = [
     (PORTS[1], "derived-sb-port"),
 ];
 
-/// The variables by which an old container selects its addresses, each with the key of the note that has its value.
-const ADOPTED: [(&str, &str); 2] = [
-    ("POD_IP", "adopted-pod-ip"),
-    ("ENABLE_BIND_LOCAL_IP", "adopted-bind-local-ip"),
-];
-
-/// The value of such a note if the variable is the operator's, or unset. Stored files may lack the note.
-const NOT_ADOPTED: &str = "none";
-
 /// The note with the ID of the container from which they were derived.
 const CONTAINER: &str = "derived-from";
 
-/// The note with the ID of a container whose servers were found at all addresses, which needs no setting.
+/// The note with the ID of a container and its servers' addresses, if those need no setting.
+const FOUND_AT: &str = "found-at";
+
+/// In stored files, the note with the ID of a container whose servers were found at all addresses.
 const EVERYWHERE: &str = "found-everywhere";
 
-/// Returns the addresses that a take-over gave `OVN_IC_DB_LISTEN`, if it still has those, or else the ones that it has
-/// found for the container with this ID.
+/// Returns the addresses that a take-over has found for the container with this ID, or `None` if it has seen none of it.
 pub fn listen(file: &SettingsFile, container: &str) -> Option<String> {
-    match file.values().remove(LISTEN) {
-        Some(value) if is_listen_by_rows(&value) => None,
-        Some(value) => is_derived(file, LISTEN, &value).then_some(value),
-        None => (file.note(EVERYWHERE) == Some(container)).then(|| "::".to_owned()),
+    if file.note(CONTAINER) == Some(container) {
+        let value = file.values().remove(LISTEN);
+        return value.filter(|it| is_derived(file, LISTEN, it) && !is_listen_by_rows(it));
     }
+    if file.note(EVERYWHERE) == Some(container) {
+        return Some("::".to_owned());
+    }
+    let (id, addresses) = file.note(FOUND_AT)?.split_once(' ')?;
+    (id == container).then(|| addresses.to_owned())
 }
 
 /// Returns the keys that a take-over has derived, with the settings that make clients use them.
@@ -54,13 +49,6 @@ pub fn tls(file: &SettingsFile) -> Values {
         is_tls && is_derived(file, name, value)
     });
     values
-}
-
-/// Returns whether the last take-over concerned the container with this ID.
-pub fn is_from(file: &SettingsFile, container: &str) -> bool {
-    [CONTAINER, EVERYWHERE]
-        .iter()
-        .any(|it| file.note(it) == Some(container))
 }
 
 /// Returns whether a setting has the value that a take-over gave it.
@@ -81,54 +69,25 @@ pub fn confirm(file: &mut SettingsFile, name: &str) {
     for (_, key) in NOTES.iter().filter(|(its, _)| *its == name) {
         file.unset_note(key);
     }
-    if file.note(TAKEN_FROM).is_some() {
-        for (_, key) in ADOPTED.iter().filter(|(its, _)| *its == name) {
-            file.set_note(key, NOT_ADOPTED);
-        }
-    }
 }
 
-/// Makes room for the variables of an old container, as what an earlier one has left would count as the operator's
-/// choice. Returns a warning for each lost value that may have been that.
-pub fn replace_adopted(file: &mut SettingsFile, variables: &Values) -> Vec<String> {
+/// Removes the derived settings that the variables of an old container replace.
+pub fn make_room(file: &mut SettingsFile, variables: &Values) {
     remove_derived(file, |name| {
         variables.contains_key(name) || KEYS.contains(&name) && variables.contains_key(ENABLE_SSL)
     });
-    let (present, mut warnings) = (file.values(), Vec::new());
-    for (name, key) in ADOPTED {
-        let value = variables.get(name);
-        if let Some(earlier) = present.get(name) {
-            let is_unmarked = file.note(key).is_none() && file.note(TAKEN_FROM).is_some();
-            if !is_unmarked && file.note(key) != Some(earlier) {
-                file.set_note(key, NOT_ADOPTED);
-                continue;
-            }
-            if is_unmarked && value != Some(earlier) {
-                let setting = shell_word(format!("{name}={}", text::value(earlier)));
-                warnings.push(format!(
-                    "dropping {setting}, which may come from an earlier container; to keep it: ovn-ic-db-node set {setting}"
-                ));
-            }
-        }
-        match value {
-            Some(value) => file.set(name, value),
-            None => file.unset(name),
-        }
-        file.set_note(key, value.map_or(NOT_ADOPTED, String::as_str));
-    }
-    warnings
 }
 
 /// Records the settings of a take-over that goes ahead, and removes the settings that only an earlier one had.
 pub fn record(file: &mut SettingsFile, migration: &Migration, container: Option<&str>) {
     let values = &migration.values;
-    let has_listen = values.contains_key(LISTEN);
-    let is_everywhere = !has_listen && migration.has_found_script_everywhere();
-    for (key, applies) in [(CONTAINER, has_listen), (EVERYWHERE, is_everywhere)] {
-        match container.filter(|_| applies) {
-            Some(id) => file.set_note(key, id),
-            None => file.unset_note(key),
-        }
+    for key in [CONTAINER, FOUND_AT, EVERYWHERE] {
+        file.unset_note(key);
+    }
+    match (container, migration.found_addresses()) {
+        (Some(id), _) if values.contains_key(LISTEN) => file.set_note(CONTAINER, id),
+        (Some(id), Some(addresses)) => file.set_note(FOUND_AT, &format!("{id} {addresses}")),
+        _ => {}
     }
     for (name, key) in NOTES {
         // A note has only one line.

@@ -4,7 +4,7 @@
 //! edit it, so the sockets of a running server count for more than the container's variables. They count even
 //! if they are silent: a firewall that admits only the zones drops the probe too, and may not cover other addresses.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::Ipv6Addr;
 
 use ic_schemas::IcDatabase;
 use ic_settings::file::Values;
@@ -20,8 +20,8 @@ use super::sockets::Socket;
 use crate::commands::node_helper::edit;
 
 const ADDRESS_VARIABLES: [&str; 4] = ["NODE_IPS", "LOCAL_IP", "POD_IP", "ENABLE_BIND_LOCAL_IP"];
-const NO_SOCKETS: &str =
-    "the sockets of the old servers were not found, so their addresses are unknown";
+const NO_SOCKETS: &str = "the sockets of the old servers were not found, so their addresses are unknown. If their \
+    container is stopped, starting it settles that";
 
 /// What is known of a container that runs the script.
 #[derive(Debug, Default)]
@@ -31,12 +31,8 @@ pub struct OldContainer {
     pub sockets: [Vec<Socket>; 2],
     /// The mount point that hides the image's script, if any.
     pub mount: Option<String>,
-    /// Whether its network is the host's, and has no IPv6 address.
-    pub lacks_ipv6: bool,
-    /// The addresses that an earlier take-over has found, if any.
-    pub derived: Option<String>,
-    /// Whether that take-over concerned another container.
-    pub is_derived_from_other: bool,
+    /// The addresses that an earlier `stop` or `start` has found for this very container, if any.
+    pub recorded: Option<String>,
 }
 
 /// The effect of the script.
@@ -48,7 +44,7 @@ pub struct Script {
     pub default: ListenAddress,
     /// Whether the operator has chosen `default`, by changing the container's variables in the settings.
     pub is_default_chosen: bool,
-    /// Whether only the variables tell the addresses, as the server was never seen running.
+    /// Whether the addresses are unknown, as the server was never seen running.
     pub is_assumed: bool,
     pub warning: Option<String>,
     /// The addresses at which the running servers have plaintext, whatever the rows ask for. Empty if they are unknown.
@@ -101,14 +97,6 @@ fn selected_host(variables: &Values) -> Option<Host> {
 
 fn all_addresses() -> Host {
     Host::V6(Ipv6Addr::UNSPECIFIED, None)
-}
-
-fn has_ipv6_address(variables: &Values) -> bool {
-    let values = ["LOCAL_IP", "POD_IP"]
-        .into_iter()
-        .filter_map(|it| variables.get(it));
-    let mut hosts = values.flat_map(|it| list_items(it)).filter_map(Host::parse);
-    hosts.any(|it| it.ip().is_some_and(|ip| ip.is_ipv6()))
 }
 
 fn only(variables: &Values, names: &[&str]) -> Values {
@@ -164,29 +152,22 @@ pub fn options(
         if is_running {
             script.follow(&seen, machine);
         } else {
-            let addresses =
-                script.assume_addresses(container, &selected, &edited, &mut options, machine);
+            let recorded = list_items(container.recorded.as_deref().unwrap_or_default());
+            let hosts = recorded.filter_map(Host::parse);
+            let mut addresses = Vec::from_iter(hosts.map(|it| ListenAddress::new(it, machine)));
+            script.is_assumed = addresses.is_empty();
+            // A mounted script has its own cause, and need not follow the variables.
+            if script.is_assumed && container.mount.is_none() {
+                addresses.push(selected.clone());
+                if !present.contains_key(LISTEN) {
+                    options.unknown.insert(NO_SOCKETS.to_owned());
+                }
+            }
             script.listeners = assumed_listeners(&seen, &addresses, &selected, machine);
         }
     }
     options.script = Some(script);
     options
-}
-
-impl OldContainer {
-    /// Returns the addresses that an earlier start has found, possibly while the server was still running.
-    fn derived_addresses(
-        &self,
-        selected: &ListenAddress,
-        machine: &dyn Machine,
-    ) -> Vec<ListenAddress> {
-        // Since then, the container may have been created again in order to restrict it.
-        let is_outdated = self.is_derived_from_other
-            && (!selected.is_wildcard() || self.derived.as_deref() == Some("::"));
-        let value = self.derived.as_deref().filter(|_| !is_outdated);
-        let hosts = list_items(value.unwrap_or_default()).filter_map(Host::parse);
-        hosts.map(|it| ListenAddress::new(it, machine)).collect()
-    }
 }
 
 impl Script {
@@ -232,45 +213,6 @@ impl Script {
             .filter(|it| it.is_tls)
             .map(|it| it.address.clone())
             .collect();
-    }
-
-    /// Returns the addresses of stopped servers: those that an earlier start has found, or else the one that the
-    /// container's variables have `selected`. A mounted script need not follow these.
-    fn assume_addresses(
-        &mut self,
-        container: &OldContainer,
-        selected: &ListenAddress,
-        variables: &Values,
-        options: &mut Options,
-        machine: &dyn Machine,
-    ) -> Vec<ListenAddress> {
-        let derived = container.derived_addresses(selected, machine);
-        if container.mount.is_some() {
-            return derived;
-        }
-        if !derived.is_empty() {
-            if container.is_derived_from_other && !self.is_default_chosen {
-                self.warning = Some(format!(
-                    "{NO_SOCKETS}. The new server keeps those of an earlier take-over. If they are outdated, set \
-                     {LISTEN}, and start again"
-                ));
-            }
-            return derived;
-        }
-        self.is_assumed = true;
-        if selected.host == all_addresses()
-            && !self.is_default_chosen
-            && !variables.contains_key(LISTEN)
-            && !has_ipv6_address(variables)
-        {
-            if container.lacks_ipv6 {
-                return vec![ListenAddress::new(Host::V4(Ipv4Addr::UNSPECIFIED), machine)];
-            }
-            options.unknown.insert(format!(
-                "{NO_SOCKETS}, and early Kube-OVN releases do not listen on IPv6"
-            ));
-        }
-        vec![selected.clone()]
     }
 }
 

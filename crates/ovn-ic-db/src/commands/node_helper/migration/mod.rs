@@ -132,9 +132,7 @@ fn examine(host: &ThisHost, container: &Container, script: &Path) -> Result<OldC
         variables,
         sockets,
         mount: command::mount_over(script, mounts).map(str::to_owned),
-        lacks_ipv6: !has_other_network && !sockets::has_ipv6(),
-        derived: derived::listen(&file, container.text("/Id")),
-        is_derived_from_other: !derived::is_from(&file, container.text("/Id")),
+        recorded: derived::listen(&file, container.text("/Id")),
     })
 }
 
@@ -194,7 +192,8 @@ pub fn present_values(host: &ThisHost) -> Result<Values> {
     Ok(values)
 }
 
-fn old_files(directory: &Path) -> Vec<ExistingFile> {
+/// Returns the databases of other servers in a directory. Blocks.
+pub fn old_files(directory: &Path) -> Vec<ExistingFile> {
     let mut files: Vec<ExistingFile> = ExistingFile::all(directory);
     // The rows of a backup describe another host.
     files.retain(|file| !copied::is_unserved(&Disk, &file.path).unwrap_or(false));

@@ -142,11 +142,11 @@ impl<'a> Migration<'a> {
         value.is_some_and(|it| is_listen_by_rows(it))
     }
 
-    /// Returns whether Kube-OVN's script is known to have listened at all addresses, as the new server does by default.
-    pub fn has_found_script_everywhere(&self) -> bool {
-        let script = self.options.script.as_ref();
-        script.is_some_and(|it| !it.is_assumed && !it.is_default_chosen && it.default.is_wildcard())
-            && !self.present.contains_key(LISTEN)
+    /// Returns the addresses at which Kube-OVN's script is known to have listened, unless the operator has chosen some.
+    pub fn found_addresses(&self) -> Option<String> {
+        let script = self.options.script.as_ref()?;
+        (!script.is_assumed && !self.present.contains_key(LISTEN))
+            .then(|| listen_value(&widest(self.old_addresses())))
     }
 
     /// Returns whether the source of the old servers' keys may be gone, as after the removal of their container.

@@ -39,11 +39,6 @@ pub struct Socket {
     pub reply: Reply,
 }
 
-/// Returns whether any interface has an IPv6 address. Blocks.
-pub fn has_ipv6() -> bool {
-    fs::read("/proc/self/net/if_inet6").is_ok_and(|it| !it.is_empty())
-}
-
 /// Returns the inodes of a running container's sockets. Its own mount of `/proc` lists just its processes, but a helper
 /// that runs in a container cannot see that. Blocks.
 pub fn of_container(container: &Container) -> BTreeSet<u64> {

@@ -99,9 +99,7 @@ fn container(case: &str) -> OldContainer {
         variables: values(case),
         sockets,
         mount: value("mount:"),
-        lacks_ipv6: value("no-ipv6").is_some(),
-        derived: value("derived:"),
-        is_derived_from_other: value("created-again").is_some(),
+        recorded: value("derived:"),
     }
 }
 

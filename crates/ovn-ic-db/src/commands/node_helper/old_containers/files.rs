@@ -3,9 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
-use ic_schemas::IcDatabase;
-use ic_settings::directories::Directories;
-use ic_settings::directories::host_data::{Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY};
+use ic_settings::directories::host_data::{Contents, DISTRIBUTION_DIRECTORY};
 use ovsdb_util::text::shell_word;
 
 use super::server::{NAME, OLD_NAME, Server};
@@ -92,41 +90,24 @@ impl Node<'_> {
         }
     }
 
-    /// Returns the refusal for servers whose databases are not in our directory.
+    /// Returns the refusal for servers whose databases are not in our directory. Commands that copied only those would
+    /// drop the settings that restrict clients.
     fn elsewhere(&self, servers: &[&Server<'_>]) -> String {
-        let directory = shell_word(&self.directory);
-        let is_empty = self.contents == Contents::OnlyAuxiliary
-            || servers.iter().any(|it| self.lacks_data_of(it));
-        let copies = |is_temporary| {
-            let all = servers
-                .iter()
-                .filter(|it| it.is_temporary() == is_temporary);
-            Vec::from_iter(all.map(|it| it.copy_command(&directory)))
-        };
-        let mut commands = Vec::new();
-        // A container with `--rm` takes its files with it.
-        commands.extend(copies(true).into_iter().filter(|_| is_empty));
-        commands.extend(servers.iter().filter_map(|it| it.policy_command()));
-        commands.extend(servers.iter().map(|it| it.command("stop")));
-        commands.extend(copies(false).into_iter().filter(|_| is_empty));
-        let named = servers.iter().filter(|it| it.name() == NAME);
-        let named = named.filter(|it| !it.is_temporary());
-        commands.extend(named.map(|it| it.command("rename") + " ovn-ic-db-unused"));
-        commands.dedup();
-        let other_way = if is_empty {
-            "If its databases are not this node's, remove the container instead".to_owned()
-        } else {
-            format!(
-                "The server then has the databases that are in {directory} now; to replace them, also run `{}`",
-                [copies(true), copies(false)].concat().join(" && ")
-            )
-        };
         format!(
-            "the container {} does not use the host's {directory}, so the new server would lack its transit switches. \
-             {}, and run:{}{other_way}. Then repeat this command. Nothing was stopped",
+            "the container {} does not use the host's {directory}, so the new server would lack its transit switches \
+             and its settings. Nothing was stopped. Move them by hand:\n\
+             1. Copy any TLS keys to the host, usually to /etc/ovn/tls.\n\
+             2. Give \"ovn-ic-db-node set\" the lines of any settings file ovn-ic-db.env, and the container's variables \
+             and flags, except for its directories. Without them, the new server may admit any client. {}.\n\
+             3. Remove the container's restart policy, with \"update --restart=no\", and stop it. If it was started with \
+             --rm, take step 4 first, as stopping it deletes its files.\n\
+             4. Copy the databases ovn_ic_nb_db.db and ovn_ic_sb_db.db to {directory}, with \"cp --backup=numbered -p\". \
+             Skip this if that directory has the current ones.\n\
+             5. If the container's name is {NAME}, rename it. Then repeat this command.\n\
+             If its databases are not this node's, remove the container instead",
             names(servers),
             set_first(),
-            lines(commands)
+            directory = shell_word(&self.directory),
         )
     }
 
@@ -170,29 +151,5 @@ impl Server<'_> {
     pub(super) fn policy_command(&self) -> Option<String> {
         (self.container.restart_policy() != "no" && !self.has_fixed_policy)
             .then(|| self.command("update --restart=no"))
-    }
-
-    /// Returns the command that copies its databases to a quoted directory.
-    fn copy_command(&self, target: &str) -> String {
-        let inside = self.container.variables().remove("OVN_DBDIR");
-        let inside = inside.unwrap_or(DEFAULT_DIRECTORY.to_owned());
-        let is_served = |it: &IcDatabase| self.databases.is_empty() || self.databases.contains(it);
-        let copies = IcDatabase::BOTH.into_iter().filter(is_served).map(|it| {
-            let name = Directories::database_name(it);
-            match self.directory.filter(|_| self.has_files()) {
-                Some(source) => {
-                    let file = shell_word(format!("{}/{name}", source.text));
-                    format!("cp --backup=numbered -p {file} {target}/")
-                }
-                None => {
-                    let file = shell_word(format!("{}:{inside}/{name}", self.name()));
-                    format!("{} cp {file} {target}/", self.engine)
-                }
-            }
-        });
-        format!(
-            "mkdir -p {target} && {}",
-            Vec::from_iter(copies).join(" && ")
-        )
     }
 }

@@ -18,7 +18,7 @@ mod tests;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use ic_settings::config::database_directory;
 use ic_settings::directories::host_data::{
     Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles,
@@ -26,19 +26,25 @@ use ic_settings::directories::host_data::{
 use ic_settings::file::Values;
 
 use self::server::{NAME, OLD_NAME, Port, Server};
-use super::ThisHost;
 use super::container::Container;
-use super::migration::{present_values, sockets};
+use super::migration::{old_files, present_values, sockets};
 use super::old_units::survey::Record;
+use super::service::in_place::OldFiles;
+use super::{ThisHost, warn};
 use crate::preflight::files::ExistingFile;
 
 /// The functions of the survey.
 pub const FUNCTIONS: &str = include_str!("survey.sh");
+const SILENT_DOCKER: &str = "Docker is enabled, but does not answer, so an old container could return at boot beside \
+    the new server. Run \"systemctl start docker\", or \"systemctl disable docker\" if this host no longer needs it. Then \
+    repeat this command. Nothing was stopped";
 
 /// Our server, and the containers beside it.
 pub struct Node<'a> {
     /// The operator's settings.
     settings: Values,
+    /// The ports of the next start, which also follow from the derived settings.
+    ports: Vec<Port>,
     is_service: bool,
     /// The directory that the next start serves.
     directory: PathBuf,
@@ -52,9 +58,17 @@ pub struct Node<'a> {
 pub fn judge(host: &ThisHost, question: &str, records: &[Record<'_>]) -> Result<String> {
     let variables = records.iter().filter(|it| it.has("variables"));
     let variables = Vec::from_iter(variables.flat_map(|it| it.text.lines()));
-    let node = Node::read(&host.with_unit(&variables), records)?;
+    let host = &host.with_unit(&variables);
+    let node = Node::read(host, records)?;
     match question {
         "files" => {
+            if records.iter().any(|it| it.has("silent")) && node.is_take_over(host)? {
+                // The installer has stopped the old service, so its refusal would be an outage.
+                ensure!(records.iter().any(|it| it.has("installer")), SILENT_DOCKER);
+                warn(
+                    "Docker does not answer, so an old container can return at boot. Once it runs: ovn-ic-db-node start",
+                );
+            }
             let size = || {
                 let files = ExistingFile::all(&node.directory);
                 files
@@ -94,12 +108,20 @@ impl<'a> Node<'a> {
         }
         Ok(Node {
             settings,
+            ports: Port::all_of(&host.server_values()?),
             is_service,
             identity: identity(&files.directory),
             contents: files.contents(),
             directory: files.directory,
             containers,
         })
+    }
+
+    /// Returns whether the next start is the first one with the files of other servers. Blocks.
+    fn is_take_over(&self, host: &ThisHost) -> Result<bool> {
+        let has_old_files =
+            self.contents == Contents::NewDatabases && !old_files(&self.directory).is_empty();
+        Ok(has_old_files || self.contents == Contents::Nothing && OldFiles::find(host)?.is_some())
     }
 
     /// Returns the container that a start replaces.
@@ -113,8 +135,7 @@ impl<'a> Node<'a> {
     }
 
     fn has_ports(&self, ports: &[Port]) -> bool {
-        let own = Port::all_of(&self.settings);
-        ports.iter().any(|it| it.competes_with(&own))
+        ports.iter().any(|it| it.competes_with(&self.ports))
     }
 
     /// Returns the other containers that serve this node's databases or ports. No further one is ever touched.

@@ -12,12 +12,21 @@ describe_directory() {
     printf '%s directory %s\n%s\0' "$identity" "$facts" "$1"
 }
 
+# Prints the IDs of an engine's containers, and fails if it does not answer.
+list_containers() {
+    # A question would start a Docker that waits at its socket.
+    [ "$1" = podman ] || ! systemctl --quiet is-active docker.socket || systemctl --quiet is-active docker || return
+    timeout 60 "$1" ps --all --quiet
+}
+
 # Describes the containers that mention these databases anywhere. The helper decides which of them are servers.
 describe_containers() {
     for engine in podman docker; do
-        # A question would start a Docker that waits at its socket.
-        [ $engine = podman ] || ! systemctl --quiet is-active docker.socket || systemctl --quiet is-active docker || continue
-        ids=$($engine ps --all --quiet | grep .) || continue
+        if ! ids=$(list_containers $engine); then
+            [ $engine = podman ] || ! systemctl --quiet is-enabled docker.service || printf 'docker silent\n\0'
+            continue
+        fi
+        [ -n "$ids" ] || continue
         policy=
         [ $engine = docker ] || podman update --help | grep -e --restart >/dev/null || policy=fixed-policy
         # shellcheck disable=SC2086

@@ -75,6 +75,7 @@ fn answer(line: Line<'_>) -> Result<String> {
         is_service: words.contains(&"service"),
         identity: directory.display().to_string(),
         directory,
+        ports: Port::all_of(&settings),
         settings,
         contents: match words[1] {
             "nothing" => Contents::Nothing,

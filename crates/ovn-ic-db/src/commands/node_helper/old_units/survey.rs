@@ -2,7 +2,7 @@
 //!
 //! The first verb prints a script for the host, and the second reads that script's output.
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 
 use super::{FUNCTIONS, UNITS, active, operators};
 use crate::commands::node_helper::{OTHER_VERSION, ThisHost, old_containers};
@@ -52,13 +52,18 @@ pub fn script(question: &str) -> Result<String> {
         old_containers::FUNCTIONS,
     ]
     .join("\n");
-    Ok(format!("{functions}\n{{ {call}; }} 2>/dev/null"))
+    Ok(format!(
+        "{functions}\n{{ {call}; }} 2>/dev/null\nprintf 'survey complete\\n\\0'"
+    ))
 }
 
 /// Returns the answer to a question, which is empty if there is nothing to say or do.
 pub fn judge(host: &ThisHost, question: &str, survey: &[u8]) -> Result<String> {
     let survey = String::from_utf8_lossy(survey);
-    let records = Record::all(&survey);
+    let mut records = Record::all(&survey);
+    // The callers pass on the output of a script that has been killed, or could not start.
+    let end = records.iter().position(|it| it.has("complete"));
+    records.remove(end.context("the survey of this host's units and containers has failed")?);
     match question {
         "active" => Ok(active::objection(&records).unwrap_or_default()),
         "operators" => Ok(operators::unblock(&records)),

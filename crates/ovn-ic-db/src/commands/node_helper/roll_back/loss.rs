@@ -1,13 +1,15 @@
-//! The refusal to hand a known loss to a server that has no hold, with the ways out. It performs no I/O.
+//! The refusals of a rollback that would lose data, with the ways out. It performs no I/O.
 
 use ic_settings::directories::host_data::DISTRIBUTION_DIRECTORY;
 use ovsdb_util::text::shell_word;
 
-use super::node::Loss;
+use super::node::{Loss, Misfits};
 use super::plan::Step;
 
 /// Maximum number of switches that get a command. Further ones get theirs once these have been added.
 const MAX_COMMANDS: usize = 20;
+/// Maximum number of rows that a refusal names. It counts the others.
+const MAX_ROWS: usize = 20;
 /// Where the manual steps put the files of our server.
 const MOVED_DIRECTORY: &str = "/var/backups/ovn-rolled-back";
 
@@ -53,6 +55,27 @@ impl Loss {
             );
         }
         text
+    }
+}
+
+impl Misfits {
+    /// Returns the refusal of a rollback that would have taken these steps.
+    pub fn refusal(&self, steps: &[Step], engine: &str) -> String {
+        let mut rows = Vec::from_iter(self.rows.iter().take(MAX_ROWS).cloned());
+        if self.rows.len() > MAX_ROWS {
+            rows.push(format!("and {} more", self.rows.len() - MAX_ROWS));
+        }
+        format!(
+            "the old server would replace {} by an empty database, as these rows do not fit the schema of {}:\n- {}\n\
+             Nothing was changed. Make the zones stop writing such rows, delete any that remain with \
+             \"ovn-ic-{}ctl destroy TABLE UUID\", and repeat this command.\n\
+             Only if the old server has been upgraded since, and its schema allows these rows, go back by hand:\n{}",
+            self.database.database(),
+            shell_word(&self.copy),
+            rows.join("\n- "),
+            self.database.short(),
+            lines(steps.iter().filter_map(|it| it.by_hand(engine)))
+        )
     }
 }
 

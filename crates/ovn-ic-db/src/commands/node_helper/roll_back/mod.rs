@@ -11,6 +11,8 @@ mod tests;
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
+use ic_files::backup::before_conversion::oldest_schema;
+use ic_files::misfits;
 use ic_guard::judge::RulesCache;
 use ic_guard::rules::Mode;
 use ic_schemas::IcDatabase;
@@ -22,7 +24,7 @@ use ovsdb_engine::Version;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::NetworkTarget;
 
-use self::node::{Databases, Node, Services};
+use self::node::{Databases, Misfits, Node, Services};
 use super::container::Container;
 use super::migration;
 use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
@@ -76,6 +78,7 @@ fn examine(files: &[ExistingFile], settings: Option<&Settings>) -> Databases {
     let tls = settings.and_then(|it| it.tls.as_ref());
     let mut found = Databases {
         refuses_plaintext: tls.is_some_and(|it| it.plaintext == Plaintext::Refuse),
+        misfits: files.iter().find_map(find_misfits),
         ..Databases::default()
     };
     for file in files {
@@ -96,6 +99,18 @@ fn examine(files: &[ExistingFile], settings: Option<&Settings>) -> Databases {
         }
     }
     found
+}
+
+/// Tries the conversion that `ovn-ctl` starts with. It never converts a cluster to an older schema. Blocks.
+fn find_misfits(file: &ExistingFile) -> Option<Misfits> {
+    let version = file.version().filter(|_| file.member().is_none())?;
+    let (copy, schema) = oldest_schema(&file.path)?;
+    let rows = misfits::find(version, &schema);
+    (!rows.is_empty()).then_some(Misfits {
+        database: file.database,
+        copy,
+        rows,
+    })
 }
 
 /// Adds the keys of the row `SSL` if the other members require TLS because of it. Only a running server lists them for

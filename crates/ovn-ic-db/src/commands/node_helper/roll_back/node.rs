@@ -78,6 +78,16 @@ pub struct Loss {
     pub is_served: bool,
 }
 
+/// The rows of a standalone database for which `ovn-ctl` would replace it by an empty one.
+#[derive(Debug)]
+pub struct Misfits {
+    pub database: IcDatabase,
+    /// The copy from before a conversion, whose schema is taken for that of the old server.
+    pub copy: PathBuf,
+    /// A line about each row.
+    pub rows: Vec<String>,
+}
+
 /// What our databases and settings show.
 #[derive(Debug, Default)]
 pub struct Databases {
@@ -90,6 +100,7 @@ pub struct Databases {
     /// Whether the northbound database was created empty, and still has the hold's mark.
     pub has_started_empty: bool,
     pub loss: Option<Loss>,
+    pub misfits: Option<Misfits>,
 }
 
 /// The facts from which a rollback is planned.

@@ -103,10 +103,13 @@ impl Node {
             None => self.steps_to_service(),
         }?;
         // Without that step, the old server already runs in place of ours.
-        if let Some(loss) = &self.databases.loss
-            && steps.contains(&Step::Confirm)
-        {
-            bail!(loss.refusal(&steps, services.engine()));
+        if steps.contains(&Step::Confirm) {
+            if let Some(loss) = &self.databases.loss {
+                bail!(loss.refusal(&steps, services.engine()));
+            }
+            if let Some(misfits) = &self.databases.misfits {
+                bail!(misfits.refusal(&steps, services.engine()));
+            }
         }
         Ok(steps)
     }

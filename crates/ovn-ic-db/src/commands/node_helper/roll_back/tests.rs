@@ -42,6 +42,13 @@ fn plan(line: Line<'_>) -> Result<Vec<String>> {
                 switches: names.split_terminator(',').map(str::to_owned).collect(),
                 is_served: line.has("served"),
             }),
+            misfits: value("misfits=").map(|count| Misfits {
+                database: IcDatabase::Southbound,
+                copy: directory.join("ovn_ic_sb_db.db.backup1.1.1-1"),
+                rows: Vec::from_iter(
+                    (0..count.parse().expect(count)).map(|it: u8| format!("Route {it}")),
+                ),
+            }),
         },
         files: HostFiles::new(directory, files.collect()),
         old_files: [None, value("option=").map(PathBuf::from)],

@@ -121,3 +121,34 @@ fn rollback_to_the_container_keeps_only_the_distributions_units_blocked() -> Res
     }
     Ok(())
 }
+
+#[test]
+fn docker_is_silent_only_if_it_is_enabled_and_gives_no_list() -> Result<()> {
+    for (states, ps, is_silent) in [
+        ("is-enabled-docker.service", "false", true),
+        ("is-enabled-docker.service", "true", false),
+        (
+            "is-enabled-docker.service is-active-docker.socket",
+            "true",
+            true,
+        ),
+        (
+            "is-enabled-docker.socket is-active-docker.socket",
+            "true",
+            false,
+        ),
+        ("", "false", false),
+    ] {
+        let programs = format!(
+            "systemctl() {{ case ' {states} ' in *\" $2-$3 \"*) ;; *) false ;; esac; }}\ntimeout() {{ {ps}; }}"
+        );
+        let survey =
+            Host::with(&[])?.run(&format!("{programs}\n{}", survey::script("policies")?))?;
+        assert_eq!(
+            survey.contains("docker silent\n"),
+            is_silent,
+            "{states} {ps}"
+        );
+    }
+    Ok(())
+}
