@@ -11,6 +11,7 @@ use ovsdb_util::text;
 use crate::directories::{Directories, is_same_directory};
 use crate::file::{SettingsFile, Values, store};
 use crate::misspelled::{self, UnknownVariable};
+use crate::record::{RECORD_FILE, Record};
 use crate::startup::Setting;
 use crate::variables::{self, VARIABLES};
 use crate::{Environment, RunFlags, SettingError, Settings};
@@ -35,11 +36,12 @@ const OUTPUT_SETTINGS: [&str; 3] = [
 /// Maximum number of errors or warnings about one file. Further ones are left out.
 const MAX_MESSAGES: usize = 20;
 
-/// A settings file with its path.
+/// A settings file with its path, and the node's record if the file is the node's.
 #[derive(Debug, Clone)]
 pub struct Config {
     pub path: PathBuf,
     pub file: SettingsFile,
+    pub record: Record,
 }
 
 /// The file that a server reads.
@@ -104,10 +106,16 @@ impl Config {
                 text::path(path)
             );
         };
-        Ok(Config {
+        Ok(Config::of_file(path, file))
+    }
+
+    /// Completes the contents of the file at `path` with its record. Blocks.
+    pub fn of_file(path: &Path, file: SettingsFile) -> Config {
+        Config {
             path: path.to_owned(),
             file,
-        })
+            record: Record::of(path),
+        }
     }
 
     /// Reads the file that `--config` or its variable names. Returns `None` if there is no such name.
@@ -127,10 +135,16 @@ impl Config {
             let mut paths = [DOCKER_FILE, PACKAGE_FILE].map(Path::new).into_iter();
             paths.find(|it| it.symlink_metadata().is_ok())
         };
-        Ok(path
-            .map(Config::read)
-            .transpose()?
-            .filter(|it| !it.file.is_empty()))
+        let config = match path {
+            Some(path) => Config::read(path)?,
+            // A container that is started by hand may have no file, as where the service has taken over.
+            None => Config {
+                path: RECORD_FILE.into(),
+                ..Config::of_file(Path::new(DOCKER_FILE), SettingsFile::default())
+            },
+        };
+        let has_settings = !config.file.is_empty() || config.record != Record::Absent;
+        Ok(has_settings.then_some(config))
     }
 
     /// Reads the node's file for a command, unless a setting is given: that may be meant for another server on this machine.
@@ -161,7 +175,7 @@ impl Config {
         let of_node = Config::of_node();
         if let Some(named) = Settings::database_folder(&flags.db_dir, variables)? {
             // A file that cannot be read counts as one with the default directory.
-            let values = of_node.iter().flatten().flat_map(|it| it.file.values());
+            let values = of_node.iter().flatten().flat_map(Config::values);
             let directory = database_directory(&values.collect())
                 .or_else(|_| database_directory(&Values::new()))?;
             if !is_same_directory(&named, &directory) {
@@ -181,7 +195,7 @@ impl Config {
             Some(value) => name != PRESET.0 || value != PRESET.1,
             None => variables::may_be_empty(name) && variables.is_empty(name),
         };
-        let mut values = self.file.values();
+        let mut values = self.values();
         values.retain(
             |name, _| match variables::find(name).and_then(|it| it.flag) {
                 _ if !variables::has_effect(name) => false,
@@ -210,13 +224,13 @@ impl Config {
             .map(|it| self.at_line(it))
             .collect();
         ensure!(errors.is_empty(), "{}", errors.join("\n"));
-        Ok(())
+        self.check_record()
     }
 
     /// Fails like [`Config::check_syntax`], and also like [`check_spelling`] for a server that has only this file.
     pub fn check_alone(&self) -> anyhow::Result<()> {
         self.check_syntax()?;
-        let values = self.file.values();
+        let values = self.values();
         let settings = with_values(&values, |it| Setting::all(&RunFlags::default(), it));
         check_spelling(Some(self), &[], &settings)
     }
@@ -236,6 +250,9 @@ impl Config {
             .iter()
             .find(|it| it.flag == Some(error.setting()))
             .map_or(error.setting(), |it| it.name);
+        if applied.contains_key(name) && self.recorded().contains_key(name) {
+            return format!("{RECORD_FILE}: {error}");
+        }
         match self
             .file
             .line_of(name)
@@ -283,10 +300,7 @@ mod tests {
             ),
             ("TS_NUMM=1\nOVN_IC_DB_OF_A_LATER_VERSION=1", false),
         ] {
-            let config = Config {
-                path: "file".into(),
-                file: SettingsFile::parse(text.as_bytes()),
-            };
+            let config = Config::of_file(Path::new("file"), SettingsFile::parse(text.as_bytes()));
             let error = config.check_alone().err().map(|it| it.to_string());
             assert_eq!(error.is_some(), is_error, "{text}");
             assert!(error.is_none_or(|it| it.starts_with("file, line ") && !it.contains("secret")));
@@ -311,10 +325,7 @@ mod tests {
             ("LD_PRELOAD=/a", "", false),
             ("OVN_IC_DB_CONFIG=/a", "", false),
         ] {
-            let config = Config {
-                path: PathBuf::new(),
-                file: SettingsFile::parse(line.as_bytes()),
-            };
+            let config = Config::of_file(Path::new("file"), SettingsFile::parse(line.as_bytes()));
             let variables = SettingsFile::parse(variable.as_bytes()).values();
             let values = with_values(&variables, |it| config.below(&flags, it));
             assert_eq!(!values.is_empty(), applies, "{line} {variable}");

@@ -37,6 +37,7 @@ mod manifest_tests;
 pub mod misspelled;
 pub mod node_file;
 mod pod;
+pub mod record;
 mod shared;
 pub mod startup;
 pub mod switches;

@@ -137,10 +137,7 @@ mod tests {
     fn invalid_values_are_left_out_and_the_first_is_named() {
         let text = "OVN_RUNDIR=/srv/run\nOVN_IC_DB_NB_PORT=nb\nOVN_IC_DB_SB_PORT=7\nNODE_IPS=10.0.2\n\
                     LOCAL_IP=10.0.0.1:1\nENABLE_SSL=maybe\nOVN_DBDIR=/a\u{202e}b\nOVN_IC_DB_CA_CERT=/ca";
-        let config = Config {
-            path: "file".into(),
-            file: SettingsFile::parse(text.as_bytes()),
-        };
+        let config = Config::of_file(Path::new("file"), SettingsFile::parse(text.as_bytes()));
         let mut values = config.file.values();
         let mistake = first_mistake(&config, &values).expect("a mistake");
         assert!(

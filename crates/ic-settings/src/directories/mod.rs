@@ -1,5 +1,6 @@
 //! The directories for databases, sockets and logs, and the names of the files in them.
 
+pub mod choice;
 pub mod host_data;
 pub mod standard_directories;
 

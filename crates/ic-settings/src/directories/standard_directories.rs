@@ -4,35 +4,37 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use super::choice::{Choice, Origin, choose};
 use super::host_data::{Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles};
 use super::is_same_directory;
-use crate::config::{Config, PACKAGE_MARKER, with_values};
-use crate::{Environment, Settings};
+use crate::config::{Config, PACKAGE_MARKER};
+use crate::{Environment, RunFlags};
 
 /// Returns the standard directory that this machine's node uses if `directory` is the other one. Blocks.
 pub fn used_instead_of(directory: &Path) -> Option<&'static str> {
-    let file = Config::of_node().ok().flatten().map(|it| it.file.values());
-    let named_by = |it: &Environment<'_>| Settings::database_folder(&None, it).ok().flatten();
-    let named = named_by(&Environment::of_process());
-    let named = named.or_else(|| with_values(file.as_ref()?, named_by));
-    let has_served = |it: &str| {
-        let files = HostFiles::read(Path::new(it));
-        files.auxiliary_files().next().is_some()
-    };
-    // A variable of the unit can name the distribution's directory too. A machine without a node may restore for
-    // `ovsdb-server`.
-    let has_default = || {
-        has_served(DEFAULT_DIRECTORY)
-            || !has_served(DISTRIBUTION_DIRECTORY)
-                && (file.is_some() || Path::new(PACKAGE_MARKER).exists())
-    };
-    let used = named.or_else(|| has_default().then(|| DEFAULT_DIRECTORY.into()))?;
+    let config = Config::of_node().ok().flatten();
+    let (flags, variables) = (RunFlags::default(), Environment::of_process());
+    let choice = choose(&flags, &variables, config.as_ref(), &HostFiles::read).ok()?;
+    let has_node = config.is_some() || Path::new(PACKAGE_MARKER).exists();
+    if !is_certain(&choice, has_node) {
+        return None;
+    }
     let standard = |path: &Path| {
         let mut both = [DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY].into_iter();
         both.find(|it| is_same_directory(path, it))
     };
-    let (used, asked) = (standard(&used)?, standard(directory)?);
+    let (used, asked) = (standard(choice.directory())?, standard(directory)?);
     (used != asked).then_some(used)
+}
+
+/// Returns whether a command's choice is also the server's. A variable of the unit, which commands lack, can name the
+/// distribution's directory. A machine without a node may restore for `ovsdb-server`. Blocks.
+fn is_certain(choice: &Choice, has_node: bool) -> bool {
+    if choice.origin != Origin::Default || choice.has_served() {
+        return true;
+    }
+    let other = HostFiles::read(Path::new(DISTRIBUTION_DIRECTORY));
+    has_node && other.auxiliary_files().next().is_none()
 }
 
 /// Returns whether a server has the default directory, while that of the distributions is on another file system and

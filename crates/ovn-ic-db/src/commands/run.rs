@@ -9,9 +9,11 @@ use ic_node::{hints, log_rotation, run, zombie_reaper};
 use ic_schemas::IcDatabase;
 use ic_settings::config::{Config, Selection, check_spelling};
 use ic_settings::directories::Directories;
-use ic_settings::directories::host_data::{Decision, Host, Starter};
+use ic_settings::directories::choice::choose;
+use ic_settings::directories::host_data::{Decision, Host, HostFiles, Starter};
 use ic_settings::file::Values;
 use ic_settings::misspelled::UnknownVariable;
+use ic_settings::record::RECORD_FILE;
 use ic_settings::startup::{Setting, StartupSettings};
 use ic_settings::variables::{self, PROCESS_VARIABLES};
 use ic_settings::{ConsoleOutput, Environment, RunFlags, Settings};
@@ -32,11 +34,10 @@ pub fn log_names() -> [DatabaseName; 2] {
 }
 
 /// Applies the settings file to this process, and returns the values that it contributes.
-fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
+fn use_file(flags: &RunFlags, config: Option<&Config>) -> anyhow::Result<Values> {
     let variables = Environment::of_process();
-    let selection = Config::select(flags, &variables)?;
-    let Some(config) = &selection.config else {
-        return Ok((selection, Values::new()));
+    let Some(config) = config else {
+        return Ok(Values::new());
     };
     config.check_syntax()?;
     let applied = config.below(flags, &variables);
@@ -56,11 +57,16 @@ fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
             .into());
     }
     Environment::override_process(applied.clone());
-    Ok((selection, applied))
+    Ok(applied)
 }
 
 pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
-    let (Selection { config, is_implied }, applied) = use_file(flags).map_err(exit::invalid)?;
+    let own_variables = Environment::of_process();
+    let Selection { config, is_implied } =
+        Config::select(flags, &own_variables).map_err(exit::invalid)?;
+    // An invalid name of the directory is reported with the other settings, which adds its line.
+    let choice = choose(flags, &own_variables, config.as_ref(), &HostFiles::read);
+    let applied = use_file(flags, config.as_ref()).map_err(exit::invalid)?;
     let environment = Environment::of_process();
     let (variables, given) = (
         UnknownVariable::all(std::env::vars_os()),
@@ -91,22 +97,28 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
     if ConsoleOutput::of_process(&settings) != ConsoleOutput::Log {
         logging.limit_console_to_warnings();
     }
+    // The log would escape the line breaks within one message.
+    let refuse = |refusal: String| {
+        for line in refusal.lines() {
+            program::fail_logged(&logging, &anyhow::anyhow!("{line}"));
+        }
+        ExitCode::FAILURE
+    };
+    // This comes first, as the next step creates a missing directory.
+    let choice = choice.map_err(exit::invalid)?;
+    choice
+        .check(Starter::Server)
+        .map_err(|it| refuse(it.to_string()))?;
     let directories = Directories::find(&settings.directories, &environment)
         .map_err(|error| program::fail_logged(&logging, &error.into()))?;
-    match Host::read(&settings, &directories.databases, false).decide(Starter::Server) {
+    match Host::read(&settings, &choice, &directories.databases, false).decide(Starter::Server) {
         Decision::Start => {}
-        // The log would escape the line breaks within one message.
         Decision::Warn(conflict) => {
             for line in conflict.to_string().lines() {
                 tracing::warn!("{line}");
             }
         }
-        Decision::Refuse(conflict) => {
-            for line in conflict.to_string().lines() {
-                program::fail_logged(&logging, &anyhow::anyhow!("{line}"));
-            }
-            return Err(ExitCode::FAILURE);
-        }
+        Decision::Refuse(conflict) => return Err(refuse(conflict.to_string())),
     }
     for database in IcDatabase::BOTH {
         let path = directories.log(database);
@@ -127,7 +139,7 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
     }
     let file_values = config
         .iter()
-        .flat_map(|it| it.file.values())
+        .flat_map(Config::values)
         .filter(|(name, _)| variables::has_effect(name));
     let startup = StartupSettings {
         program: PROGRAM.to_owned(),
@@ -140,6 +152,12 @@ pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
         log_directory: directories.logs.display().to_string(),
     };
     startup.log();
+    let mut recorded = config.as_ref().map(Config::recorded).unwrap_or_default();
+    recorded.retain(|name, _| applied.contains_key(name));
+    if !recorded.is_empty() {
+        let names = Vec::from_iter(recorded.into_keys()).join(", ");
+        tracing::info!("from {RECORD_FILE}, as the settings file has lost them: {names}");
+    }
     let has_member = || {
         let mut files = IcDatabase::BOTH
             .map(|database| directories.database(database))

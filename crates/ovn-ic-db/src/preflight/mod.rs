@@ -8,6 +8,7 @@ mod ports;
 
 use ic_settings::config::has_databases;
 use ic_settings::directories::Directories;
+use ic_settings::directories::choice::Choice;
 use ic_settings::directories::host_data::{Decision, Host, Starter};
 use ic_settings::{Settings, TlsSettings};
 use ovsdb_daemon::settings::Environment;
@@ -34,6 +35,7 @@ pub struct Objections {
 /// Checks keys, directories, ports, and the `files` in the database directory of the settings. Blocks.
 pub fn check(
     settings: &Settings,
+    choice: &Choice,
     environment: &Environment<'_>,
     files: &[files::ExistingFile],
     predecessor: Predecessor<'_>,
@@ -60,10 +62,15 @@ pub fn check(
     let directory = directory_of(settings);
     files::check(settings, files, &mut found);
     let is_served = !matches!(predecessor, Predecessor::None);
-    match Host::read(settings, &directory, is_served).decide(Starter::Server) {
-        Decision::Start => {}
-        Decision::Warn(conflict) => found.warnings.push(conflict.to_string()),
-        Decision::Refuse(conflict) => found.errors.push(conflict.to_string()),
+    let host = Host::read(settings, choice, &directory, is_served);
+    match choice
+        .check(Starter::Server)
+        .map(|()| host.decide(Starter::Server))
+    {
+        Ok(Decision::Start) => {}
+        Ok(Decision::Warn(conflict)) => found.warnings.push(conflict.to_string()),
+        Ok(Decision::Refuse(conflict)) => found.errors.push(conflict.to_string()),
+        Err(refusal) => found.errors.push(refusal.to_string()),
     }
     if let Predecessor::Known(running) = predecessor
         && has_databases(&directory_of(running))

@@ -184,7 +184,7 @@ impl HostFiles {
     }
 
     /// Returns the databases with the usual names outside the server's directory.
-    pub(super) fn other_databases(&self) -> impl Iterator<Item = &HostFile> {
+    pub(crate) fn other_databases(&self) -> impl Iterator<Item = &HostFile> {
         let all = self.all.iter();
         all.filter(|it| it.directory() != self.directory && it.database().is_some())
     }

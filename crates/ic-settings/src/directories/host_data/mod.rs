@@ -15,6 +15,7 @@ use ic_schemas::IcDatabase;
 
 pub use self::conflict::{Conflict, comparison_advice, describe, move_command};
 pub use self::files::{AUXILIARY_PATTERNS, HostFile, HostFiles, is_auxiliary};
+use super::choice::Choice;
 use super::is_same_directory;
 use crate::Settings;
 
@@ -53,7 +54,7 @@ pub enum Contents {
 #[derive(Debug)]
 pub struct Host {
     pub files: HostFiles,
-    /// Whether a setting names the directory.
+    /// Whether a setting prefers the directory to others: see [`Choice::is_deliberate`].
     pub is_chosen: bool,
     /// Whether the settings are those of a cluster's node.
     pub is_cluster: bool,
@@ -72,10 +73,10 @@ pub enum Decision {
 
 impl Host {
     /// Lists the files for a server with these settings and this directory. Blocks.
-    pub fn read(settings: &Settings, directory: &Path, is_served: bool) -> Host {
+    pub fn read(settings: &Settings, choice: &Choice, directory: &Path, is_served: bool) -> Host {
         Host {
             files: HostFiles::read(directory),
-            is_chosen: settings.directories.databases.is_some(),
+            is_chosen: choice.is_deliberate(),
             is_cluster: settings.cluster.is_some(),
             is_served,
         }

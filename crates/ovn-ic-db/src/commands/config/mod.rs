@@ -10,6 +10,8 @@ use std::process::ExitCode;
 use ic_schemas::IcDatabase;
 use ic_settings::config::{Config, PRESET, check_spelling, with_values};
 use ic_settings::directories::Directories;
+use ic_settings::directories::choice::choose;
+use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::Values;
 use ic_settings::misspelled::UnknownVariable;
 use ic_settings::startup::Setting;
@@ -147,8 +149,10 @@ impl NextStart<'_> {
         let run_directory =
             Directories::look_for_run(settings.directories.run.clone(), &environment);
         let running = running::settings(&run_directory);
-        let directory =
-            Directories::look_for_databases(settings.directories.databases.clone(), &environment);
+        let variables = Environment::new(self.variables);
+        let choice = choose(self.flags, &variables, self.config, &HostFiles::read);
+        let choice = choice.map_err(|it| it.to_string())?;
+        let directory = Directories::look_for_databases(choice.named(), &environment);
         let files = ExistingFile::all(&directory);
         let mut running_settings = None;
         if let Some(running) = running {
@@ -178,7 +182,7 @@ impl NextStart<'_> {
                 .iter()
                 .flat_map(|it| it.nodes.all.iter().chain([&it.nodes.own])),
         );
-        let found = preflight::check(&settings, &environment, &files, predecessor);
+        let found = preflight::check(&settings, &choice, &environment, &files, predecessor);
         forecast.warnings.extend(found.warnings);
         if found.errors.is_empty() {
             let starts = refused_zones::Starts {

@@ -10,6 +10,7 @@ use ovsdb_daemon::program;
 use ovsdb_file::{Lock, sync_parent_dir};
 use ovsdb_util::text::shell_word;
 
+use super::ThisHost;
 use crate::preflight::files::ExistingFile;
 
 /// Returns a line for each file with data, which changes if a server converts the file.
@@ -30,7 +31,13 @@ pub fn formats(directory: &Path) -> Vec<String> {
 }
 
 /// Moves the server's files into a new subdirectory, and prints the command that undoes it.
-pub fn set_aside(directory: &Path) -> Result<()> {
+pub fn set_aside(host: &ThisHost) -> Result<()> {
+    let directory = &host.directory()?;
+    if host.choose(&host.config()?)?.is_missing() {
+        // The empty subdirectory is an auxiliary file, with which the server starts.
+        fs::create_dir_all(directory)?;
+        sync_parent_dir(&super::create_dated_directory(directory, "aside")?)?;
+    }
     let mut names = Vec::new();
     if directory.try_exists()? {
         for entry in fs::read_dir(directory)? {

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use ic_settings::config::{CONFIG, Config, with_values};
 use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::{Values, assignment, store};
+use ic_settings::record::RECORD_FILE;
 use ic_settings::{RunFlags, SettingError, Settings, http_has_tls, variables};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Sources, hosts};
@@ -12,23 +13,25 @@ use ovsdb_util::text;
 
 use super::container::Container;
 use super::migration::derived;
+use super::service::lost_settings;
 use super::start::IMAGE;
 use super::{ThisHost, warn};
 use crate::screen_output::print_unchanged;
 
 /// Prints the settings, with those that the container will add. Writes nothing.
 pub fn show(mut config: Config, container: Option<&Container>) -> Result<()> {
-    if let Some(Err(error)) =
-        container.map(|it| it.add_settings(&config.path, &mut config.file, &[]))
-    {
+    if let Err(error) = add_container(&mut config, container, &[]) {
         warn(&error.to_string());
     }
+    let recorded = config.recorded();
     for (name, value) in config
-        .file
         .values()
         .iter()
         .filter(|(name, _)| variables::has_effect(name))
     {
+        if recorded.contains_key(name) {
+            program::print(&format!("# from {RECORD_FILE}:\n"));
+        }
         program::print(&format!("{}\n", assignment(name, &text::value(value))));
     }
     if let Some(image) = config.file.note(IMAGE) {
@@ -38,26 +41,42 @@ pub fn show(mut config: Config, container: Option<&Container>) -> Result<()> {
     Ok(())
 }
 
+/// Adds the settings of a container that was started in another way, except for the `decided` names.
+fn add_container(
+    config: &mut Config,
+    container: Option<&Container>,
+    decided: &[&str],
+) -> Result<()> {
+    let Some(container) = container else {
+        return Ok(());
+    };
+    // The variables of an old container replace derived settings, and so must find them in the file.
+    if !container.is_own() {
+        config.restore_derived();
+    }
+    config.change(|it| container.add_settings(&it.path, &mut it.file, decided))
+}
+
 /// Fails if a change would put a new file, which restricts nothing, in the place of a container's lost one. That was
 /// beside the databases. An existing container decides this itself, as it may have the settings.
 fn check_not_lost(host: &ThisHost, container: Option<&Container>) -> Result<()> {
     let path = &host.settings_file;
-    let has_served = || HostFiles::read(&parent_dir(path)).auxiliary_files().count() > 0;
+    let config = host.config()?;
+    // The record alone may be that of the service, from which the node moves to its first container.
+    let has_served = HostFiles::read(&parent_dir(path)).auxiliary_files().count() > 0
+        || store::was_edited(path) && lost_settings::is_recorded(host, &config)?;
     ensure!(
-        container.is_some() || path.symlink_metadata().is_ok() || !has_served(),
+        container.is_some() || path.symlink_metadata().is_ok() || !has_served,
         "{} is missing, although ovn-ic-db has served on this node: restore the file, or run copy-to on another node. \
-         An empty file selects the defaults, which admit every client",
+         An empty file selects the settings of a take-over, or else the defaults, which admit every client",
         path.display()
     );
     Ok(())
 }
 
 pub fn adopt(host: &ThisHost, container: Option<&Container>) -> Result<()> {
-    let path = &host.settings_file;
     check_not_lost(host, container)?;
-    store::edit(path, |file| {
-        container.map_or(Ok(()), |it| it.add_settings(path, file, &[]))
-    })
+    host.edit(|config| add_container(config, container, &[]))
 }
 
 pub fn set(host: &ThisHost, container: Option<&Container>, assignments: &[&str]) -> Result<()> {
@@ -71,14 +90,14 @@ pub fn set(host: &ThisHost, container: Option<&Container>, assignments: &[&str])
         check_not_lost(host, container)?;
     }
     let names: Vec<_> = values.keys().map(String::as_str).collect();
-    store::edit(path, |file| {
-        container.map_or(Ok(()), |it| it.add_settings(path, file, &names))?;
+    host.edit(|config| {
+        add_container(config, container, &names)?;
         for (name, value) in &values {
-            file.set(name, value);
-            derived::confirm(file, name);
+            derived::confirm(&mut config.file, name);
+            config.set(name, value);
         }
         // A reboot would apply the value. Settings that only lack another one are completed by the next command.
-        if resolve(&file.values()).is_err() {
+        if resolve(&config.values()).is_err() {
             values
                 .iter()
                 .try_for_each(|(name, value)| check_alone(name, value))
@@ -96,19 +115,18 @@ pub fn set(host: &ThisHost, container: Option<&Container>, assignments: &[&str])
 struct NothingToRemove;
 
 pub fn unset(host: &ThisHost, container: Option<&Container>, arguments: &[&str]) -> Result<()> {
-    let path = &host.settings_file;
     let names = Vec::from_iter(arguments.iter().copied().filter(|it| *it != "--if-exists"));
     let if_exists = names.len() < arguments.len();
-    let edited = store::edit(path, |file| {
-        container.map_or(Ok(()), |it| it.add_settings(path, file, &names))?;
+    let edited = host.edit(|config| {
+        add_container(config, container, &names)?;
+        let is_set = |name: &str| config.file.line_of(name).is_some() || config.has_recorded(name);
         for name in &names {
             // `ts_num` or `TS_NUM=3` is a mistake, and not a setting that is gone.
-            let is_known = file.line_of(name).is_some() || (if_exists && is_name(name));
+            let is_known = is_set(name) || (if_exists && is_name(name));
             ensure!(is_known, "{} is not set", text::value(name));
         }
-        let is_any_set = names.iter().any(|name| file.line_of(name).is_some());
-        ensure!(is_any_set, NothingToRemove);
-        names.iter().for_each(|name| file.unset(name));
+        ensure!(names.iter().any(|name| is_set(name)), NothingToRemove);
+        names.iter().for_each(|name| config.unset(name));
         Ok(())
     });
     match edited {
@@ -181,7 +199,7 @@ fn check_alone(name: &str, value: &str) -> Result<(), SettingError> {
 }
 
 fn warn_of_mistakes(config: &Config) {
-    let values = config.file.values();
+    let values = config.values();
     let checked = config
         .check_alone()
         .map_err(|it| it.to_string())

@@ -3,7 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use ic_settings::config::{Config, DOCKER_FILE, PACKAGE_FILE, PRESET, database_directory};
+use ic_settings::RunFlags;
+use ic_settings::config::{Config, DOCKER_FILE, PACKAGE_FILE, PRESET, with_values};
+use ic_settings::directories::choice::{Choice, choose};
+use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::{Values, store};
 
 use super::migration::sources;
@@ -57,10 +60,13 @@ impl ThisHost {
 
     /// Reads the node's settings. A new node has none.
     pub fn config(&self) -> Result<Config> {
-        Ok(Config {
-            path: self.settings_file.clone(),
-            file: store::read(&self.settings_file)?.unwrap_or_default(),
-        })
+        let file = store::read(&self.settings_file)?.unwrap_or_default();
+        Ok(Config::of_file(&self.settings_file, file))
+    }
+
+    /// Changes the node's settings and its record.
+    pub fn edit<T>(&self, change: impl FnOnce(&mut Config) -> Result<T>) -> Result<T> {
+        Config::edit(&self.settings_file, change)
     }
 
     /// Returns the variables that the server gets from its unit or its image.
@@ -87,7 +93,7 @@ impl ThisHost {
 
     /// Returns the values that it would get with these settings, which the unit's variables override.
     pub fn values_with(&self, config: &Config) -> Result<Values> {
-        let mut values = config.file.values();
+        let mut values = config.values();
         values.extend(self.unit_variables()?);
         Ok(values)
     }
@@ -96,6 +102,13 @@ impl ThisHost {
     pub fn directory(&self) -> Result<PathBuf> {
         let config = self.config()?;
         config.check_syntax()?;
-        Ok(database_directory(&self.values_with(&config)?)?)
+        Ok(self.choose(&config)?.files.directory)
+    }
+
+    /// Chooses the directory of the databases for a server with these settings.
+    pub fn choose(&self, config: &Config) -> Result<Choice> {
+        Ok(with_values(&self.unit_variables()?, |it| {
+            choose(&RunFlags::default(), it, Some(config), &HostFiles::read)
+        })?)
     }
 }

@@ -4,24 +4,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 use ic_schemas::IcDatabase;
-use ic_settings::Settings;
-use ic_settings::config::{database_directory, with_values};
 use ic_settings::directories::Directories;
-use ic_settings::directories::host_data::{Contents, Decision, Host, HostFiles, Starter};
-use ic_settings::file::Values;
+use ic_settings::directories::choice::{Choice, Origin};
+use ic_settings::directories::host_data::{Contents, Decision, Host, Starter};
 use ovsdb_daemon::program;
 
 use super::service::in_place::{OldFiles, is_of_old_servers};
 use super::service::sandbox;
-use super::{SCRIPT, ThisHost, edit, warn};
+use super::{SCRIPT, ThisHost, edit};
 use crate::lock_file;
-
-/// Returns the files of the host, for a server with these settings. `listing` comes from the script.
-pub fn files(values: &Values, listing: &[u8]) -> Result<HostFiles> {
-    let mut files = HostFiles::read(&database_directory(values)?);
-    files.add_listing(listing)?;
-    Ok(files)
-}
 
 fn is_served(directory: &Path) -> bool {
     let file: PathBuf = directory.join(Directories::database_name(IcDatabase::Southbound));
@@ -33,7 +24,8 @@ fn is_served(directory: &Path) -> bool {
 /// - `serve`: nothing needs to be done.
 /// - `take-over`: the databases are those of other servers, whose options are to be taken over.
 /// - `in-place`: the same, if the databases are in the old service's directory. Only an installer gets this.
-/// - `ask`: the operator should confirm the start, as the server is empty or replaces our container.
+/// - `ask`: the operator should confirm the start, as the server is empty, replaces our container, or has lost its
+///   settings.
 pub fn next_step(host: &ThisHost, caller: &str, listing: &[u8]) -> Result<&'static str> {
     let config = host.config()?;
     let starter = if caller == "start" {
@@ -54,20 +46,39 @@ pub fn next_step(host: &ThisHost, caller: &str, listing: &[u8]) -> Result<&'stat
             _ => "in-place",
         });
     }
-    let values = host.values_with(&config)?;
-    let files = files(&values, listing)?;
+    let mut choice = host.choose(&config)?;
+    choice.files.add_listing(listing)?;
     // A server with databases always starts, and would serve those of the old servers to all clients.
-    sandbox::set_waiting(host, is_of_old_servers(&files.directory))?;
+    sandbox::set_waiting(host, is_of_old_servers(choice.directory()))?;
+    // Invalid settings are reported by the check that follows.
+    let is_cluster =
+        edit::resolve(&host.values_with(&config)?).map_or(true, |it| it.cluster.is_some());
+    let is_served = is_served(choice.directory());
+    let mut notices = Vec::new();
+    let step = step_with(choice, starter, is_cluster, is_served, &mut notices);
+    notices.iter().for_each(|it| program::notice_as(SCRIPT, it));
+    step
+}
+
+/// Returns the next step if no databases wait in the old service's directory. It performs no I/O.
+pub fn step_with(
+    choice: Choice,
+    starter: Starter,
+    is_cluster: bool,
+    is_served: bool,
+    notices: &mut Vec<String>,
+) -> Result<&'static str> {
+    choice.check(starter)?;
+    let is_recorded = choice.origin == Origin::Record;
     let data = Host {
-        is_chosen: with_values(&values, |it| Settings::database_folder(&None, it))?.is_some(),
-        // Invalid settings are reported by the check that follows.
-        is_cluster: edit::resolve(&values).map_or(true, |it| it.cluster.is_some()),
-        is_served: is_served(&files.directory),
-        files,
+        is_chosen: choice.is_deliberate(),
+        is_cluster,
+        is_served,
+        files: choice.files,
     };
     match data.decide(starter) {
         Decision::Refuse(conflict) => bail!("{conflict}"),
-        Decision::Warn(conflict) => warn(&conflict.to_string()),
+        Decision::Warn(conflict) => notices.push(format!("warning: {conflict}")),
         Decision::Start => {}
     }
     Ok(match data.files.contents() {
@@ -78,9 +89,10 @@ pub fn next_step(host: &ThisHost, caller: &str, listing: &[u8]) -> Result<&'stat
                  them there first, or the zones delete their transit switches",
                 data.files.directory.display()
             );
-            program::notice_as(SCRIPT, &notice);
+            notices.push(notice);
             if data.is_chosen { "serve" } else { "ask" }
         }
+        _ if starter == Starter::Installer && is_recorded => "ask",
         _ => "serve",
     })
 }

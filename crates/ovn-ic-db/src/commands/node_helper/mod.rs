@@ -53,9 +53,13 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let words: Option<Vec<&str>> = arguments.iter().map(|it| it.to_str()).collect();
     let words = words.context("an argument is not UTF-8")?;
     let (path, words) = words.split_first().context(OTHER_VERSION)?;
-    let path = Path::new(path);
-    let host = &ThisHost::new(path);
+    let host = &ThisHost::new(Path::new(path));
     let container = || Container::parse(&input()?);
+    // The previous release has no record, and ignores further words after this verb.
+    if let ["settings", step @ ("keep" | "started"), variables @ ..] = words {
+        service::in_place::keep(&host.with_unit(variables), *step == "started")?;
+        return Ok(ExitCode::SUCCESS);
+    }
     // These verbs would create the file, or act on the defaults.
     if let [
         "settings" | "adopt" | "data" | "migrate" | "sandbox" | "unset" | "directory",
@@ -124,7 +128,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
                 options::old_directory(&host.directory()?),
             )?;
             if let Some(own) = container.as_ref().filter(|it| it.is_own()) {
-                own.check_spelling(&host.config()?.file.values())?;
+                own.check_spelling(&host.config()?.values())?;
             }
             // The scripts of both releases call this verb before they replace a container, so none skips the check.
             if let Some(old) = container
@@ -136,14 +140,14 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
             reply(&options)
         }
         ["image"] => reply(&start::recorded_image(&host.config()?.file)),
-        ["image", name, id] => start::record_image(path, name, id),
+        ["image", name, id] => start::record_image(&host.settings_file, name, id),
         ["remember", copy] => start::remember(&host.config()?, Path::new(copy)),
-        ["revert", copy] => start::revert(path, Path::new(copy)),
+        ["revert", copy] => start::revert(host, Path::new(copy)),
         ["directory"] => reply(&[host.directory()?.display().to_string()]),
         ["formats"] => reply(&databases::formats(&host.directory()?)),
-        ["set-aside"] => databases::set_aside(&host.directory()?),
-        ["send", keys] => reply(&[transfer::send(&host.config()?, Path::new(keys))?]),
-        ["receive", keys, flags @ ..] => transfer::receive(path, Path::new(keys), flags, &input()?),
+        ["set-aside"] => databases::set_aside(host),
+        ["send", keys] => reply(&[transfer::send(host, Path::new(keys))?]),
+        ["receive", keys, flags @ ..] => transfer::receive(host, Path::new(keys), flags, &input()?),
         _ => bail!(OTHER_VERSION),
     }?;
     Ok(ExitCode::SUCCESS)

@@ -131,17 +131,17 @@ pub fn remember(config: &Config, copy: &Path) -> Result<()> {
 }
 
 /// Gives the file the values of [`remember`], as the previous server would fail with the new ones, too.
-pub fn revert(path: &Path, copy: &Path) -> Result<()> {
+pub fn revert(host: &ThisHost, copy: &Path) -> Result<()> {
     let Some(before) = store::read(copy)?.map(|it| it.values()) else {
         return Ok(());
     };
-    store::edit(path, |file| {
-        let mut values = file.values();
+    host.edit(|config| {
+        let mut values = config.values();
         values.retain(|name, _| !variables::has_effect(name));
         values.extend(before);
-        if values != file.values() {
-            let saved = store::save_copy(path, "rejected", file)?;
-            file.set_all(&values);
+        if values != config.values() {
+            let saved = store::save_copy(&config.path, "rejected", &config.file)?;
+            config.set_all(&values);
             super::warn(&format!(
                 "the previous settings apply again; the new ones are in {}",
                 saved.display()

@@ -7,8 +7,10 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use ic_observer::reports::clients::Side;
 use ic_observer::reports::row_listeners::RowListeners;
 use ic_settings::config::{Config, database_directory, has_databases};
+use ic_settings::directories::choice::Origin;
 use ic_settings::directories::host_data::{Contents, HostFiles};
-use ic_settings::file::{SettingsFile, Values, store};
+use ic_settings::file::{Values, store};
+use ic_settings::record::{DIRECTORY, OWN_DIRECTORY};
 use ic_settings::variables;
 use ovsdb_daemon::program;
 use ovsdb_file::parent_dir;
@@ -19,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::edit::{is_name, resolve};
 use super::keys::Keys;
 use super::start::{IMAGE, IMAGE_ID};
-use super::{OTHER_VERSION, create_dated_directory, localize, missing_rows, warn};
+use super::{OTHER_VERSION, ThisHost, create_dated_directory, localize, missing_rows, warn};
 use crate::commands::config::{changes, running};
 use crate::preflight::files::ExistingFile;
 use crate::preflight::{self, Objections};
@@ -39,10 +41,10 @@ struct Message {
 }
 
 impl Message {
-    fn of(file: &SettingsFile) -> Message {
-        let note = |key: &&str| Some((key.to_string(), file.note(key)?.to_owned()));
+    fn of(config: &Config) -> Message {
+        let note = |key: &&str| Some((key.to_string(), config.file.note(key)?.to_owned()));
         Message {
-            settings: effective(file.values()),
+            settings: effective(config.values()),
             notes: [IMAGE, IMAGE_ID].iter().filter_map(note).collect(),
             clusters: BTreeSet::new(),
             keys: Keys::default(),
@@ -70,17 +72,23 @@ fn can_listen_at(host: &Host) -> bool {
 }
 
 /// Returns the message for the other nodes.
-pub fn send(config: &Config, keys: &Path) -> Result<String> {
+pub fn send(host: &ThisHost, keys: &Path) -> Result<String> {
+    let config = &host.config()?;
     config.check_alone()?;
     config.warnings().iter().for_each(|it| warn(it));
-    let mut message = Message::of(&config.file);
+    let mut message = Message::of(config);
     let settings =
         resolve(&message.settings).map_err(|it| anyhow!(config.locate(&it, &message.settings)))?;
     ensure!(
         settings.cluster.is_some(),
         "this node has no LOCAL_IP, so it is not part of a cluster: set NODE_IPS and LOCAL_IP first"
     );
-    let files = ExistingFile::all(&database_directory(&message.settings)?);
+    let choice = host.choose(config)?;
+    // On another node, the default directory's derived name would count as the operator's choice.
+    if choice.names_default() {
+        message.settings.remove(DIRECTORY);
+    }
+    let files = ExistingFile::all(choice.directory());
     message.clusters = cluster_ids(&files);
     if settings.listens_by_rows {
         message.rows = missing_rows::read(&settings, &files);
@@ -90,25 +98,25 @@ pub fn send(config: &Config, keys: &Path) -> Result<String> {
 }
 
 /// Takes a message. `arguments` are the name under which the sender has reached this node, and `--force`.
-pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Result<()> {
+pub fn receive(host: &ThisHost, keys: &Path, arguments: &[&str], input: &[u8]) -> Result<()> {
     let name = arguments.iter().copied().find(|it| *it != "--force");
     let name = name.context(OTHER_VERSION)?;
     let message = serde_json::from_slice(input).ok();
     let message = message.filter(|it: &Message| it.settings.keys().all(|it| is_name(it)));
     let message = message.context("the received settings are incomplete; nothing was changed")?;
     let destination = Destination {
-        path,
+        host,
         keys,
         name,
         is_forced: arguments.contains(&"--force"),
     };
     let (rows, mut own) = (message.rows.clone(), None);
-    let apply = |file: &mut SettingsFile| {
-        let lines = destination.apply(message, file)?;
-        own = localize::own_address(&file.values());
+    let apply = |config: &mut Config| {
+        let lines = destination.apply(message, config)?;
+        own = localize::own_address(&config.values());
         Ok(lines)
     };
-    let lines = store::edit(path, apply).context(name.to_owned())?;
+    let lines = host.edit(apply).context(name.to_owned())?;
     changes::print(
         &format!("{name} has changed; settings apply at its next \"ovn-ic-db-node start\":"),
         &lines,
@@ -124,31 +132,33 @@ pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Re
 
 /// The node that receives a message.
 struct Destination<'a> {
-    path: &'a Path,
+    host: &'a ThisHost,
     keys: &'a Path,
     name: &'a str,
     is_forced: bool,
 }
 
 impl Destination<'_> {
-    /// Changes the keys and `file`, and returns a line for each change.
-    fn apply(&self, message: Message, file: &mut SettingsFile) -> Result<Vec<String>> {
-        let (present, present_keys) = (file.values(), Keys::read(self.keys)?);
+    /// Changes the keys and the settings, and returns a line for each change.
+    fn apply(&self, message: Message, config: &mut Config) -> Result<Vec<String>> {
+        let (present, present_keys) = (config.values(), Keys::read(self.keys)?);
         let keys = message.keys.clone().newer_than(&present_keys)?;
+        let origin = self.host.choose(config).map(|it| it.origin);
+        let is_derived = matches!(origin, Ok(Origin::TakeOver | Origin::Record));
         let values = self
-            .accept(&message, &present, &keys)
+            .accept(&message, &present, is_derived, &keys)
             .context("nothing was changed")?;
         let mut lines = changes::between(&effective(present), &values);
-        let before = file.clone();
-        file.set_all(&values);
-        if *file != before && !before.is_empty() {
+        let before = config.file.clone();
+        config.set_all(&values);
+        if config.file != before && !before.is_empty() {
             lines.push(format!(
                 "the previous settings are in {}",
-                store::save_copy(self.path, "before", &before)?.display()
+                store::save_copy(&config.path, "before", &before)?.display()
             ));
         }
         for (key, value) in &message.notes {
-            file.set_note(key, value);
+            config.file.set_note(key, value);
         }
         lines.extend(
             keys.names()
@@ -164,8 +174,14 @@ impl Destination<'_> {
         Ok(lines)
     }
 
-    /// Returns this node's new settings, or why it refuses them.
-    fn accept(&self, message: &Message, present: &Values, keys: &Keys) -> Result<Values> {
+    /// Returns this node's new settings, or why it refuses them. A directory that `is_derived` stays.
+    fn accept(
+        &self,
+        message: &Message,
+        present: &Values,
+        is_derived: bool,
+        keys: &Keys,
+    ) -> Result<Values> {
         let sent = &message.settings;
         let from = localize::own_address(sent).context("the received settings lack LOCAL_IP")?;
         let nodes = localize::nodes(sent);
@@ -200,9 +216,11 @@ impl Destination<'_> {
         let mut values = localize::translate(sent, present, (&from, &own), can_listen_at);
         let sent_directory = database_directory(&values)?;
         let is_in_use = contents(&directory) != Contents::Nothing;
-        if sent_directory != directory && (is_in_use || has_databases(&sent_directory)) {
+        if is_derived
+            || sent_directory != directory && (is_in_use || has_databases(&sent_directory))
+        {
             // The node would leave its own directory, or serve files that are outdated or wait for a take-over.
-            for name in ["OVN_IC_DB_DB_DIR", "OVN_DBDIR"] {
+            for name in [OWN_DIRECTORY, DIRECTORY] {
                 values.remove(name);
                 values.extend(present.get(name).map(|it| (name.to_owned(), it.clone())));
             }

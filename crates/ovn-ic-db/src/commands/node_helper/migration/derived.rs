@@ -4,20 +4,9 @@
 
 use ic_settings::file::{SettingsFile, Values};
 use ic_settings::is_listen_by_rows;
+use ic_settings::record::CLIENT_NOTES as NOTES;
 
-use super::settings::{ENABLE_SSL, KEYS, LISTEN, Migration, PLAINTEXT, PORTS};
-
-/// The settings for clients, each with the key of the note that has its derived value.
-const NOTES: [(&str, &str); 8] = [
-    (LISTEN, "derived-listen"),
-    (PLAINTEXT, "derived-plaintext"),
-    (ENABLE_SSL, "derived-enable-ssl"),
-    (KEYS[0], "derived-private-key"),
-    (KEYS[1], "derived-certificate"),
-    (KEYS[2], "derived-ca-cert"),
-    (PORTS[0], "derived-nb-port"),
-    (PORTS[1], "derived-sb-port"),
-];
+use super::settings::{ENABLE_SSL, KEYS, LISTEN, Migration};
 
 /// The note with the ID of the container from which they were derived.
 const CONTAINER: &str = "derived-from";

@@ -11,6 +11,8 @@ mod access;
 mod command;
 pub mod derived;
 mod kube_ovn;
+#[cfg(test)]
+mod life;
 pub mod options;
 mod refusal;
 mod seen_port;
@@ -32,7 +34,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ic_files::backup::copied;
 use ic_schemas::IcDatabase;
-use ic_settings::config::{database_directory, with_values};
+use ic_settings::config::{Config, with_values};
 use ic_settings::file::{Values, assignment, store};
 use ic_settings::{KeyFlags, key_files, tls_enabled, variables};
 use ovsdb_daemon::program;
@@ -66,8 +68,8 @@ pub fn from_service(host: &ThisHost, input: &[u8]) -> Result<()> {
         .lines()
         .take_while(|it| sources::header(it).is_none() && !it.starts_with('['));
     let host = &host.with_unit(&Vec::from_iter(own));
-    let (present, in_place) = (present_values(host)?, OldFiles::find(host)?);
-    let directory = database_directory(&present)?;
+    let (present, in_place) = (begin(host)?, OldFiles::find(host)?);
+    let directory = host.directory()?;
     let files = old_files(in_place.as_ref().map_or(&directory, |it| &it.directory));
     if !files.is_empty() {
         let (servers, options) = (old_servers(&files), Options::parse(&input));
@@ -76,6 +78,7 @@ pub fn from_service(host: &ThisHost, input: &[u8]) -> Result<()> {
         apply(host, migration, None, &mut std::io::stdout())?;
     }
     in_place.map_or(Ok(()), |it| it.serve(host))?;
+    finish(host, !files.is_empty())?;
     if host.is_service() {
         sandbox::open(host)?;
     }
@@ -86,8 +89,8 @@ pub fn from_service(host: &ThisHost, input: &[u8]) -> Result<()> {
 ///
 /// It does so even if this server has run here before: after a rollback, the container may have been created again.
 pub fn from_container(host: &ThisHost, container: &Container) -> Result<()> {
-    let present = present_values(host)?;
-    let directory = database_directory(&present)?;
+    let present = begin(host)?;
+    let directory = host.directory()?;
     let (servers, machine) = (old_servers(&old_files(&directory)), ThisMachine::default());
     let words = Vec::from_iter(container.command().into_iter().map(str::to_owned));
     let mut options = match command::kube_ovn_script(&words, container.text("/Config/WorkingDir")) {
@@ -111,7 +114,25 @@ pub fn from_container(host: &ThisHost, container: &Container) -> Result<()> {
         migration,
         Some(container.text("/Id")),
         &mut std::io::stderr(),
-    )
+    )?;
+    finish(host, true)
+}
+
+/// Gives the settings file back what an earlier take-over has derived, and returns the operator's settings.
+fn begin(host: &ThisHost) -> Result<Values> {
+    let present = present_values(host)?;
+    host.edit(|config| {
+        config.restore_derived();
+        Ok(present)
+    })
+}
+
+/// Writes the record of a take-over that has passed.
+fn finish(host: &ThisHost, is_migration: bool) -> Result<()> {
+    host.edit(|config| {
+        config.record_take_over(&host.choose(config)?, host.is_service(), is_migration);
+        Ok(())
+    })
 }
 
 /// Looks at a container that runs Kube-OVN's script. Blocks.
@@ -150,7 +171,7 @@ fn apply(
     }
     let present = Values::from_iter(earlier.clone().into_iter().chain(migration.present.clone()));
     let migration = &migration.keeping(earlier, &present);
-    store::edit(&host.settings_file, |file| {
+    host.edit(|Config { file, .. }| {
         migration
             .values
             .iter()
@@ -184,8 +205,9 @@ fn apply(
 
 /// Returns the operator's settings. An empty value decides nothing.
 pub fn present_values(host: &ThisHost) -> Result<Values> {
-    let config = host.config()?;
+    let mut config = host.config()?;
     config.check_syntax()?;
+    config.restore_derived();
     let mut values = host.values_with(&config)?;
     values.retain(|name, value| !value.trim().is_empty() || variables::may_be_empty(name));
     values.retain(|name, value| !derived::is_derived(&config.file, name, value));

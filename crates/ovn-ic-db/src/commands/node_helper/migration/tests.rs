@@ -13,7 +13,7 @@ use super::sockets::{Reply, Socket};
 use crate::commands::node_helper::edit;
 
 /// A host with all addresses outside 10.9.0.0/16.
-struct TestMachine;
+pub struct TestMachine;
 
 impl Machine for TestMachine {
     fn resolve(&self, host: &Host) -> Option<IpAddr> {
@@ -45,7 +45,7 @@ fn values(text: &str) -> Values {
 }
 
 /// Returns a server with the words of a case that concern it.
-fn server(database: IcDatabase, case: &str) -> OldServer {
+pub fn server(database: IcDatabase, case: &str) -> OldServer {
     let case = name_for(database, case).replace("PORT", &database.default_port().to_string());
     let own = format!("{}/", database.short());
     let words = || case.split(' ').map(|it| it.trim_start_matches(&own));

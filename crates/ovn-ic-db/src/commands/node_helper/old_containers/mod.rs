@@ -19,10 +19,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
-use ic_settings::config::database_directory;
-use ic_settings::directories::host_data::{
-    Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles,
-};
+use ic_settings::directories::host_data::{Contents, DISTRIBUTION_DIRECTORY, HostFiles};
 use ic_settings::file::Values;
 
 use self::server::{NAME, OLD_NAME, Port, Server};
@@ -91,7 +88,7 @@ impl<'a> Node<'a> {
         let mut containers = containers(records)?;
         containers.iter_mut().for_each(look_at_sockets);
         let is_service = host.is_service();
-        let mut files = HostFiles::read(&database_directory(&settings)?);
+        let choice = host.choose(&host.config()?)?;
         let old = Path::new(DISTRIBUTION_DIRECTORY);
         let present = containers.iter().find(|it| it.name() == NAME);
         let present = present.filter(|it| !is_service && !it.container.is_managed());
@@ -100,12 +97,11 @@ impl<'a> Node<'a> {
             it.directory
                 .is_some_and(|it| it.name == identity(old) && !it.has("has-settings"))
         };
-        if files.directory == Path::new(DEFAULT_DIRECTORY)
-            && files.has_only_distributions_databases()
-            && present.is_none_or(has_old)
-        {
-            files = HostFiles::read(old);
-        }
+        let files = if choice.takes_over(old, true) && present.is_none_or(has_old) {
+            HostFiles::read(old)
+        } else {
+            choice.files
+        };
         Ok(Node {
             settings,
             ports: Port::all_of(&host.server_values()?),

@@ -1,3 +1,4 @@
+use ic_settings::config::database_directory;
 use ovsdb_testkit::{Line, check_directory};
 use serde_json::{Value, json};
 

@@ -13,7 +13,6 @@ mod tests;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result};
-use ic_settings::config::database_directory;
 use ic_settings::directories::host_data::{AUXILIARY_PATTERNS, DISTRIBUTION_DIRECTORY};
 
 use super::ThisHost;
@@ -44,8 +43,8 @@ const UNITS: [(&str, UnitKind); 6] = [
 /// Returns the script that writes the drop-ins for a server with these settings. On a host with `dpkg`, Debian's units
 /// get them even while they are absent, as installing them starts them at once.
 pub fn block(host: &ThisHost) -> Result<String> {
-    let values = host.server_values()?;
-    let mut directory: PathBuf = Path::new("/").join(database_directory(&values)?);
+    let choice = host.choose(&host.config()?)?;
+    let mut directory: PathBuf = Path::new("/").join(choice.directory());
     // systemd ignores an assertion whose path has `..`.
     if directory.components().any(|it| it == Component::ParentDir) {
         let resolved = directory.canonicalize();

@@ -6,7 +6,7 @@ mod loss;
 mod node;
 mod plan;
 #[cfg(test)]
-mod tests;
+pub mod tests;
 
 use std::path::PathBuf;
 
@@ -17,7 +17,9 @@ use ic_guard::judge::RulesCache;
 use ic_guard::rules::Mode;
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
+use ic_settings::directories::host_data::Starter;
 use ic_settings::file::Values;
+use ic_settings::record::Record;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::tls_rows::demand::PlainClients;
 use ovsdb_engine::Version;
@@ -29,7 +31,7 @@ use super::container::Container;
 use super::migration;
 use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
 use super::migration::settings::{ENABLE_SSL, KEYS};
-use super::{OTHER_VERSION, ThisHost, edit, host_data};
+use super::{OTHER_VERSION, ThisHost, edit};
 use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
@@ -51,7 +53,12 @@ pub fn steps(host: &ThisHost, facts: &str, options: &str, input: &[u8]) -> Resul
         let _ = container.add_settings(&config.path, &mut config.file, &[]);
     }
     let values = host.values_with(&config)?;
-    let files = host_data::files(&values, listing)?;
+    let choice = host.choose(&config)?;
+    // The old server would start empty or with outdated files, and has no hold.
+    choice.check(Starter::Operator)?;
+    let names_default = choice.names_default();
+    let mut files = choice.files;
+    files.add_listing(listing)?;
     let options = Options::parse(options);
     let old_file = |database| options.get(database, "db-ic-DB-file").map(PathBuf::from);
     let databases = ExistingFile::all(&files.directory);
@@ -69,6 +76,8 @@ pub fn steps(host: &ThisHost, facts: &str, options: &str, input: &[u8]) -> Resul
         has_unread_options: options.is_guess,
         old_directory: options.directory,
         files,
+        names_default,
+        has_record: matches!(config.record, Record::Present(_) | Record::Damaged(_)),
     };
     Ok(node.plan()?.iter().map(ToString::to_string).collect())
 }

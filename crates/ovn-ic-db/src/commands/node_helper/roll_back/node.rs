@@ -109,6 +109,9 @@ pub struct Node {
     pub services: Services,
     pub databases: Databases,
     pub files: HostFiles,
+    /// Whether a derived setting names the default directory.
+    pub names_default: bool,
+    pub has_record: bool,
     /// The files that the options of `ovn-ctl` name for each database, or `None` for the default.
     pub old_files: [Option<PathBuf>; 2],
     /// The directory that the variables of the old service name, or `None` for the default.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFile};
+use ic_settings::record::RECORD_FILE;
 
 use super::node::{Installation, KeptContainer, Node, OldContainer};
 
@@ -45,6 +46,8 @@ pub enum Step {
     DisableService,
     /// Copies a file to the distribution's directory, with its date and durably.
     Copy(PathBuf),
+    /// Removes the derived `OVN_DBDIR`, with which the emptied directory would look like a missing mount.
+    UnsetDirectory,
     /// Moves the files that match a pattern to `/var/backups`.
     Move(PathBuf),
     /// Removes the drop-ins of the old units.
@@ -75,6 +78,7 @@ impl fmt::Display for Step {
             Step::Resume(it) => write!(out, "resume {} {} {}", it.engine, it.id, it.policy),
             Step::DisableService => out.write_str("disable-service"),
             Step::Copy(path) => write!(out, "copy {}", path.display()),
+            Step::UnsetDirectory => out.write_str("unset-directory"),
             Step::Move(pattern) => write!(out, "move {}", pattern.display()),
             Step::UnblockUnits => out.write_str("unblock-units"),
             Step::UnblockOperatorsUnits => out.write_str("unblock-operators-units"),
@@ -213,11 +217,14 @@ impl Node {
         // With the restart policy `always`, even a stopped container would start at boot, without its databases.
         steps.extend((is_container && services.has_own_container).then_some(Step::RemoveContainer));
         steps.extend(copies.iter().map(|it| Step::Copy(it.path.clone())));
+        steps.extend((self.names_default && !is_container).then_some(Step::UnsetDirectory));
         let patterns = AUXILIARY_AND_TEMPORARY
             .iter()
             .chain(DATABASES.iter().filter(|_| !is_shared));
         steps.extend(patterns.map(|it| Step::Move(self.files.directory.join(it))));
         steps.push(Step::UnblockUnits);
+        // The record may be all that names the directory, so a repeated rollback needs it until here.
+        steps.extend(self.has_record.then(|| Step::Move(RECORD_FILE.into())));
         if is_container {
             steps.extend((must_disable || !is_enabled).then_some(Step::EnableService));
             steps.extend((!is_old_running).then_some(Step::StartService));

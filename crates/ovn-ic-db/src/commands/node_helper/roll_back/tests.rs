@@ -21,7 +21,7 @@ fn file(position: usize, word: &str) -> Option<HostFile> {
 }
 
 /// A line has the script's facts, and after `|` the files and what they show.
-fn plan(line: Line<'_>) -> Result<Vec<String>> {
+pub fn plan(line: Line<'_>) -> Result<Vec<String>> {
     let (facts, rest) = line.0.split_once('|').expect(line.0);
     let words = rest.split_whitespace();
     let value = |name: &str| words.clone().find_map(|it| it.strip_prefix(name));
@@ -51,6 +51,8 @@ fn plan(line: Line<'_>) -> Result<Vec<String>> {
             }),
         },
         files: HostFiles::new(directory, files.collect()),
+        names_default: line.has("names-default"),
+        has_record: line.has("record"),
         old_files: [None, value("option=").map(PathBuf::from)],
         old_directory: value("OVN_DBDIR=").map(PathBuf::from),
         without_port: IcDatabase::BOTH

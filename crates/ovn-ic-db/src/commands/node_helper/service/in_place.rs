@@ -9,13 +9,13 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 use ic_schemas::IcDatabase;
-use ic_settings::Settings;
-use ic_settings::config::{DOCKER_FILE, with_values};
+use ic_settings::config::DOCKER_FILE;
 use ic_settings::directories::Directories;
 use ic_settings::directories::host_data::{
     Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFiles,
 };
 use ic_settings::file::store;
+use ic_settings::record::{DIRECTORY, RECORD_FILE};
 use ovsdb_daemon::program;
 use ovsdb_file::Holder;
 use ovsdb_util::text::{self, shell_word};
@@ -26,7 +26,6 @@ use crate::commands::node_helper::migration::options::{FILE, Options};
 use crate::commands::node_helper::{Runner, ThisHost, create_dated_directory, warn};
 use crate::lock_file;
 
-const SETTING: &str = "OVN_DBDIR";
 const BACKUPS: &str = "/var/backups";
 
 /// The databases of the old servers, which wait for the take-over.
@@ -38,24 +37,12 @@ pub struct OldFiles {
 impl OldFiles {
     /// Returns `None` if there are none, or if the node has data or a directory of its own.
     pub fn find(host: &ThisHost) -> Result<Option<OldFiles>> {
-        let default = HostFiles::read(Path::new(DEFAULT_DIRECTORY));
-        let is_container = host.runner == Runner::Container;
-        if host.runner == Runner::Other || default.contents() != Contents::Nothing {
+        let choice = host.choose(&host.config()?)?;
+        let is_ours = choice.named().is_some_and(|it| !is_of_old_servers(&it));
+        if host.runner == Runner::Other || !choice.is_open() || is_ours {
             return Ok(None);
         }
-        let mut config = host.config()?;
-        let earlier = config.file.values().remove(SETTING).map(PathBuf::from);
-        config.file.unset(SETTING);
-        let values = host.values_with(&config)?;
-        if with_values(&values, |it| Settings::database_folder(&None, it))?.is_some()
-            || earlier.as_ref().is_some_and(|it| !is_of_old_servers(it))
-        {
-            return Ok(None);
-        }
-        let options = output_of("sh", &["-c", OLD_SETTINGS_SCRIPT]);
-        // The helper of a container may run in an image without a shell, where there are no units either.
-        let options = options.or(is_container.then(String::new));
-        let options = Options::parse(&options.context("the old units cannot be read")?);
+        let options = old_options(host)?;
         let directory = options.directory.clone();
         let directory = directory.unwrap_or(DISTRIBUTION_DIRECTORY.into());
         let mut files = Vec::from(IcDatabase::BOTH.map(|it| {
@@ -64,10 +51,8 @@ impl OldFiles {
         }));
         files.retain(|(_, file)| file.is_absolute() && file.exists());
         let old = OldFiles { directory, files };
-        // The server's refusal leaves the choice between two sets of databases to the operator.
-        let has_rivals = old.is_seen_by_server() && !default.has_only_distributions_databases();
-        let is_other = earlier.is_some_and(|it| it != old.directory);
-        Ok((!old.files.is_empty() && !has_rivals && !is_other).then_some(old))
+        let is_taken = choice.takes_over(&old.directory, old.is_seen_by_server());
+        Ok((!old.files.is_empty() && is_taken).then_some(old))
     }
 
     /// Returns whether the server knows where to look for these files.
@@ -88,7 +73,7 @@ impl OldFiles {
     /// Fails with the way out unless the server can take these files. Removes the setting of an earlier migration.
     pub fn prepare(&self, host: &ThisHost) -> Result<()> {
         store::edit(&host.settings_file, |file| {
-            file.unset(SETTING);
+            file.unset(DIRECTORY);
             Ok(())
         })?;
         for (_, file) in &self.files {
@@ -127,8 +112,8 @@ impl OldFiles {
             // The old servers have stopped, and a conversion keeps the earlier file too.
             Err(error) => warn(&format!("{BACKUPS} has no copy of the databases: {error}")),
         }
-        store::edit(&host.settings_file, |file| {
-            file.set(SETTING, &self.directory.to_string_lossy());
+        host.edit(|config| {
+            config.derive_directory(&self.directory);
             Ok(())
         })
     }
@@ -145,6 +130,36 @@ impl OldFiles {
         fs::rename(hidden, &copy)?;
         Ok(copy)
     }
+}
+
+fn old_options(host: &ThisHost) -> Result<Options> {
+    let options = output_of("sh", &["-c", OLD_SETTINGS_SCRIPT]);
+    // The helper of a container may run in an image without a shell, where there are no units either.
+    let options = options.or((host.runner == Runner::Container).then(String::new));
+    Ok(Options::parse(
+        &options.context("the old units cannot be read")?,
+    ))
+}
+
+/// Secures the directory of a node that has served, and brings its record up to date if the server `has_started`.
+pub fn keep(host: &ThisHost, has_started: bool) -> Result<()> {
+    if host.runner == Runner::Other || !host.settings_file.exists() {
+        return Ok(());
+    }
+    let old = old_options(host).ok().and_then(|it| it.directory);
+    let date = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
+    host.edit(|config| {
+        if !has_started && date(&config.path) < date(Path::new(RECORD_FILE)) {
+            config.catch_up();
+        }
+        // The check before the start reports invalid settings.
+        if config.check_syntax().is_ok()
+            && let Ok(choice) = host.choose(config)
+        {
+            config.keep(&choice, old.as_deref(), host.is_service(), has_started);
+        }
+        Ok(())
+    })
 }
 
 /// Returns whether the databases in a directory are the old servers', as before a migration or after a rollback.

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use ic_settings::config::PACKAGE_FILE;
-use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, HostFiles};
+use ic_settings::config::{Config, PACKAGE_FILE};
+use ic_settings::directories::host_data::{Contents, DEFAULT_DIRECTORY, HostFiles};
 use ic_settings::file::store;
 
 use super::{DROP_INS, entries};
@@ -15,7 +15,8 @@ use crate::commands::node_helper::migration::sources;
 /// Fails if the service's settings file is missing on a node that has served.
 ///
 /// The file named the directory, so this looks in all that the service may write to. A rebuilt host has lost the
-/// drop-ins too, so the auxiliary files on its volume do not count, and it repeats the take-over.
+/// drop-ins and the record too, so the auxiliary files on its volume do not count, and it repeats the
+/// take-over.
 pub fn check(host: &ThisHost) -> Result<()> {
     if !host.is_service() || store::read_bytes(&host.settings_file)?.is_some() {
         return Ok(());
@@ -30,9 +31,16 @@ pub fn check(host: &ThisHost) -> Result<()> {
         .map(|it| HostFiles::read(Path::new(it.trim_start_matches(['-', '+']))))
         .any(|it| it.auxiliary_files().next().is_some());
     ensure!(
-        !has_served,
+        !has_served && !is_recorded(host, &host.config()?)?,
         "{PACKAGE_FILE} is missing, and this node has served before: restore the file, or run copy-to on another node. \
-         While the server runs, \"ovn-ic-db report\" shows its settings. An empty file selects the defaults"
+         While the server runs, \"ovn-ic-db report\" shows its settings. An empty file selects the settings of a take-over, \
+         or else the defaults"
     );
     Ok(())
+}
+
+/// Returns whether the record shows that the node has served. The old servers' databases belie it after a rollback.
+pub fn is_recorded(host: &ThisHost, config: &Config) -> Result<bool> {
+    let contents = host.choose(config)?.files.contents();
+    Ok(config.record.file().is_some() && contents != Contents::NewDatabases)
 }

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use ic_settings::config::database_directory;
+use ic_settings::directories::choice::Origin;
+use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY};
 use ic_settings::directories::{Directories, DirectorySettings};
 use ic_settings::file::store;
 use ovsdb_util::text;
@@ -46,7 +48,15 @@ pub fn open(host: &ThisHost) -> Result<()> {
     let config = host.config()?;
     config.check_syntax()?;
     let named = edit::resolve(&host.values_with(&config)?)?.directories;
-    let [databases, run, logs] = [named.databases, named.run, named.logs].map(prepare);
+    let choice = host.choose(&config)?;
+    // The server can write the record, so that alone opens no directory in which it has never been.
+    let is_standard = [DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY]
+        .map(Path::new)
+        .contains(&choice.directory());
+    if choice.origin == Origin::Record && !choice.has_served() && !is_standard {
+        return Ok(());
+    }
+    let [databases, run, logs] = [choice.named(), named.run, named.logs].map(prepare);
     write(drop_in(databases?, [run?, logs?].into_iter().flatten().collect()).as_deref())
 }
 

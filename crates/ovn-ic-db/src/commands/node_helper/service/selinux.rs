@@ -11,7 +11,6 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ic_settings::config::database_directory;
 use ic_settings::directories::host_data::{
     DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, is_auxiliary,
 };
@@ -42,8 +41,7 @@ pub fn adapt(host: &ThisHost) -> Result<()> {
     // The check must see the directories as the unit will leave them.
     let owner = format!("{user}:{group}");
     let mut directories = Vec::from(DIRECTORIES);
-    let values = host.server_values()?;
-    if database_directory(&values)? == Path::new(DISTRIBUTION_DIRECTORY) {
+    if host.choose(&host.config()?)?.directory() == Path::new(DISTRIBUTION_DIRECTORY) {
         directories.push(DISTRIBUTION_DIRECTORY);
     }
     run(Command::new("mkdir")

@@ -1,5 +1,7 @@
 //! Checks of a release that are too slow for `make test`, or need an earlier version: `make package-test`.
 
+mod life;
+
 use std::path::Path;
 use std::process::Command;
 
