@@ -43,8 +43,7 @@ pub fn new_database(schema: Arc<Schema>, protects_zones: bool) -> anyhow::Result
 ///
 /// The database counts as a backup unless it has yet to be filled, because the hold of a backup would end by itself.
 pub(crate) fn new_value(version: &Version) -> String {
-    let was_created_empty = value(version).is_some() && !is_of_backup(version);
-    let is_unfilled = was_created_empty || version.row_count() == 0;
+    let is_unfilled = was_created_empty(version) || version.row_count() == 0;
     let prefix = if is_unfilled { "" } else { BACKUP_PREFIX };
     let id: Uuid = Uuid::new_v4();
     match global_row(version).zip(value(version)) {
@@ -105,6 +104,11 @@ pub fn value(version: &Version) -> Option<&str> {
 /// Returns whether a marked database was created from a backup.
 pub fn is_of_backup(version: &Version) -> bool {
     value(version).is_some_and(|value| value.starts_with(BACKUP_PREFIX))
+}
+
+/// Returns whether the database was created empty, and still has its mark.
+pub fn was_created_empty(version: &Version) -> bool {
+    value(version).is_some() && !is_of_backup(version)
 }
 
 /// Returns the value of [`RESTORED_KEY`]. It names the mark, because an earlier release ends a hold without removing

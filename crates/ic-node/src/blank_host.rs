@@ -121,8 +121,7 @@ impl Fence {
 fn is_blank(database: IcDatabase, server: &ObservedServer, switches: &DesiredSwitches) -> bool {
     let name = database.database();
     let is_new = |version: &Version| {
-        hold_mark::value(version).is_some()
-            && !hold_mark::is_of_backup(version)
+        hold_mark::was_created_empty(version)
             && cluster_data(version, switches) == ClusterData::GeneratedSwitches
     };
     server.members.get(name).is_none()

@@ -50,7 +50,7 @@ fn name_of(row: &Row, column: Option<ColumnId>) -> Option<&str> {
 }
 
 /// Returns whether the rows are from a backup. A restore into an empty database leaves its mark as it is.
-fn is_of_backup(version: &Version) -> bool {
+fn has_rows_of_backup(version: &Version) -> bool {
     hold_mark::is_of_backup(version) || hold_mark::restored_transaction(version).is_some()
 }
 
@@ -109,7 +109,7 @@ impl HoldState {
                 } else {
                     // A silent zone that has restarted since cannot show its ID again.
                     self.known.unknown = former.known.unknown;
-                    if is_of_backup(version) {
+                    if has_rows_of_backup(version) {
                         self.known.deleted_switches = former.known.deleted_switches;
                     }
                 }
@@ -224,7 +224,7 @@ impl HoldState {
             waiting: self.waiting.values().cloned().collect(),
             silent_hosts: silent.map(|it| it.host.clone()).collect(),
             last_addition: self.last_addition,
-            is_of_backup: is_of_backup(version),
+            is_of_backup: has_rows_of_backup(version),
             deleted_switches: self.known.deleted_switches.clone(),
         })
     }
@@ -235,7 +235,7 @@ impl HoldState {
         let schema = version.schema();
         let before = self.reported.replace(version.clone());
         let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
-        let (mut has_any, mut has_new) = (is_of_backup(version), before.is_none());
+        let (mut has_any, mut has_new) = (has_rows_of_backup(version), before.is_none());
         let mut deleted = BTreeSet::new();
         for id in SWITCH_TABLES.into_iter().filter_map(|it| schema.find(it)) {
             let column = schema.table(id).find("name");

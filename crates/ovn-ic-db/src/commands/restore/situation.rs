@@ -72,10 +72,10 @@ impl<'a> Situation<'a> {
     /// Returns whether a database has started empty in place of that of the backup. The mark alone does not tell, as a
     /// first installation has it too, and can keep it for long.
     pub fn has_started_empty(&self, database: IcDatabase) -> bool {
-        let is_new = self.northbound.live.is_some_and(|live| {
-            let has_mark = hold_mark::value(live).is_some() && !hold_mark::is_of_backup(live);
-            has_mark || global_row(live).is_none()
-        });
+        let is_new = self
+            .northbound
+            .live
+            .is_some_and(|live| hold_mark::was_created_empty(live) || global_row(live).is_none());
         let has_northbound_survived = self.northbound.is_origin_of_backup() == Some(true);
         self.of(database).is_origin_of_backup() == Some(false)
             && (is_new || has_northbound_survived)

@@ -37,8 +37,7 @@ fn version(files: &[ExistingFile], database: IcDatabase) -> Option<&Version> {
 
 /// Returns whether the northbound database was created empty, and still has the hold's mark.
 pub fn has_started_empty(files: &[ExistingFile]) -> bool {
-    version(files, IcDatabase::Northbound)
-        .is_some_and(|it| hold_mark::value(it).is_some() && !hold_mark::is_of_backup(it))
+    version(files, IcDatabase::Northbound).is_some_and(hold_mark::was_created_empty)
 }
 
 /// Returns the loss that the zones would suffer under `ovsdb-server`, or `None` if none is known. Blocks.
