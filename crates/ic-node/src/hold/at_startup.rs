@@ -11,7 +11,7 @@ use ovsdb_server::database::MAX_TRANSACTION_IDS;
 use ovsdb_server::standalone::DatabaseFile;
 
 use super::known::{self, StartFile};
-use super::state::switch_names;
+use super::switch_names;
 use super::{Hold, NORTHBOUND};
 use crate::clock::timestamp;
 use crate::zones_file;
@@ -35,7 +35,7 @@ impl Hold {
         let start = StartFile {
             mark: hold_mark::value(file.version()).unwrap_or_default(),
             ids: &transactions.ids,
-            switches: &switch_names(file.version()).map(str::to_owned).collect(),
+            switches: &switch_names(file.version()),
         };
         let known = {
             let mut state = self.state.lock();

@@ -11,6 +11,7 @@ mod at_startup;
 mod known;
 mod mark_changes;
 mod state;
+mod switches;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,7 +37,8 @@ use parking_lot::Mutex;
 
 pub(crate) use self::after_repair::mark_after_repair;
 use self::known::short_id;
-use self::state::{HoldState, switch_names};
+use self::state::HoldState;
+pub use self::switches::switch_names;
 use crate::clock::timestamp;
 use crate::observed_server::ObservedServer;
 use crate::zones_file::{self, ZonesFile};
@@ -232,10 +234,7 @@ impl Hold {
         Some(self.with_state(&database, |state, version| {
             state.has_news = false;
             state.known.switches.clear();
-            add_switches(
-                &mut state.known.switches,
-                switch_names(version).map(str::to_owned),
-            );
+            add_switches(&mut state.known.switches, switch_names(version));
             state.known.clone()
         }))
     }

@@ -10,14 +10,14 @@ use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS, MAX_SWITCHES, add_switches};
 use ic_observer::reports::clients::HeldHost;
 use ic_observer::reports::member::{KnownTransactions, UnknownTransaction};
 use ic_view::view::Timestamp;
-use ovsdb::{ColumnId, Uuid};
+use ovsdb::Uuid;
 use ovsdb_engine::{History, Row, Version};
 
 use super::known::{self, short_id};
+use super::switches::{SWITCH_TABLES, name_of, switch_names};
 use crate::clock::milliseconds;
 use crate::transit_switches::plan::generated_uuid;
 
-const SWITCH_TABLES: [&str; 2] = ["Transit_Switch", "Transit_Router"];
 /// Time for which unknown IDs start no hold, once there is a harmless explanation for them.
 const TRUST_TIME: Duration = Duration::from_secs(600);
 
@@ -45,26 +45,9 @@ pub(super) struct HoldState {
     last_addition: Option<Timestamp>,
 }
 
-fn name_of(row: &Row, column: Option<ColumnId>) -> Option<&str> {
-    row.get(column?).atoms().first()?.as_str()
-}
-
 /// Returns whether the rows are from a backup. A restore into an empty database leaves its mark as it is.
 fn has_rows_of_backup(version: &Version) -> bool {
     hold_mark::is_of_backup(version) || hold_mark::restored_transaction(version).is_some()
-}
-
-/// Returns the names of the transit switches and routers.
-pub(super) fn switch_names(version: &Version) -> impl Iterator<Item = &str> {
-    let schema = version.schema();
-    let tables = SWITCH_TABLES.into_iter().filter_map(|it| schema.find(it));
-    tables.flat_map(|id| {
-        let column = schema.table(id).find("name");
-        version
-            .table(id)
-            .rows()
-            .filter_map(move |row| name_of(row, column))
-    })
 }
 
 impl HoldState {
@@ -252,7 +235,7 @@ impl HoldState {
             }
         }
         if !deleted.is_empty() || !self.known.deleted_switches.is_empty() {
-            for name in switch_names(version) {
+            for name in &switch_names(version) {
                 deleted.remove(name);
                 self.has_news |= self.known.deleted_switches.remove(name);
             }

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use anyhow::Context;
 use ic_files::inspection::inspect;
 use ic_files::{backup_name, hold_mark};
+use ic_node::hold::switch_names;
 use ic_node::transit_switches::plan::generated_uuid;
 use ic_protocol::external_ids::ROLL_CALL_KEY;
 use ovsdb_daemon::program;
@@ -16,7 +17,7 @@ use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
 
 use crate::commands::named_rows::{NamedRow, rows};
-use crate::commands::restore::{NB_GLOBAL, SB_GLOBAL, switch_names};
+use crate::commands::restore::{NB_GLOBAL, SB_GLOBAL};
 
 /// Returns whether the backup at `path` has something that `new` lacks because its database is empty. Blocks.
 pub fn would_be_lost(path: &Path, new: &Version) -> bool {

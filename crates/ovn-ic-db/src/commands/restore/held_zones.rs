@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ic_client::view_query::ViewQuery;
+use ic_node::hold::switch_names;
 use ic_observer::hold::issue::listings;
 use ic_view::view::View;
 use ovsdb_engine::Version;
 use tokio::time::{Instant, sleep};
 
 use super::backup_file::BackupFile;
-use super::live_values::switch_names;
 use crate::commands::preview::listed;
 
 /// Maximum time to wait until the view shows that the zones with the backup's data are served. Members report to each

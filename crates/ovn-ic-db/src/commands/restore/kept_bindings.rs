@@ -8,12 +8,13 @@ use std::fmt::Write as _;
 
 use ic_files::hold_mark;
 use ic_guard::judge::protection::TABLES;
+use ic_node::hold::switch_names;
 use ovsdb::Uuid;
 use ovsdb_engine::Version;
 use ovsdb_util::text;
 
 use super::edits::Edits;
-use super::live_values::{DATAPATHS, PORTS, ROUTES, ZONES, switch_names};
+use super::live_values::{DATAPATHS, PORTS, ROUTES, ZONES};
 use crate::commands::named_rows::{NamedRow, rows, rows_with_ports};
 use crate::commands::preview::listed;
 

@@ -4,7 +4,7 @@
 //! port in use changes, `ovn-controller` of OVN 23.03 drops the port's traffic until it recomputes all flows. A live
 //! value is kept only if it is valid together with the restored rows.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use ovsdb::Uuid;
 use ovsdb_engine::Version;
@@ -83,12 +83,6 @@ pub fn has_tunnel_keys(backup: &Version) -> bool {
     [DATAPATHS, PORTS]
         .iter()
         .any(|table| rows(backup, table).next().is_some())
-}
-
-/// Returns the names of the transit switches and routers of a northbound database.
-pub fn switch_names(version: &Version) -> BTreeSet<String> {
-    let all = rows(version, "Transit_Switch").chain(rows(version, "Transit_Router"));
-    all.map(|row| row.text("name")).collect()
 }
 
 /// Keeps the live counters. The northbound one must not fall, and no southbound one may rise above it.

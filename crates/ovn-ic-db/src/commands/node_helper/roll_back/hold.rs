@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use ic_client::ServerAddresses;
 use ic_client::flags::ServerFlags;
 use ic_files::hold_mark;
+use ic_node::hold::switch_names;
 use ic_node::zones_file::ZonesFile;
 use ic_observer::hold::issue::HELD_KEY;
 use ic_observer::remembered::SavedState;
@@ -107,15 +108,12 @@ fn has_held_zones(view: &View) -> bool {
 /// Returns the switches and routers with a port that the northbound file lacks, unless a client has deleted them. The port
 /// that a departed zone has left under an earlier release has no datapath.
 fn used_but_absent(files: &[ExistingFile], saved: &SavedState) -> BTreeSet<String> {
-    let names = |database, table: &str, column: &str| {
-        let all = version(files, database).into_iter();
-        let all = all.flat_map(|it| rows(it, table));
-        BTreeSet::from_iter(all.map(|it| it.text(column)))
-    };
-    let [mut used, mut had] = ["Port_Binding", "Datapath_Binding"]
-        .map(|table| names(IcDatabase::Southbound, table, "transit_switch"));
-    let [switches, routers] = ["Transit_Switch", "Transit_Router"]
-        .map(|table| names(IcDatabase::Northbound, table, "name"));
+    let [mut used, mut had] = ["Port_Binding", "Datapath_Binding"].map(|table| {
+        let southbound = version(files, IcDatabase::Southbound).into_iter();
+        let all = southbound.flat_map(|it| rows(it, table));
+        BTreeSet::from_iter(all.map(|it| it.text("transit_switch")))
+    });
+    let present = version(files, IcDatabase::Northbound).map(switch_names);
     let known = saved.transactions.clone().unwrap_or_default();
     // A zone that is served deletes the datapath, and that of a router has no name.
     had.extend(
@@ -125,7 +123,7 @@ fn used_but_absent(files: &[ExistingFile], saved: &SavedState) -> BTreeSet<Strin
             .cloned()
             .chain(known.switches),
     );
-    let not_lost = [switches, routers, known.deleted_switches];
+    let not_lost = [present.unwrap_or_default(), known.deleted_switches];
     used.retain(|name| had.contains(name) && not_lost.iter().all(|it| !it.contains(name)));
     used
 }
