@@ -45,14 +45,13 @@ pub fn has_started_empty(files: &[ExistingFile]) -> bool {
 pub fn find_loss(files: &[ExistingFile], directory: &Path, settings: &Values) -> Option<Loss> {
     let (servers, start) = (servers(files, settings), Instant::now());
     let saved = ZonesFile::new(directory).read().unwrap_or_default();
-    let in_use = used_but_absent(files, &saved);
     loop {
         let mut views = running::views(&servers);
         views.retain(|it| it.databases.first().is_some_and(|it| it.served));
         if views.is_empty() {
-            return loss_in_files(files, &saved, in_use);
+            return loss_in_files(files, &saved);
         }
-        let lost = views.iter().flat_map(|it| lost_switches(it, &in_use));
+        let lost = views.iter().flat_map(|it| &it.lost_switches);
         let switches = BTreeSet::from_iter(lost.cloned());
         let is_known = !switches.is_empty() || views.iter().any(|it| !it.silent_hosts.is_empty());
         if !is_known && !views.iter().any(has_held_zones) {
@@ -87,18 +86,6 @@ fn servers(files: &[ExistingFile], settings: &Values) -> Vec<Address> {
     all.map_or(Vec::new(), |it| it.of(IcDatabase::Southbound).to_vec())
 }
 
-/// Version 0.10.0 reports only the missing switches, which include those that have just a departed zone's port.
-fn lost_switches<'a>(
-    view: &'a View,
-    in_use: &'a BTreeSet<String>,
-) -> impl Iterator<Item = &'a String> {
-    let own = view.members.iter().find(|it| it.host == view.server);
-    let is_earlier = own.is_some_and(|it| it.program.contains(" 0.10."));
-    let missing = view.missing_switches.iter();
-    let missing = missing.filter(move |it| is_earlier && in_use.contains(*it));
-    view.lost_switches.iter().chain(missing)
-}
-
 fn has_held_zones(view: &View) -> bool {
     let accepted = view.accepted.iter().flat_map(|it| &it.finding);
     let mut findings = view.findings.iter().chain(&view.pending).chain(accepted);
@@ -128,11 +115,8 @@ fn used_but_absent(files: &[ExistingFile], saved: &SavedState) -> BTreeSet<Strin
     used
 }
 
-fn loss_in_files(
-    files: &[ExistingFile],
-    saved: &SavedState,
-    switches: BTreeSet<String>,
-) -> Option<Loss> {
+fn loss_in_files(files: &[ExistingFile], saved: &SavedState) -> Option<Loss> {
+    let switches = used_but_absent(files, saved);
     let northbound = files
         .iter()
         .find(|it| it.database == IcDatabase::Northbound);
