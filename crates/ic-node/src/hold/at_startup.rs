@@ -10,7 +10,7 @@ use ic_files::{hold_mark, repair};
 use ovsdb_server::database::MAX_TRANSACTION_IDS;
 use ovsdb_server::standalone::DatabaseFile;
 
-use super::known::{self, StartFile};
+use super::known::StartFile;
 use super::switch_names;
 use super::{Hold, NORTHBOUND};
 use crate::clock::timestamp;
@@ -37,18 +37,11 @@ impl Hold {
             ids: &transactions.ids,
             switches: &switch_names(file.version()),
         };
-        let known = {
-            let mut state = self.state.lock();
-            let is_related = known::learn_from_file(&mut state.known, &start);
-            // Sound zones have other IDs if a cluster has served these rows, or if another program has rewritten the file.
-            // The last release has saved none without a mark.
-            if !is_related && (!transactions.has_own_snapshot || self.lacks_saved_ids) {
-                state.trust_unknown_ids(timestamp());
-            }
-            let is_marked = state.is_marked();
-            let known = state.known.clone();
-            (is_marked || is_related).then_some(known)
-        };
+        let may_be_foreign = !transactions.has_own_snapshot || self.lacks_saved_ids;
+        let known = self
+            .state
+            .lock()
+            .start_with(timestamp(), &start, may_be_foreign);
         // A conversion to another schema or to a cluster removes the IDs from the file, and this start may still fail
         // before the view has saved them.
         if let Some(known) = known

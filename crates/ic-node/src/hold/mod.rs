@@ -8,8 +8,11 @@
 
 mod after_repair;
 mod at_startup;
+pub mod keeping;
 mod known;
 mod mark_changes;
+#[cfg(test)]
+mod simulation;
 mod state;
 mod switches;
 
@@ -20,8 +23,8 @@ use std::time::Duration;
 
 #[cfg(doc)]
 use ic_files::hold_mark;
-use ic_observer::hold::admission::{Reason, Situation, reason_to_hold};
-use ic_observer::hold::{HoldReport, add_switches};
+use ic_observer::hold::HoldReport;
+use ic_observer::hold::admission::Reason;
 use ic_observer::observer::Observer;
 use ic_observer::remembered::SavedState;
 use ic_observer::reports::clients::HeldHost;
@@ -37,7 +40,7 @@ use parking_lot::Mutex;
 
 pub(crate) use self::after_repair::mark_after_repair;
 use self::known::short_id;
-use self::state::HoldState;
+use self::state::{Attempt, Committed, HoldState};
 pub use self::switches::switch_names;
 use crate::clock::timestamp;
 use crate::observed_server::ObservedServer;
@@ -122,18 +125,17 @@ impl Hold {
     ) -> T {
         let mut state = self.state.lock();
         let version = &database.committed().version;
-        let is_other_mark = state.follow_mark(timestamp(), version);
-        let committed = short_id(version.id());
-        let new = database.take_transaction_ids();
-        // The history also has the commits that the file brought.
-        if is_other_mark || new.is_empty() && state.known.ids.last() != Some(&committed) {
-            database.with_history(|history| {
-                let oldest = history.backwards().last().map(|(_, before)| before);
-                let all = oldest.into_iter().chain(history.iter().map(|it| it.id));
-                known::learn(&mut state.known, all.chain([version.id()]));
-            });
-        }
-        known::learn(&mut state.known, new);
+        let new_ids = database.take_transaction_ids();
+        database.with_history(|history| {
+            state.catch_up(
+                timestamp(),
+                Committed {
+                    version,
+                    history,
+                    new_ids,
+                },
+            )
+        });
         read(&mut state, version)
     }
 
@@ -144,13 +146,18 @@ impl Hold {
         }
         let (now, host) = (timestamp(), request.host.as_str());
         let (reason, is_first) = self.with_state(request.database, |state, _| {
-            let situation = if self.is_awaiting_mark.load(Ordering::Acquire) {
-                Situation::Repaired
-            } else {
-                state.situation(now, !request.database.is_replicated())
-            };
             // The guard hides no northbound rows, so clients see the database's real transaction IDs.
-            let reason = reason_to_hold(now, host, state.transaction(request.since), situation);
+            let attempt = Attempt {
+                host,
+                since: request.since,
+                // The OVN release that added this table is also the first that writes nothing while it is held.
+                is_silent: monitors("Transit_Router"),
+            };
+            let reason = if self.is_awaiting_mark.load(Ordering::Acquire) {
+                Some(Reason::Repair)
+            } else {
+                state.judge(now, &attempt, !request.database.is_replicated())
+            };
             if !request.is_daemon {
                 return (reason, false);
             }
@@ -161,8 +168,7 @@ impl Hold {
                 host: host.to_owned(),
                 last: now,
                 transaction: request.since.map(short_id),
-                // The OVN release that added this table is also the first that writes nothing while it is held.
-                is_silent: monitors("Transit_Router"),
+                is_silent: attempt.is_silent,
             };
             (reason, state.record(attempt, reason))
         });
@@ -214,13 +220,9 @@ impl Hold {
 
     /// Takes what the observer has found in its last tick. `has_all_rows` tells whether it had both databases.
     pub(crate) fn learn_from_observer(&self, observer: &Observer, has_all_rows: bool) {
-        let mut state = self.state.lock();
-        if let Some((mark, evidence)) = observer.loss_evidence() {
-            state.set_evidence(mark, evidence);
-        }
-        if has_all_rows {
-            state.forget_deletions(|name| observer.has_rows_of(name));
-        }
+        self.state
+            .lock()
+            .learn_from_observer(observer, has_all_rows);
     }
 
     /// Returns whether the state has a change that a restart must not lose.
@@ -231,22 +233,13 @@ impl Hold {
     /// Returns the state to persist across a restart, or `None` if the database is not served.
     pub(crate) fn state_to_save(&self) -> Option<KnownTransactions> {
         let database = self.database()?;
-        Some(self.with_state(&database, |state, version| {
-            state.has_news = false;
-            state.known.switches.clear();
-            add_switches(&mut state.known.switches, switch_names(version));
-            state.known.clone()
-        }))
+        Some(self.with_state(&database, HoldState::state_to_save))
     }
 
     /// Returns the state for the other members, or `None` if the database has no mark.
     pub(crate) fn state_to_share(&self) -> Option<KnownTransactions> {
         let database = self.database()?;
-        let mut known = self.with_state(&database, |state, _| {
-            state.is_marked().then(|| state.known.clone())
-        })?;
-        known.switches.clear();
-        Some(known)
+        self.with_state(&database, |state, _| state.state_to_share())
     }
 
     /// Adds what another member knows. Its transaction IDs may predate this member's join.

@@ -1,19 +1,20 @@
 //! Tracks the northbound database: its mark, the switches that clients add and delete, and the held hosts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ic_files::hold_mark;
-use ic_observer::hold::admission::{LossEvidence, Reason, Situation, Transaction};
+use ic_observer::hold::admission::{LossEvidence, Reason, Situation, Transaction, reason_to_hold};
 use ic_observer::hold::{HoldReport, MAX_HELD_HOSTS, MAX_SWITCHES, add_switches};
+use ic_observer::observer::Observer;
 use ic_observer::reports::clients::HeldHost;
 use ic_observer::reports::member::{KnownTransactions, UnknownTransaction};
 use ic_view::view::Timestamp;
 use ovsdb::Uuid;
 use ovsdb_engine::{History, Row, Version};
 
-use super::known::{self, short_id};
+use super::known::{self, StartFile, short_id};
 use super::switches::{SWITCH_TABLES, name_of, switch_names};
 use crate::clock::milliseconds;
 use crate::transit_switches::plan::generated_uuid;
@@ -26,6 +27,22 @@ const TRUST_TIME: Duration = Duration::from_secs(600);
 pub(super) enum MarkChange {
     Addition,
     Removal,
+}
+
+/// The northbound database as this server has it.
+pub(super) struct Committed<'a> {
+    pub(super) version: &'a Version,
+    pub(super) history: &'a History,
+    /// The IDs of the commits since the last call of [`HoldState::catch_up`], oldest first.
+    pub(super) new_ids: VecDeque<Uuid>,
+}
+
+/// A request for the northbound rows.
+pub(super) struct Attempt<'a> {
+    pub(super) host: &'a str,
+    pub(super) since: Option<Uuid>,
+    /// See [`HeldHost::is_silent`].
+    pub(super) is_silent: bool,
 }
 
 #[derive(Default)]
@@ -68,6 +85,84 @@ impl HoldState {
 
     pub(super) fn trust_unknown_ids(&mut self, now: Timestamp) {
         self.trusts_until = now.saturating_add(milliseconds(TRUST_TIME));
+    }
+
+    /// Learns the IDs of a standalone file at startup. `may_be_foreign` tells whether another program may have written
+    /// it. Returns the state to save at once, if any.
+    pub(super) fn start_with(
+        &mut self,
+        now: Timestamp,
+        file: &StartFile<'_>,
+        may_be_foreign: bool,
+    ) -> Option<KnownTransactions> {
+        let is_related = known::learn_from_file(&mut self.known, file);
+        // Sound zones have other IDs if a cluster has served these rows, or if another program has rewritten the file.
+        if !is_related && may_be_foreign {
+            self.trust_unknown_ids(now);
+        }
+        (self.is_marked() || is_related).then(|| self.known.clone())
+    }
+
+    /// Brings the state up to date with the committed version.
+    pub(super) fn catch_up(&mut self, now: Timestamp, committed: Committed<'_>) {
+        let Committed {
+            version,
+            history,
+            new_ids,
+        } = committed;
+        let is_other_mark = self.follow_mark(now, version);
+        // The history also has the commits that the file brought.
+        if is_other_mark
+            || new_ids.is_empty() && self.known.ids.last() != Some(&short_id(version.id()))
+        {
+            let oldest = history.backwards().last().map(|(_, before)| before);
+            let all = oldest.into_iter().chain(history.iter().map(|it| it.id));
+            known::learn(&mut self.known, all.chain([version.id()]));
+        }
+        known::learn(&mut self.known, new_ids);
+    }
+
+    /// Returns why an `ovn-ic` must be held back, or `None` if it is served.
+    pub(super) fn judge(
+        &self,
+        now: Timestamp,
+        attempt: &Attempt<'_>,
+        is_standalone: bool,
+    ) -> Option<Reason> {
+        let situation = self.situation(now, is_standalone);
+        reason_to_hold(
+            now,
+            attempt.host,
+            self.transaction(attempt.since),
+            situation,
+        )
+    }
+
+    /// Takes what the observer has found in its last tick. `has_all_rows` tells whether it had both databases.
+    pub(super) fn learn_from_observer(&mut self, observer: &Observer, has_all_rows: bool) {
+        if let Some((mark, evidence)) = observer.loss_evidence() {
+            self.set_evidence(mark, evidence);
+        }
+        if has_all_rows {
+            self.forget_deletions(|name| observer.has_rows_of(name));
+        }
+    }
+
+    /// Returns the state to persist across a restart.
+    pub(super) fn state_to_save(&mut self, version: &Version) -> KnownTransactions {
+        self.has_news = false;
+        let mut known = self.known.clone();
+        known.switches.clear();
+        add_switches(&mut known.switches, switch_names(version));
+        known
+    }
+
+    /// Returns the state for the other members, or `None` if the database has no mark.
+    pub(super) fn state_to_share(&self) -> Option<KnownTransactions> {
+        self.is_marked().then(|| KnownTransactions {
+            switches: BTreeSet::new(),
+            ..self.known.clone()
+        })
     }
 
     /// Follows the mark of the committed version. Returns whether the IDs of its history must be learned again.

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use ic_guard::judge::protection::TABLES;
+use ic_node::hold::keeping::MissingEvidence;
 use ic_node::transit_switches::plan::generated_uuid;
 use ic_view::finding::tool_argument;
 use ic_view::view::IC_NBCTL;
@@ -23,15 +24,6 @@ use crate::commands::named_rows::{NamedRow, rows_with_ports};
 const COMMAND_PREFIXES: [&str; 2] = ["ts", "tr"];
 /// The column in which a router's port names its router.
 const ROUTER: &str = "tr_uuid";
-
-/// Why a southbound database that answers may lack bindings of ports that zones have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MissingEvidence {
-    /// It was lost, and the zones may have yet to fill it.
-    LostDatabase,
-    /// Zones of OVN 26.03 or later are held back, and write nothing.
-    SilentZones,
-}
 
 /// What is known about the zones' ports.
 pub struct Usage {

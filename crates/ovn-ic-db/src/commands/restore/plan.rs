@@ -2,13 +2,14 @@
 
 use ic_files::backup::restored;
 use ic_files::hold_mark;
+use ic_node::hold::keeping::MissingEvidence;
 use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
 
 use super::backup_file::BackupFile;
 use super::convert::convert_losslessly;
 use super::kept_bindings::KeptBindings;
-use super::kept_switches::{self, MissingEvidence, NewerSwitches, Usage};
+use super::kept_switches::{self, NewerSwitches, Usage};
 use super::live_rules::{self, RulesSource};
 use super::tunnel_keys::KeyChange;
 use super::{live_protection, live_remotes, live_values};

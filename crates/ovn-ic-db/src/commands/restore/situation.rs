@@ -2,12 +2,12 @@
 
 use ic_files::hold_mark;
 use ic_guard::judge::{has_never_had_rules, registered_zones};
+use ic_node::hold::keeping::{MissingEvidence, RestoreFacts};
 use ic_schemas::IcDatabase::{self, Northbound, Southbound};
 use ovsdb_engine::Version;
 
 use super::changed_zones;
 use super::counters::{self, Counters};
-use super::kept_switches::MissingEvidence;
 use super::live_rules::RulesSource;
 use super::live_values::global_row;
 
@@ -83,14 +83,19 @@ impl<'a> Situation<'a> {
 
     /// Returns why the bindings may not show all ports that the zones have, or `None` if they do.
     pub fn missing_evidence(&self, has_silent_hosts: bool) -> Option<MissingEvidence> {
-        if has_silent_hosts {
-            return Some(MissingEvidence::SilentZones);
+        let is_only_southbound_lost = self.northbound.is_origin_of_backup() == Some(true)
+            && self
+                .southbound
+                .live
+                .zip(self.southbound.saved)
+                .is_some_and(|(live, saved)| {
+                    !registered_zones(saved).is_empty()
+                        && changed_zones::is_lost(live, saved, self.are_zones_held())
+                });
+        RestoreFacts {
+            has_silent_hosts,
+            is_only_southbound_lost,
         }
-        let (live, saved) = (self.southbound.live?, self.southbound.saved?);
-        // With both databases lost, the hold keeps the zones from losing a switch.
-        let is_only_loss = self.northbound.is_origin_of_backup()?
-            && !registered_zones(saved).is_empty()
-            && changed_zones::is_lost(live, saved, self.are_zones_held());
-        is_only_loss.then_some(MissingEvidence::LostDatabase)
+        .missing_evidence()
     }
 }

@@ -1,0 +1,251 @@
+//! The rules that no seed may break, and their exceptions. They rest on what has happened, and not on the hold's state.
+
+use std::collections::BTreeSet;
+
+use ic_observer::hold::admission::Reason;
+use ic_view::view::{Finding, FindingKind, Timestamp};
+
+use super::data::{Data, Port, Switches, switch_name};
+use super::world::{SECOND, World};
+use crate::hold::state::Attempt;
+
+/// Maximum time for which a sound zone is held, and for which any zone is held without a finding.
+const MAX_DELAY: u64 = 30 * SECOND;
+/// Time after a release in which a server takes any ID.
+const TRUST_TIME: u64 = 600 * SECOND;
+/// Time within which the hold acts on a new binding.
+const NOTICE_TIME: u64 = 2 * SECOND;
+
+pub(super) struct Violation {
+    pub(super) rule: &'static str,
+    pub(super) details: String,
+}
+
+fn violation(rule: &'static str, details: String) -> Result<(), Violation> {
+    Err(Violation { rule, details })
+}
+
+/// What the rules need to know of the past.
+#[derive(Default)]
+pub(super) struct Knowledge {
+    /// The switches that were deleted or released, or lost in a way against which the manual promises nothing.
+    pub(super) given_up: Switches,
+    has_lost: bool,
+    /// Whether the cluster was founded without files, and has had no majority since.
+    pub(super) lacks_majority: bool,
+    /// The hosts that were being served when a foreign zone was last held anew. `None` if none was ever held.
+    spared: Option<BTreeSet<String>>,
+    /// The last ID for which a foreign zone was held.
+    foreign_id: Option<ovsdb::Uuid>,
+    /// Whether a silent zone has been held for data that was lost.
+    pub(super) has_silent_witness: bool,
+    released: Option<Timestamp>,
+    /// Since when a zone would be held after a restart.
+    pub(super) restart_held_since: Option<Timestamp>,
+}
+
+impl World {
+    fn give_up_absent_switches(&mut self) {
+        let absent =
+            (1..=self.last_switch).filter(|it| !self.data.northbound.switches.contains(it));
+        self.knowledge.given_up.extend(absent);
+    }
+
+    pub(super) fn note_release(&mut self) {
+        self.give_up_absent_switches();
+        self.knowledge.released = Some(self.now);
+        self.knowledge.has_silent_witness = false;
+        self.knowledge.foreign_id = None;
+        self.knowledge.lacks_majority = false;
+    }
+
+    pub(super) fn note_loss(&mut self) {
+        self.knowledge.has_lost = true;
+        self.knowledge.has_silent_witness = false;
+    }
+
+    pub(super) fn note_snapshot(&mut self) {
+        let follows_release = self
+            .knowledge
+            .released
+            .is_some_and(|it| self.now < it + TRUST_TIME);
+        if follows_release || !self.is_standalone {
+            self.give_up_absent_switches();
+        }
+    }
+
+    pub(super) fn note_refusal(&mut self, index: usize, reason: Reason) {
+        let instance = &self.instances[index];
+        if instance.zone == self.foreign_zone() {
+            if self.knowledge.foreign_id != instance.last_id || self.knowledge.spared.is_none() {
+                let served = self.instances.iter().filter(|it| it.northbound.is_up());
+                self.knowledge.spared = Some(served.map(|it| it.host.clone()).collect());
+                self.knowledge.foreign_id = instance.last_id;
+            }
+        } else if reason == Reason::OtherData && self.zones[instance.zone].is_silent {
+            self.knowledge.has_silent_witness = true;
+        }
+    }
+
+    /// Returns whether nothing justifies holding a host.
+    fn is_sound(&self, host: &str) -> bool {
+        let known = &self.knowledge;
+        !known.has_lost
+            && !known.lacks_majority
+            && known.spared.as_ref().is_none_or(|it| it.contains(host))
+    }
+
+    /// Checks an instance that has got rows without a switch on which its zone has a port.
+    pub(super) fn check_lost_port(
+        &self,
+        index: usize,
+        switch: usize,
+        has_id: bool,
+    ) -> Result<(), Violation> {
+        let instance = &self.instances[index];
+        let zone = instance.zone;
+        if zone == self.foreign_zone() || self.knowledge.given_up.contains(&switch) {
+            return Ok(());
+        }
+        let details = format!(
+            "az{zone} at {} loses {}",
+            instance.host,
+            switch_name(switch)
+        );
+        if self.stopped_cluster.is_some() {
+            return violation("a second cluster costs a port", details);
+        }
+        let is_marked = self.data.northbound.is_marked();
+        let is_excused = if has_id {
+            // A standby that has missed the switch shows nothing, and neither does an ID at a cluster without a mark.
+            let has_missed = instance
+                .copy
+                .as_ref()
+                .is_some_and(|it| !it.contains(&switch));
+            has_missed || !self.is_standalone && !is_marked
+        } else {
+            let binding = self.data.southbound.ports.get(&Port { zone, switch });
+            let is_shown = is_marked && binding.is_some_and(|it| self.now >= it + NOTICE_TIME);
+            let mut others = self.instances.iter().filter(|it| it.zone != zone);
+            let shares_host = others.any(|it| it.host == instance.host);
+            !is_shown && (!self.knowledge.has_silent_witness || shares_host)
+        };
+        if is_excused {
+            Ok(())
+        } else {
+            violation("a zone loses a port", details)
+        }
+    }
+
+    /// Checks the switches that a restore deletes. It cannot know of a port that a served database has never had.
+    pub(super) fn check_restore(&self, backup: &Data, deleted: &Switches) -> Result<(), Violation> {
+        let live = &self.data.southbound;
+        for (number, zone) in self.zones[..self.foreign_zone()].iter().enumerate() {
+            let is_forgotten = live.identity != backup.southbound.identity
+                && backup.southbound.zones.contains(&number)
+                && !live.zones.contains(&number);
+            let is_unknown =
+                is_forgotten || self.knowledge.has_lost && self.data.northbound.is_marked();
+            if let Some(switch) = zone
+                .ports
+                .intersection(deleted)
+                .next()
+                .filter(|_| is_unknown)
+            {
+                return violation(
+                    "a restore deletes a used switch",
+                    format!("az{number} uses {}", switch_name(*switch)),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_old_tool(
+        &mut self,
+        since: Timestamp,
+        reason: Reason,
+    ) -> Result<(), Violation> {
+        if self.is_sound("local socket") {
+            return violation(
+                "an old tool fails",
+                format!("{reason:?} after {} ms", self.now - since),
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the instances that have been held for longer than [`MAX_DELAY`].
+    fn long_held(&self) -> impl Iterator<Item = &super::zones::Instance> {
+        let is_long = |(first, last): (Timestamp, Timestamp)| last - first > MAX_DELAY;
+        self.instances
+            .iter()
+            .filter(move |it| it.held.is_some_and(is_long))
+    }
+
+    /// Checks that no sound zone is held for long, and notes whether a restarted one would be held.
+    pub(super) fn check_delays(&mut self) -> Result<(), Violation> {
+        let foreign = self.foreign_zone();
+        if let Some(instance) = self
+            .long_held()
+            .find(|it| it.zone != foreign && self.is_sound(&it.host))
+        {
+            let rule = match self.knowledge.spared {
+                Some(_) => "a stray zone stops a served host",
+                None => "a sound zone is held",
+            };
+            return violation(rule, format!("az{} at {}", instance.zone, instance.host));
+        }
+        let attempt = Attempt {
+            host: "a new host",
+            since: None,
+            is_silent: false,
+        };
+        let reason = self.leading().and_then(|it| it.judge(self.now, &attempt));
+        if reason.is_some_and(|it| it != Reason::FirstContact) {
+            self.knowledge.restart_held_since.get_or_insert(self.now);
+        } else {
+            self.knowledge.restart_held_since = None;
+        }
+        Ok(())
+    }
+
+    /// Returns the leader's finding about the hold.
+    pub(super) fn finding(&self) -> Option<Finding> {
+        let findings = self.leading()?.observer.view(self.now).findings;
+        findings
+            .into_iter()
+            .find(|it| it.kind == FindingKind::EmptyDatabase)
+    }
+
+    pub(super) fn check_finding(&self) -> Result<(), Violation> {
+        let since = self.knowledge.restart_held_since;
+        let held = self.long_held().next().map(|it| it.host.as_str());
+        let held = held.or(since
+            .filter(|it| self.now - it > MAX_DELAY)
+            .map(|_| "a restarted ovn-ic"));
+        match held {
+            Some(host) if self.finding().is_none() && self.data.northbound.is_marked() => {
+                violation("a hold has no finding", format!("{host} is held"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the end of a seed, at which the operator has run the commands of the finding.
+    pub(super) fn check_that_nobody_is_held(&self) -> Result<(), Violation> {
+        let held = self.instances.iter().find(|it| it.held.is_some());
+        let held = held.map(|it| it.host.as_str());
+        match held.or(self
+            .knowledge
+            .restart_held_since
+            .map(|_| "a restarted ovn-ic"))
+        {
+            Some(host) => violation(
+                "the commands do not end the hold",
+                format!("{host} is held"),
+            ),
+            None => Ok(()),
+        }
+    }
+}

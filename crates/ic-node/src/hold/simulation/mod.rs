@@ -1,0 +1,72 @@
+//! Plays the node's and the observer's halves of the hold together, without sockets or real time.
+//!
+//! A seed selects the zones and a series of [`steps`]. The [`checks`] run after each. `docs/dev/hold.md` describes the
+//! model.
+
+mod checks;
+mod data;
+mod node;
+mod steps;
+mod world;
+mod zones;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use self::checks::Violation;
+use self::steps::Step;
+use self::world::World;
+
+/// Number of random steps after the set-up.
+const STEPS: usize = 12;
+/// Number of seeds without and with `TEST_ALL_SEEDS`.
+const QUICK_SEEDS: u64 = 50;
+const ALL_SEEDS: u64 = 300;
+
+fn play(world: &mut World) -> Result<(), Violation> {
+    for (step, seconds) in world.set_up() {
+        world.take(step, seconds)?;
+    }
+    for _ in 0..STEPS {
+        let (step, seconds) = world.choose();
+        world.take(step, seconds)?;
+    }
+    for step in [Step::Mend, Step::FollowAdvice, Step::FollowAdvice] {
+        world.take(step, 45)?;
+    }
+    world.check_that_nobody_is_held()
+}
+
+/// Plays the seeds. Panics with the failed ones by rule, and with the trace of the first for each rule.
+fn play_all(seeds: impl IntoIterator<Item = u64>) {
+    let mut failed: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for seed in seeds {
+        let mut world = World::new(seed);
+        if let Err(violation) = play(&mut world) {
+            let others = failed.entry(violation.rule).or_default();
+            if others.is_empty() {
+                println!("seed {seed}:\n{}", world.trace.join("\n"));
+                println!("{}: {}\n", violation.rule, violation.details);
+            }
+            others.push(seed);
+        }
+    }
+    assert!(failed.is_empty(), "failed seeds: {failed:?}");
+}
+
+fn selected_seeds() -> Range<u64> {
+    let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
+    let count = if std::env::var_os("TEST_ALL_SEEDS").is_some() {
+        ALL_SEEDS
+    } else {
+        QUICK_SEEDS
+    };
+    let first = number("HOLD_SEED").unwrap_or(0);
+    first..first + number("HOLD_SEEDS").unwrap_or(count)
+}
+
+#[test]
+#[ignore = "finds the faults that the next commit fixes"]
+fn random_steps_break_no_rule() {
+    play_all(selected_seeds());
+}

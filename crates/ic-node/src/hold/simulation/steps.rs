@@ -1,0 +1,527 @@
+//! What happens to the zones and the servers, and what clients and operators do.
+
+use ic_files::hold_mark;
+use ic_observer::remembered::SavedState;
+use ovsdb_server::database::MAX_TRANSACTION_IDS;
+
+use super::checks::Violation;
+use super::data::{Data, GENERATED, Northbound, Southbound, Switches, Transaction, switch_name};
+use super::world::World;
+use super::zones::Instance;
+use crate::hold::keeping::RestoreFacts;
+
+/// The seconds that can pass after a step. They lie on both sides of each timer of the hold.
+const PAUSES: [u64; 12] = [0, 1, 1, 2, 5, 10, 10, 20, 35, 55, 80, 130];
+/// A pause that outlasts the time of trust after a release.
+const LONG_PAUSE: u64 = 620;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Step {
+    Wait,
+    /// Starts the first node on an empty disk.
+    Install,
+    AddSwitch,
+    DeleteSwitch,
+    /// A zone adds ports on some of its switches.
+    Attach {
+        zone: usize,
+    },
+    /// More commits than the server remembers. A zone may be cut off during them.
+    Burst {
+        is_monitored: bool,
+        cut: Option<usize>,
+    },
+    RunOldTool,
+    Restart {
+        instance: usize,
+    },
+    /// An `ovn-ic` restarts at another address, as a pod does.
+    Reschedule {
+        instance: usize,
+    },
+    /// An instance takes the lock of its zone.
+    TakeOver {
+        instance: usize,
+    },
+    Cut {
+        zone: usize,
+    },
+    Reconnect {
+        zone: usize,
+    },
+    Stray,
+    Stop {
+        node: usize,
+        is_crash: bool,
+    },
+    RestartServer {
+        node: usize,
+        is_crash: bool,
+    },
+    /// Starts all three nodes. A second cluster gives way.
+    StartAll,
+    TransferLeadership {
+        node: usize,
+    },
+    /// A standalone server becomes the first member of a cluster.
+    Grow,
+    /// Removes all members but the first.
+    Shrink,
+    /// All nodes stop, and the first returns alone with an empty disk.
+    WipeFirstNode,
+    Backup,
+    Restore,
+    TakeSnapshot,
+    ReturnToSnapshot,
+    Lose {
+        northbound: bool,
+        southbound: bool,
+    },
+    /// All disks are lost, and a server starts from the backup.
+    StartFromBackup {
+        is_standalone: bool,
+    },
+    Release,
+    /// Runs the `ts-add` commands of the finding, or else its `zone release`.
+    FollowAdvice,
+    /// Starts all nodes, reconnects all zones, and takes the stray one away.
+    Mend,
+}
+
+/// The disks of all nodes.
+#[derive(Clone)]
+pub(super) struct Snapshot {
+    data: Data,
+    is_standalone: bool,
+    /// The zones files of the members.
+    files: Vec<Option<SavedState>>,
+}
+
+impl World {
+    /// Returns the steps to an interconnection in use, each with its pause.
+    pub(super) fn set_up(&mut self) -> Vec<(Step, u64)> {
+        let mut steps = vec![(Step::Install, 0), (Step::StartAll, 1)];
+        if self.rng.u8(..4) == 0 {
+            steps.push((Step::RunOldTool, 1));
+        }
+        steps.push((Step::AddSwitch, 14));
+        match self.rng.u8(..3) {
+            0 => steps.push((Step::Release, 0)),
+            1 => steps.push((Step::Wait, 70)),
+            _ => {}
+        }
+        let zones = 0..self.foreign_zone();
+        let attach = Vec::from_iter(zones.map(|zone| (Step::Attach { zone }, 0)));
+        steps.extend(&attach);
+        steps.extend([(Step::Wait, 1), (Step::Backup, 0), (Step::TakeSnapshot, 0)]);
+        if self.rng.u8(..4) > 0 {
+            steps.push((Step::AddSwitch, 0));
+            steps.extend(&attach);
+        }
+        steps.push((Step::Wait, 1));
+        steps
+    }
+
+    /// Returns a step that is possible now, and its pause.
+    pub(super) fn choose(&mut self) -> (Step, u64) {
+        let pause = match self.rng.usize(..60) {
+            0 => LONG_PAUSE,
+            number => PAUSES[number % PAUSES.len()],
+        };
+        loop {
+            let step = self.any_step();
+            if self.is_possible(step) {
+                return (step, pause);
+            }
+        }
+    }
+
+    fn any_step(&mut self) -> Step {
+        let zone = self.rng.usize(..self.foreign_zone());
+        let instance = self.rng.usize(..self.instances.len() - 1);
+        let (node, flag) = (self.rng.usize(..3), self.rng.bool());
+        match self.rng.u8(..66) {
+            0..2 => Step::Wait,
+            2..6 => Step::AddSwitch,
+            6..8 => Step::DeleteSwitch,
+            8..11 => Step::Attach { zone },
+            11 => Step::Burst {
+                is_monitored: self.rng.u8(..4) > 0,
+                cut: flag.then_some(zone),
+            },
+            12 => Step::RunOldTool,
+            13..19 => Step::Restart { instance },
+            19 => Step::Reschedule { instance },
+            20..22 => Step::TakeOver { instance },
+            22..27 => Step::Cut { zone },
+            27..34 => Step::Reconnect { zone },
+            34 => Step::Stray,
+            35 => Step::Cut {
+                zone: self.foreign_zone(),
+            },
+            36 => Step::Stop {
+                node,
+                is_crash: flag,
+            },
+            37..42 => Step::RestartServer {
+                node,
+                is_crash: flag,
+            },
+            42..46 => Step::StartAll,
+            46 => Step::TransferLeadership { node },
+            47 => Step::Grow,
+            48 => Step::Shrink,
+            49 => Step::WipeFirstNode,
+            50 => Step::Backup,
+            51..55 => Step::Restore,
+            55 => Step::TakeSnapshot,
+            56..58 => Step::ReturnToSnapshot,
+            58..60 => Step::Lose {
+                northbound: true,
+                southbound: true,
+            },
+            60 => Step::Lose {
+                northbound: flag,
+                southbound: !flag,
+            },
+            61 => Step::StartFromBackup {
+                is_standalone: flag,
+            },
+            62 => Step::Release,
+            _ => Step::FollowAdvice,
+        }
+    }
+
+    fn is_possible(&self, step: Step) -> bool {
+        let is_split = self.stopped_cluster.is_some();
+        let is_served = self.leader.is_some() && !is_split;
+        let runs = |node: usize| self.nodes[node].process.is_some();
+        let is_whole_cluster = self.nodes.iter().all(|it| it.process.is_some());
+        match step {
+            Step::AddSwitch | Step::RunOldTool => self.leader.is_some(),
+            Step::DeleteSwitch | Step::Burst { .. } | Step::Backup | Step::TakeSnapshot => {
+                is_served
+            }
+            Step::Attach { .. } | Step::Restore | Step::Release | Step::FollowAdvice => is_served,
+            Step::Cut { zone } => self.zones[zone].cut_since.is_none(),
+            Step::Reconnect { zone } => self.zones[zone].cut_since.is_some(),
+            Step::Stray => !is_split && self.zones[self.foreign_zone()].cut_since.is_some(),
+            Step::Stop { node, .. } => runs(node),
+            Step::RestartServer { node, .. } => self.nodes[node].is_member,
+            Step::StartAll => !runs(0) || !self.is_standalone && !is_whole_cluster,
+            Step::TransferLeadership { node } => {
+                is_served && runs(node) && self.leader != Some(node)
+            }
+            Step::Grow => self.is_standalone,
+            Step::Shrink | Step::WipeFirstNode => is_whole_cluster,
+            Step::ReturnToSnapshot | Step::Lose { .. } | Step::StartFromBackup { .. } => {
+                self.has_losses && !is_split
+            }
+            _ => true,
+        }
+    }
+
+    pub(super) fn apply(&mut self, step: Step) -> Result<(), Violation> {
+        match step {
+            Step::Wait => {}
+            Step::Install => self.lose(true, true),
+            Step::AddSwitch => {
+                self.last_switch += 1;
+                self.add_switch(self.last_switch);
+            }
+            Step::DeleteSwitch => self.delete_switch(),
+            Step::Attach { zone } => self.attach(zone),
+            Step::Burst { is_monitored, cut } => self.burst(is_monitored, cut)?,
+            Step::RunOldTool => self.old_tool = Some(self.now),
+            Step::Restart { instance } => {
+                self.restart(instance, self.instances[instance].host.clone())
+            }
+            Step::Reschedule { instance } => {
+                self.restart(instance, format!("10.1.0.{}", self.trace.len() % 250))
+            }
+            Step::TakeOver { instance } => {
+                self.zones[self.instances[instance].zone].active = instance
+            }
+            Step::Cut { zone } => self.zones[zone].cut_since = Some(self.now),
+            Step::Reconnect { zone } => self.reconnect(zone),
+            Step::Stray => self.let_stray(),
+            Step::Stop { node, is_crash } => self.stop(node, is_crash),
+            Step::RestartServer { node, is_crash } => {
+                self.stop(node, is_crash);
+                self.start_with_file(node);
+            }
+            Step::StartAll => self.start_all(),
+            Step::TransferLeadership { node } => self.set_leader(Some(node)),
+            Step::Grow => self.grow(),
+            Step::Shrink => (1..3).for_each(|node| self.wipe(node)),
+            Step::WipeFirstNode => self.wipe_first_node(),
+            Step::Backup => self.backup = Some(self.data.clone()),
+            Step::Restore => self.restore()?,
+            Step::TakeSnapshot => self.take_snapshot(),
+            Step::ReturnToSnapshot => self.return_to_snapshot(),
+            Step::Lose {
+                northbound,
+                southbound,
+            } => {
+                self.lose(northbound, southbound);
+                self.note_loss();
+            }
+            Step::StartFromBackup { is_standalone } => self.start_from_backup(is_standalone),
+            Step::Release => self.release(),
+            Step::FollowAdvice => self.follow_advice(),
+            Step::Mend => {
+                self.start_all();
+                let foreign = self.foreign_zone();
+                (0..foreign).for_each(|zone| self.reconnect(zone));
+                self.zones[foreign].cut_since.get_or_insert(self.now);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_switch(&mut self, switch: usize) {
+        let id = self.new_id();
+        self.data.northbound.set_switch(id, switch, true);
+    }
+
+    fn delete_switch(&mut self) {
+        let switches = self.data.northbound.switches.iter().copied();
+        if let Some(switch) = self
+            .rng
+            .choice(Vec::from_iter(switches.filter(|it| *it != GENERATED)))
+        {
+            let id = self.new_id();
+            self.data.northbound.set_switch(id, switch, false);
+            self.knowledge.given_up.insert(switch);
+        }
+    }
+
+    fn attach(&mut self, zone: usize) {
+        let zone = &mut self.zones[zone];
+        let copy = self.instances[zone.active].copy.iter().flatten();
+        let usable = copy.filter(|it| self.data.northbound.switches.contains(it));
+        zone.ports.extend(usable.filter(|_| self.rng.u8(..3) > 0));
+    }
+
+    fn burst(&mut self, is_monitored: bool, cut: Option<usize>) -> Result<(), Violation> {
+        for count in [self.rng.usize(..40), MAX_TRANSACTION_IDS + 50] {
+            let transactions = (0..count).map(|_| Transaction {
+                id: self.new_id(),
+                is_monitored,
+            });
+            let transactions = transactions.collect();
+            self.data.northbound.append(transactions);
+            self.send_updates()?;
+            if let Some(zone) = cut {
+                self.zones[zone].cut_since.get_or_insert(self.now);
+            }
+        }
+        Ok(())
+    }
+
+    fn restart(&mut self, index: usize, host: String) {
+        self.instances[index] = Instance::started(self.instances[index].zone, host);
+        if self.rng.bool() {
+            self.instances[index].disconnect(self.now, &mut self.rng);
+        }
+    }
+
+    fn reconnect(&mut self, zone: usize) {
+        if self.zones[zone].cut_since.take().is_some() {
+            for instance in self.instances.iter_mut().filter(|it| it.zone == zone) {
+                instance.disconnect(self.now, &mut self.rng);
+            }
+        }
+    }
+
+    fn stop(&mut self, node: usize, is_crash: bool) {
+        if !is_crash {
+            self.nodes[node].save(self.now, &self.data.northbound, true);
+        }
+        self.kill(node);
+    }
+
+    fn wipe(&mut self, node: usize) {
+        self.kill(node);
+        self.nodes[node].saved = None;
+        self.nodes[node].is_member = false;
+    }
+
+    fn start_with_file(&mut self, node: usize) {
+        let file = self.is_standalone.then(|| self.data.northbound.clone());
+        self.start(node, file.as_ref());
+    }
+
+    fn start_all(&mut self) {
+        if let Some(data) = self.stopped_cluster.take() {
+            self.set_leader(None);
+            self.data = data;
+            self.publish(None);
+            self.nodes[0].load(self.now, &self.data);
+        }
+        for node in 0..if self.is_standalone { 1 } else { 3 } {
+            if self.nodes[node].process.is_none() {
+                self.start_with_file(node);
+            }
+        }
+        self.knowledge.lacks_majority = false;
+    }
+
+    fn grow(&mut self) {
+        self.stop(0, false);
+        let (file, id) = (self.data.northbound.clone(), self.new_id());
+        self.data
+            .northbound
+            .rewrite(self.now, id, file.version.clone());
+        self.data.southbound.index = self.now;
+        self.is_standalone = false;
+        self.start(0, Some(&file));
+    }
+
+    fn wipe_first_node(&mut self) {
+        self.stopped_cluster = Some(self.data.clone());
+        let files = Vec::from_iter(self.nodes.iter().map(|it| it.saved.clone()));
+        self.lose(true, true);
+        for (node, file) in self.nodes.iter_mut().zip(files).skip(1) {
+            node.saved = file;
+        }
+    }
+
+    /// Loses the files of one database at all nodes, or their whole disks.
+    fn lose(&mut self, northbound: bool, southbound: bool) {
+        (0..3).for_each(|node| self.kill(node));
+        let identity = self.new_id();
+        if northbound {
+            self.data.northbound = Northbound::created(identity, hold_mark::renewed);
+        }
+        if southbound {
+            self.data.southbound = Southbound {
+                identity,
+                ..Southbound::default()
+            };
+        }
+        if northbound && southbound {
+            (0..3).for_each(|node| self.wipe(node));
+        }
+        if northbound {
+            self.knowledge.lacks_majority = !self.is_standalone && self.members() < 2;
+            self.start(0, None);
+        } else {
+            self.start_with_file(0);
+        }
+        for node in 1..self.members() {
+            self.start(node, None);
+        }
+    }
+
+    fn start_from_backup(&mut self, is_standalone: bool) {
+        (0..3).for_each(|node| self.wipe(node));
+        self.data = self.backup.clone().expect("a backup");
+        let (version, id) = (self.data.northbound.copied(), self.new_id());
+        self.data.northbound.rewrite(self.now, id, version);
+        self.data.southbound.index = self.now;
+        self.is_standalone = is_standalone;
+        self.knowledge.lacks_majority = false;
+        self.start(0, None);
+        self.note_loss();
+    }
+
+    fn take_snapshot(&mut self) {
+        let members = self.nodes.iter().filter(|it| it.is_member);
+        self.snapshot = Some(Snapshot {
+            data: self.data.clone(),
+            is_standalone: self.is_standalone,
+            files: members.map(|it| it.saved.clone()).collect(),
+        });
+    }
+
+    fn return_to_snapshot(&mut self) {
+        (0..3).for_each(|node| self.wipe(node));
+        let snapshot = self.snapshot.clone().expect("a snapshot");
+        self.data = snapshot.data;
+        self.is_standalone = snapshot.is_standalone;
+        for (node, file) in snapshot.files.into_iter().enumerate() {
+            self.nodes[node].saved = file;
+            self.start_with_file(node);
+        }
+        self.note_loss();
+        self.note_snapshot();
+    }
+
+    /// Restores both databases of the running servers, and keeps what the command keeps.
+    fn restore(&mut self) -> Result<(), Violation> {
+        let (backup, live) = (self.backup.clone().expect("a backup"), &self.data);
+        let view = self.leading().expect("a leader").observer.view(self.now);
+        let is_marked = live.northbound.is_marked();
+        let facts = RestoreFacts {
+            has_silent_hosts: !view.silent_hosts.is_empty(),
+            is_only_southbound_lost: live.northbound.identity == backup.northbound.identity
+                && !backup.southbound.zones.is_empty()
+                && live.southbound.identity != backup.southbound.identity
+                && (is_marked || live.southbound.zones.is_empty()),
+        };
+        let keeps_all = facts.missing_evidence().is_some();
+        let newer = &live.northbound.switches - &backup.northbound.switches;
+        let (kept, deleted): (Switches, Switches) = newer
+            .into_iter()
+            .partition(|it| keeps_all || live.southbound.is_bound(*it));
+        self.check_restore(&backup, &deleted)?;
+
+        let mut southbound = backup.southbound.clone();
+        southbound.index = live.southbound.index + 1;
+        for port in live.southbound.ports.keys() {
+            let has_datapath = live.southbound.datapaths.contains(&port.switch);
+            let counts =
+                live.northbound.switches.contains(&port.switch) || is_marked && has_datapath;
+            if counts && !backup.southbound.is_bound(port.switch) {
+                southbound.ports.insert(*port, self.now);
+                southbound.zones.insert(port.zone);
+                southbound
+                    .datapaths
+                    .extend(has_datapath.then_some(port.switch));
+            }
+        }
+        let version = backup
+            .northbound
+            .restored(&kept, hold_mark::value(&live.northbound.version));
+        let id = self.new_id();
+        self.data.southbound = southbound;
+        self.data.northbound.commit(id, version);
+        self.data.northbound.switches = &backup.northbound.switches | &kept;
+        self.data.northbound.identity = backup.northbound.identity;
+        self.knowledge.given_up.extend(deleted);
+        self.knowledge.has_silent_witness = false;
+        Ok(())
+    }
+
+    fn release(&mut self) {
+        if self.data.northbound.is_marked() {
+            let version = hold_mark::removed_from(&self.data.northbound.version);
+            let id = self.new_id();
+            self.data.northbound.commit(id, version.expect("rows"));
+            self.note_release();
+        }
+    }
+
+    fn follow_advice(&mut self) {
+        let commands = self.finding().map(|it| it.commands).unwrap_or_default();
+        let is_offered = |words: &str| {
+            commands
+                .iter()
+                .any(|it| format!("{} ", it.line).contains(words))
+        };
+        let missing = (1..=self.last_switch).filter(|it| {
+            !self.data.northbound.switches.contains(it)
+                && is_offered(&format!("ts-add {} ", switch_name(*it)))
+        });
+        let missing = Vec::from_iter(missing);
+        if missing.is_empty() && is_offered("ovn-ic-db zone release") {
+            self.log("  zone release");
+            self.release();
+        }
+        for switch in missing {
+            self.log(format_args!("  ts-add {}", switch_name(switch)));
+            self.add_switch(switch);
+        }
+    }
+}

@@ -1,0 +1,353 @@
+//! Models of `ovn-ic`.
+//!
+//! Each keeps a copy of the northbound rows, and the ID of their last transaction. The active one of a zone writes the
+//! zone's rows from that copy. A silent one does so only while it has a northbound session.
+
+use fastrand::Rng;
+use ic_observer::reports::clients::{Session, Side};
+use ic_observer::reports::member::Origin;
+use ic_view::view::Timestamp;
+use ovsdb::Uuid;
+
+use super::checks::Violation;
+use super::data::{Port, Switches};
+use super::world::{SECOND, World};
+use crate::hold::state::Attempt;
+
+/// Time after which both ends close a connection that carries nothing.
+const PROBE_TIME: u64 = 10 * SECOND;
+/// The switch that only the other interconnection has.
+const FOREIGN_SWITCH: usize = 99;
+
+pub(super) struct Zone {
+    pub(super) is_silent: bool,
+    /// The switches on which it has a port.
+    pub(super) ports: Switches,
+    /// Since when it has reached no server.
+    pub(super) cut_since: Option<Timestamp>,
+    /// The instance that holds the zone's lock.
+    pub(super) active: usize,
+}
+
+pub(super) enum Link {
+    /// The next attempt is at this time.
+    Down(Timestamp),
+    /// The server has not answered the monitor request.
+    Waiting,
+    Up {
+        session: u64,
+        since: Timestamp,
+    },
+}
+
+pub(super) struct Instance {
+    pub(super) zone: usize,
+    pub(super) host: String,
+    pub(super) northbound: Link,
+    southbound: Link,
+    /// `None` until it has got the northbound rows.
+    pub(super) copy: Option<Switches>,
+    pub(super) last_id: Option<Uuid>,
+    /// Number of the northbound commits that its session has passed.
+    sent: usize,
+    /// The highest Raft index that it has seen of each database. It rejects a cluster with a lower one.
+    northbound_index: u64,
+    southbound_index: u64,
+    /// The first and the last of its consecutive attempts that were held.
+    pub(super) held: Option<(Timestamp, Timestamp)>,
+}
+
+/// Returns the zones and their instances. The last zone is cut off, and belongs to another interconnection.
+pub(super) fn choose(rng: &mut Rng) -> (Vec<Zone>, Vec<Instance>) {
+    let (mut zones, mut instances) = (Vec::new(), Vec::new());
+    let (silent_share, has_nat) = (rng.u8(..3), rng.u8(..8) == 0);
+    let own = rng.usize(1..=3);
+    for zone in 0..=own {
+        zones.push(Zone {
+            is_silent: rng.u8(..2) < silent_share,
+            ports: Switches::new(),
+            cut_since: (zone == own).then_some(0),
+            active: instances.len(),
+        });
+        let site = if has_nat && zone == 1 && zone < own {
+            0
+        } else {
+            zone
+        };
+        instances.push(Instance::started(zone, format!("10.0.{site}.1")));
+        if zone < own && rng.u8(..3) == 0 {
+            instances.push(Instance::started(zone, format!("10.0.{zone}.2")));
+        }
+    }
+    (zones, instances)
+}
+
+/// Returns the time of the next attempt. `ovn-ic` backs off for up to 8 s.
+fn retry(now: Timestamp, rng: &mut Rng) -> Link {
+    Link::Down(now + rng.u64(1..=8) * SECOND)
+}
+
+impl Link {
+    fn is_due(&self, now: Timestamp) -> bool {
+        match self {
+            Link::Down(time) => *time <= now,
+            Link::Waiting => true,
+            Link::Up { .. } => false,
+        }
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        matches!(self, Link::Up { .. })
+    }
+}
+
+impl Instance {
+    pub(super) fn started(zone: usize, host: String) -> Instance {
+        Instance {
+            zone,
+            host,
+            northbound: Link::Down(0),
+            southbound: Link::Down(0),
+            copy: None,
+            last_id: None,
+            sent: 0,
+            northbound_index: 0,
+            southbound_index: 0,
+            held: None,
+        }
+    }
+
+    pub(super) fn disconnect(&mut self, now: Timestamp, rng: &mut Rng) {
+        self.northbound = retry(now, rng);
+        self.southbound = retry(now, rng);
+        self.held = None;
+    }
+}
+
+impl World {
+    pub(super) fn foreign_zone(&self) -> usize {
+        self.zones.len() - 1
+    }
+
+    /// Leads the running zone of the other interconnection to these servers.
+    pub(super) fn let_stray(&mut self) {
+        let (zone, id) = (self.foreign_zone(), self.new_id());
+        let index = self.zones[zone].active;
+        let host = self.instances[index].host.clone();
+        self.instances[index] = Instance {
+            copy: Some([FOREIGN_SWITCH].into()),
+            last_id: Some(id),
+            ..Instance::started(zone, host)
+        };
+        self.instances[index].disconnect(self.now, &mut self.rng);
+        self.zones[zone].ports = [FOREIGN_SWITCH].into();
+        self.zones[zone].cut_since = None;
+    }
+
+    pub(super) fn is_anyone_waiting(&self) -> bool {
+        let mut links = self.instances.iter().map(|it| &it.northbound);
+        self.old_tool.is_some() || links.any(|it| matches!(it, Link::Waiting))
+    }
+
+    pub(super) fn is_anyone_connecting(&self) -> bool {
+        let mut reachable = self
+            .instances
+            .iter()
+            .filter(|it| self.zones[it.zone].cut_since.is_none());
+        self.leader.is_some()
+            && reachable.any(|it| !it.northbound.is_up() || !it.southbound.is_up())
+    }
+
+    /// Returns the open sessions, as the view lists them.
+    pub(super) fn sessions(&self) -> Vec<Session> {
+        let mut sessions = Vec::new();
+        for instance in &self.instances {
+            for (side, link) in [
+                (Side::Northbound, &instance.northbound),
+                (Side::Southbound, &instance.southbound),
+            ] {
+                if let Link::Up { session, since } = *link {
+                    sessions.push(Session {
+                        id: session,
+                        side,
+                        host: instance.host.clone(),
+                        since,
+                        ..Session::default()
+                    });
+                }
+            }
+        }
+        sessions
+    }
+
+    pub(super) fn run_zones(&mut self) -> Result<(), Violation> {
+        if self.leader.is_none() {
+            return Ok(());
+        }
+        self.send_updates()?;
+        for index in 0..self.instances.len() {
+            let instance = &mut self.instances[index];
+            if let Some(since) = self.zones[instance.zone].cut_since {
+                instance.held = None;
+                let has_session =
+                    instance.southbound.is_up() || !matches!(instance.northbound, Link::Down(_));
+                if has_session && self.now >= since + PROBE_TIME {
+                    instance.disconnect(self.now, &mut self.rng);
+                }
+                continue;
+            }
+            if instance.southbound.is_due(self.now) {
+                let is_stale =
+                    !self.is_standalone && self.data.southbound.index < instance.southbound_index;
+                instance.southbound = if is_stale {
+                    retry(self.now, &mut self.rng)
+                } else {
+                    Link::Up {
+                        session: self.rng.u64(..),
+                        since: self.now,
+                    }
+                };
+            }
+            if instance.northbound.is_due(self.now) {
+                self.ask_for_rows(index)?;
+            }
+            self.write_rows(index);
+        }
+        self.run_old_tool()
+    }
+
+    fn ask_for_rows(&mut self, index: usize) -> Result<(), Violation> {
+        let (now, northbound) = (self.now, &self.data.northbound);
+        let instance = &mut self.instances[index];
+        instance.northbound = retry(now, &mut self.rng);
+        if !self.is_standalone && northbound.index() < instance.northbound_index {
+            return Ok(());
+        }
+        let attempt = Attempt {
+            host: &instance.host,
+            since: instance.last_id,
+            is_silent: self.zones[instance.zone].is_silent,
+        };
+        let leader = self.leader.and_then(|it| self.nodes[it].process.as_mut());
+        let reason = leader.expect("a leader").admit(now, northbound, &attempt);
+        let (zone, host, has_id) = (
+            instance.zone,
+            instance.host.clone(),
+            instance.last_id.is_some(),
+        );
+        if let Some(reason) = reason {
+            let first = instance.held.map(|it| it.0);
+            instance.held = Some((first.unwrap_or(now), now));
+            if first.is_none() {
+                self.log(format_args!("  az{zone} at {host} is held: {reason:?}"));
+            }
+            self.note_refusal(index, reason);
+            return Ok(());
+        }
+        instance.northbound = Link::Up {
+            session: self.rng.u64(..),
+            since: now,
+        };
+        instance.held = None;
+        instance.sent = northbound.log.len();
+        instance.last_id = Some(northbound.version.id());
+        self.log(format_args!(
+            "  az{zone} at {host} is served; has an ID: {has_id}"
+        ));
+        self.receive_rows(index, has_id)
+    }
+
+    /// Sends the new commits to each session. Those to a zone that is cut off never arrive.
+    pub(super) fn send_updates(&mut self) -> Result<(), Violation> {
+        for index in 0..self.instances.len() {
+            let (instance, log) = (&mut self.instances[index], &self.data.northbound.log);
+            if !instance.northbound.is_up() || instance.sent == log.len() {
+                continue;
+            }
+            let is_reached = self.zones[instance.zone].cut_since.is_none();
+            for transaction in log[instance.sent..].iter().filter(|it| it.is_monitored) {
+                if is_reached {
+                    instance.last_id = Some(transaction.id);
+                }
+            }
+            instance.sent = log.len();
+            if is_reached {
+                self.receive_rows(index, true)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the zone's ports on the switches that the server lacks. A standby would do so as soon as it takes over.
+    fn receive_rows(&mut self, index: usize, has_id: bool) -> Result<(), Violation> {
+        let (zone, switches) = (
+            self.instances[index].zone,
+            self.data.northbound.switches.clone(),
+        );
+        for switch in &self.zones[zone].ports - &switches {
+            self.check_lost_port(index, switch, has_id)?;
+            self.zones[zone].ports.remove(&switch);
+        }
+        let instance = &mut self.instances[index];
+        instance.copy = Some(switches);
+        if !self.is_standalone {
+            instance.northbound_index = self.data.northbound.index();
+        }
+        Ok(())
+    }
+
+    fn write_rows(&mut self, index: usize) {
+        let (instance, rows) = (&mut self.instances[index], &mut self.data.southbound);
+        let Link::Up { session, .. } = instance.southbound else {
+            return;
+        };
+        if !self.is_standalone {
+            instance.southbound_index = rows.index;
+        }
+        let (number, zone) = (instance.zone, &self.zones[instance.zone]);
+        let works = zone.active == index && (instance.northbound.is_up() || !zone.is_silent);
+        let Some(copy) = instance.copy.as_ref().filter(|_| works) else {
+            return;
+        };
+        let mut has_changed = rows.zones.insert(number) || rows.datapaths != *copy;
+        rows.ports.retain(|port, _| {
+            let stays = port.zone != number
+                || zone.ports.contains(&port.switch) && copy.contains(&port.switch);
+            has_changed |= !stays;
+            stays
+        });
+        for &switch in zone.ports.intersection(copy) {
+            rows.ports
+                .entry(Port {
+                    zone: number,
+                    switch,
+                })
+                .or_insert_with(|| {
+                    has_changed = true;
+                    self.now
+                });
+        }
+        if has_changed {
+            rows.datapaths.clone_from(copy);
+            rows.index += 1;
+            let host = instance.host.clone();
+            self.publish(Some(Origin { session, host }));
+        }
+    }
+
+    fn run_old_tool(&mut self) -> Result<(), Violation> {
+        let leader = self.leader.and_then(|it| self.nodes[it].process.as_mut());
+        let (Some(since), Some(leader)) = (self.old_tool.take(), leader) else {
+            return Ok(());
+        };
+        let attempt = Attempt {
+            host: "local socket",
+            since: None,
+            is_silent: false,
+        };
+        let Some(reason) = leader.admit(self.now, &self.data.northbound, &attempt) else {
+            return Ok(());
+        };
+        self.check_old_tool(since, reason)
+    }
+}
