@@ -63,6 +63,13 @@ pub struct LossEvidence {
     pub first_contacts: HashMap<String, Timestamp>,
 }
 
+impl LossEvidence {
+    /// Returns whether a known loss may affect the zone of an `ovn-ic` without an ID.
+    pub fn may_affect(&self, host: &str, has_silent_zone: bool) -> bool {
+        has_silent_zone || self.is_switch_lost && !self.unaffected_hosts.contains(host)
+    }
+}
+
 /// Why an `ovn-ic` is held back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
@@ -109,7 +116,7 @@ pub fn reason_to_hold(
             _,
         ) => (is_new, evidence),
     };
-    if evidence.is_switch_lost && !evidence.unaffected_hosts.contains(host) {
+    if evidence.may_affect(host, false) {
         return Some(Reason::Loss);
     }
     let must_wait = match evidence.first_contacts.get(host) {

@@ -175,10 +175,7 @@ impl Observer {
     fn hold_issue(&self, resuming: Vec<String>) -> Option<Issue> {
         let silent_hosts = &self.hold.own.as_ref()?.silent_hosts;
         let losses = &self.hold.losses.evidence;
-        let is_held = |host: &String| {
-            !silent_hosts.is_empty()
-                || losses.is_switch_lost && !losses.unaffected_hosts.contains(host)
-        };
+        let is_held = |host: &String| losses.may_affect(host, !silent_hosts.is_empty());
         let (waiting, freed): (Vec<_>, Vec<_>) =
             self.hold.waiting.iter().cloned().partition(is_held);
         if resuming.is_empty() && waiting.is_empty() {
