@@ -3,8 +3,8 @@
 //! The derived data is computed on demand from the changed rows, and cached until the next change. A changed route
 //! therefore does not cause a scan of other zones' routes.
 
-use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeSet, HashMap};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use ic_rows::contents::{Change, Contents};
 use ic_rows::routes::{Entrance, HopFault};
 use ic_rows::row::{RowChange, RowId};
 use ic_view::finding::Issue;
-use ic_view::view::Zone;
+use ic_view::view::{Platform, Zone};
 
 use crate::overlaps::Overlaps;
 use crate::reach::Reach;
@@ -36,6 +36,8 @@ pub struct Analysis {
     pub(crate) issues: Option<Arc<[Issue]>>,
     /// What held for all paths when the issues were last found.
     pub(crate) reach: Reach,
+    /// The platforms that were asked for, until a row changes.
+    platforms: RefCell<HashMap<RowId, Platform>>,
     /// See [`Analysis::examined_rows`].
     examined_rows: Cell<usize>,
 }
@@ -57,6 +59,7 @@ impl Analysis {
 
     /// See [`Contents::apply`].
     pub fn apply(&mut self, changes: impl IntoIterator<Item = RowChange>) {
+        self.platforms.get_mut().clear();
         self.contents.apply(changes, &mut |change| {
             self.issues = None;
             match change {
@@ -71,6 +74,18 @@ impl Analysis {
         });
     }
 
+    /// Returns what manages a zone. Finding that out reads all its ports, and each of them may have an issue that asks.
+    pub(crate) fn platform_of(&self, zone: RowId) -> Platform {
+        let find = || {
+            let Some(rows) = self.zones.get(&zone) else {
+                return Platform::default();
+            };
+            self.count_examined(rows.ports.len());
+            self.platform(rows)
+        };
+        *self.platforms.borrow_mut().entry(zone).or_insert_with(find)
+    }
+
     /// See [`Contents::zones`].
     pub fn zones(&mut self) -> Vec<Arc<Zone>> {
         self.contents.zones()
@@ -83,7 +98,7 @@ impl Analysis {
         }
     }
 
-    /// Returns about how many rows all traces so far have examined. This measures their work on any machine.
+    /// Returns about how many rows all traces and lookups of a platform have examined. This measures their work on any machine.
     pub fn examined_rows(&self) -> usize {
         self.examined_rows.get()
     }

@@ -25,11 +25,10 @@ pub struct NamedZone {
 impl NamedZone {
     /// Finds a zone.
     pub fn new(analysis: &Analysis, id: RowId) -> NamedZone {
-        let rows = analysis.zones.get(&id);
         NamedZone {
             id,
             name: analysis.zone_name(id),
-            platform: rows.map(|rows| analysis.platform(rows)).unwrap_or_default(),
+            platform: analysis.platform_of(id),
         }
     }
 

@@ -164,3 +164,26 @@ fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Tex
 fn command(line: String) -> Command {
     Command::new("", line)
 }
+
+#[cfg(test)]
+mod tests {
+    use ic_rows::testing::rows::changes;
+
+    use super::*;
+
+    #[test]
+    fn missing_switches_read_each_port_once() {
+        let mut analysis = Analysis::default();
+        analysis.apply(changes("zone az1\ngateway az1 w1 192.0.2.1"));
+        for number in 0..200 {
+            analysis.apply(changes(&format!(
+                "port az1 ts{number} 169.254.{number}.1 w1"
+            )));
+        }
+        let issues = analysis.issues();
+        let missing = issues
+            .iter()
+            .filter(|it| it.kind == FindingKind::SwitchMismatch);
+        assert_eq!((missing.count(), analysis.examined_rows()), (200, 200));
+    }
+}
