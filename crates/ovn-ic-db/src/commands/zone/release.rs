@@ -9,7 +9,6 @@ use ic_client::view_query::{ViewQuery, record};
 use ic_client::{GlobalExternalIds, LeaderRequirement, exit};
 use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
-use ic_view::view::View;
 use serde_json::json;
 
 use crate::command_line::ReleaseZonesFlags;
@@ -21,7 +20,10 @@ const DATABASE: IcDatabase = IcDatabase::Northbound;
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &ReleaseZonesFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
-    let preview = preview_of(&query.run(None)?.view);
+    // The view only names the missing switches. The way out of a hold must not depend on it.
+    let reply = exit::block_on(async { Ok(query.view(None).await.ok()) })?;
+    let missing = reply.map(|it| it.view.missing_switches).unwrap_or_default();
+    let preview = preview_of(&missing);
     let was_marked = exit::block_on(release(&query, flags, &preview))?;
     if flags.query.format == OutputFormat::Json {
         let released = was_marked && !flags.dry_run;
@@ -42,13 +44,16 @@ pub fn main(flags: &ReleaseZonesFlags) -> Result<ExitCode, ExitCode> {
 }
 
 /// Returns what the zones lose. A zone that has not connected yet can lose its ports too.
-fn preview_of(view: &View) -> Preview {
+fn preview_of(missing: &[String]) -> Preview {
     let mut harms = vec![
         "zones delete each transit switch that this database lacks, with their ports on it"
             .to_owned(),
     ];
-    let missing = view.missing_switches.iter();
-    harms.extend(missing.map(|name| format!("transit switch {name} is missing")));
+    harms.extend(
+        missing
+            .iter()
+            .map(|name| format!("transit switch {name} is missing")),
+    );
     let mut preview = Preview::default();
     preview.effects.harms = harms;
     preview
