@@ -115,6 +115,7 @@ soak-round: packages test-runner release
 	$(WITH_RELEASE_BUILD) DIFFERENTIAL_SEED=$(FROM) DIFFERENTIAL_SCHEMAS=100 DIFFERENTIAL_STEPS=60000 \
 		$(call system_tests,ovn::differential::) --no-capture
 	$(MAKE) simulate SEEDS=100
+	HOLD_SEED=$$(($(FROM) * 50)) HOLD_SEEDS=5000 $(CARGO) test $(LOCKED) --workspace --lib hold::simulation
 	$(WITH_RELEASE_BUILD) CLUSTER_SEED=$(FROM) CLUSTER_SOAK_SECONDS=600 \
 		$(call system_tests,\w+::cluster::random_faults::) --no-capture
 	$(WITH_RELEASE_BUILD) CLUSTER_SNAPSHOT_MB=400 $(call system_tests,\w+::cluster::snapshot::) --no-capture

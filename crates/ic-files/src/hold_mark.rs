@@ -21,6 +21,8 @@ pub const RESTORED_KEY: &str = "ovn-ic-db-restored";
 pub const KEYS: [&str; 2] = [KEY, RESTORED_KEY];
 /// How the value begins if the database was created from a backup.
 const BACKUP_PREFIX: &str = "backup-";
+/// How the value begins if a node has founded a cluster without any file. To 0.11.0, the database was created empty.
+const FOUNDED_PREFIX: &str = "founded-";
 /// The global row of a database that had none when it got the mark.
 pub const PLACEHOLDER: Placeholder = Placeholder {
     table: TABLE,
@@ -36,6 +38,16 @@ pub fn new_database(schema: Arc<Schema>, protects_zones: bool) -> anyhow::Result
     } else {
         Ok(empty)
     }
+}
+
+/// Returns the empty database of a new cluster with its mark. A southbound database gets none.
+pub fn founded(empty: &Version) -> anyhow::Result<Version> {
+    added_to(empty, &format!("{FOUNDED_PREFIX}{}", Uuid::new_v4()))
+}
+
+/// Returns whether the database still has the mark with which its cluster was [`founded`].
+pub fn was_founded(version: &Version) -> bool {
+    value(version).is_some_and(|value| value.starts_with(FOUNDED_PREFIX))
 }
 
 /// Returns a new value for the mark of `version`. An old one is never kept, because servers remember transactions under
@@ -206,8 +218,13 @@ mod tests {
         let unfilled = new_database(no_rows.schema().clone(), true)?;
         let backup = added_to(&no_rows, &format!("{BACKUP_PREFIX}{}", Uuid::new_v4()))?;
         let of_client = removed_from(&unfilled)?;
+        let of_cluster = founded(&no_rows)?;
+        assert!(
+            was_founded(&of_cluster) && was_created_empty(&of_cluster) && is_only_row(&of_cluster)
+        );
         for mark in [renewed, after_operations] {
             for (old, is_backup, is_placeholder) in [
+                (&of_cluster, false, true),
                 (&no_rows, false, true),
                 (&unfilled, false, true),
                 (&backup, true, true),
@@ -217,6 +234,7 @@ mod tests {
                 let second = mark(&first)?;
                 assert!(value(old) != value(&first) && value(&first) != value(&second));
                 for new in [&first, &second] {
+                    assert!(!was_founded(new));
                     assert_eq!(is_of_backup(new), is_backup);
                     assert_eq!(is_only_row(new), is_placeholder);
                 }

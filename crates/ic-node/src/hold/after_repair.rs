@@ -5,7 +5,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ic_files::repair::pending_hold;
@@ -15,6 +14,7 @@ use ovsdb_util::blocking::run_blocking;
 
 use super::state::MarkChange;
 use super::{Hold, NORTHBOUND, mark_changes};
+use crate::clock::timestamp;
 
 /// Pause before the member is looked up again, or a failed transaction is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,11 +31,12 @@ pub(crate) fn mark_after_repair(
     is_damaged: bool,
 ) -> impl Future<Output = ()> {
     let may_need_mark = is_damaged || is_pending(&path);
-    hold.is_awaiting_mark
-        .store(may_need_mark, Ordering::Release);
+    if may_need_mark {
+        hold.state.lock().suspect_repair(timestamp());
+    }
     async move {
         let is_marked = may_need_mark && mark_if_pending(&context, &path).await;
-        hold.is_awaiting_mark.store(false, Ordering::Release);
+        hold.state.lock().settle_repair(timestamp());
         if is_marked {
             remove_marker(&path);
         }

@@ -7,25 +7,24 @@
 pub enum MissingEvidence {
     /// It was lost, and the zones may have yet to fill it.
     LostDatabase,
-    /// Zones of OVN 26.03 or later are held back, and write nothing.
-    SilentZones,
+    /// The northbound database has the hold's mark. A zone may be absent, or may write nothing while it is held.
+    Hold,
 }
 
 /// What a restore knows before it changes anything.
 #[derive(Debug, Clone, Copy)]
 pub struct RestoreFacts {
-    pub has_silent_hosts: bool,
-    /// Whether the southbound database was lost, and the northbound one was not.
-    pub is_only_southbound_lost: bool,
+    pub is_marked: bool,
+    /// Whether the southbound database is another one than that of the backup, and lacks one of the backup's zones.
+    pub has_forgotten_zone: bool,
 }
 
 impl RestoreFacts {
     /// Returns why the bindings may not show all ports that the zones have, or `None` if they do.
     pub fn missing_evidence(self) -> Option<MissingEvidence> {
-        if self.has_silent_hosts {
-            return Some(MissingEvidence::SilentZones);
+        if self.has_forgotten_zone {
+            return Some(MissingEvidence::LostDatabase);
         }
-        self.is_only_southbound_lost
-            .then_some(MissingEvidence::LostDatabase)
+        self.is_marked.then_some(MissingEvidence::Hold)
     }
 }

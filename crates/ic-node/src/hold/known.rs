@@ -10,6 +10,9 @@ use ic_observer::reports::member::{KnownTransactions, UnknownTransaction};
 use ovsdb::Uuid;
 use ovsdb_server::database::MAX_TRANSACTION_IDS;
 
+/// Maximum number of [`KnownTransactions::admitted`] IDs. At the limit, the oldest are forgotten.
+pub(super) const MAX_ADMITTED: usize = 8_192;
+
 /// Returns the part of a transaction's ID that is kept.
 pub(super) fn short_id(id: Uuid) -> u64 {
     id.as_u64_pair().1
@@ -31,13 +34,24 @@ pub(super) fn learn(known: &mut KnownTransactions, ids: impl IntoIterator<Item =
     }
 }
 
-/// Makes an ID of another database count as known.
-pub(super) fn admit(known: &mut KnownTransactions, id: u64) {
-    if !known.admitted.contains(&id) {
-        known.admitted.push(id);
-        keep_last(&mut known.admitted, MAX_HELD_HOSTS);
-        known.unknown.retain(|it| it.id != id);
+/// Makes IDs count as known, however many commits follow. They become the newest of their kind.
+pub(super) fn admit(known: &mut KnownTransactions, ids: impl IntoIterator<Item = u64>) {
+    let mut new = HashSet::new();
+    let ids = Vec::from_iter(ids.into_iter().filter(|id| new.insert(*id)));
+    if !ids.is_empty() {
+        known.admitted.retain(|id| !new.contains(id));
+        known.admitted.extend(ids);
+        keep_last(&mut known.admitted, MAX_ADMITTED);
+        known.unknown.retain(|it| !new.contains(&it.id));
     }
+}
+
+/// Sets [`KnownTransactions::served_hosts`] to those of `hosts` that have shown no unknown ID.
+pub(super) fn set_served_hosts(known: &mut KnownTransactions, mut hosts: BTreeSet<String>) {
+    for transaction in &known.unknown {
+        hosts.remove(&transaction.host);
+    }
+    known.served_hosts = hosts.into_iter().take(MAX_HELD_HOSTS).collect();
 }
 
 /// Records the ID of a held zone. Returns whether it is new.
@@ -51,11 +65,12 @@ pub(super) fn add_unknown(known: &mut KnownTransactions, transaction: UnknownTra
 
 /// Records that the mark is gone. The held zones' IDs become known, or each would start the next hold.
 pub(super) fn end_hold(known: &mut KnownTransactions) {
-    for transaction in std::mem::take(&mut known.unknown) {
-        admit(known, transaction.id);
-    }
+    let unknown = std::mem::take(&mut known.unknown);
+    admit(known, unknown.iter().map(|it| it.id));
+    known.served_hosts.clear();
     known.mark.clear();
     known.is_new = false;
+    known.is_founding = false;
 }
 
 /// A standalone file at startup.
@@ -94,6 +109,16 @@ pub(super) fn learn_from_file(known: &mut KnownTransactions, file: &StartFile<'_
     if has_other_mark {
         file.mark.clone_into(&mut known.mark);
         known.is_new = !file.mark.is_empty();
+        known.is_founding = false;
+    }
+    // The hosts that were served may have seen more than this file has.
+    if has_other_mark || !is_continued {
+        known.served_hosts.clear();
+    }
+    // The sessions that a crash has ended may resume from any transaction since the last save.
+    if let Some(saved) = known.ids.last().filter(|_| is_continued).copied() {
+        let ids = file.ids.iter().copied().map(short_id);
+        admit(known, ids.skip_while(|id| *id != saved).skip(1));
     }
     // The file's newer transactions have deleted these, just before a crash or while another release served it.
     let former = std::mem::take(&mut known.switches);
@@ -109,22 +134,58 @@ pub(super) fn learn_from(known: &mut KnownTransactions, other: KnownTransactions
     if other.mark != known.mark {
         return;
     }
-    let mut own: HashSet<u64> = known.ids.iter().chain(&known.admitted).copied().collect();
-    let room = MAX_TRANSACTION_IDS.saturating_sub(known.ids.len());
-    let older = other.ids.iter().rev().filter(|id| !own.contains(id));
-    let older: Vec<u64> = older.take(room).copied().collect();
-    own.extend(&older);
-    known.ids.splice(..0, older.into_iter().rev());
-    for id in other.admitted.into_iter().take(MAX_HELD_HOSTS) {
-        if own.insert(id) {
-            admit(known, id);
-        }
+    // The lists are mostly the same, and each member sends its own every few seconds.
+    if other.ids != known.ids {
+        add_as_older(&mut known.ids, &other.ids, MAX_TRANSACTION_IDS);
     }
-    for transaction in other.unknown {
-        add_unknown(known, transaction);
+    if other.admitted != known.admitted {
+        // Those before the last common one may be what this member has forgotten at the limit.
+        let own: HashSet<u64> = known.admitted.iter().copied().collect();
+        let newer = other
+            .admitted
+            .iter()
+            .rposition(|id| own.contains(id))
+            .map_or(0, |it| it + 1);
+        admit(known, other.admitted[newer..].iter().copied());
+        add_as_older(&mut known.admitted, &other.admitted[..newer], MAX_ADMITTED);
     }
-    known.unknown.retain(|it| !own.contains(&it.id));
+    learn_unknown(known, other.unknown, other.served_hosts);
     add_switches(&mut known.deleted_switches, other.deleted_switches);
+}
+
+/// Puts the newest of the IDs that `own` lacks before it, as far as there is room.
+fn add_as_older(own: &mut Vec<u64>, other: &[u64], limit: usize) {
+    let room = limit.saturating_sub(own.len());
+    if room > 0 {
+        let present: HashSet<u64> = own.iter().copied().collect();
+        let mut older = Vec::from_iter(other.iter().copied().filter(|id| !present.contains(id)));
+        keep_last(&mut older, room);
+        own.splice(..0, older);
+    }
+}
+
+/// Adds another member's unknown IDs. `served_hosts` belongs to the last of them.
+fn learn_unknown(
+    known: &mut KnownTransactions,
+    unknown: BTreeSet<UnknownTransaction>,
+    mut served_hosts: BTreeSet<String>,
+) {
+    if unknown.is_empty() && known.unknown.is_empty() {
+        return;
+    }
+    let own: HashSet<u64> = known.ids.iter().chain(&known.admitted).copied().collect();
+    known.unknown.retain(|it| !own.contains(&it.id));
+    // If each member has an ID that the other lacks, it is open which came last.
+    if !known.unknown.is_subset(&unknown) {
+        served_hosts.retain(|it| known.served_hosts.contains(it));
+    }
+    let mut has_new = false;
+    for transaction in unknown.into_iter().filter(|it| !own.contains(&it.id)) {
+        has_new |= add_unknown(known, transaction);
+    }
+    if has_new {
+        set_served_hosts(known, served_hosts);
+    }
 }
 
 fn keep_last(ids: &mut Vec<u64>, count: usize) {
@@ -175,6 +236,41 @@ mod tests {
         }
         learn(&mut own, [Uuid::from_u128(3)]);
         assert!(own.unknown.is_empty());
+    }
+
+    #[test]
+    fn members_agree_on_the_admitted_ids_at_the_limit() {
+        let (mut first, mut second) = (known("a", &[]), known("a", &[]));
+        admit(&mut first, 0..MAX_ADMITTED as u64);
+        learn_from(&mut second, first.clone());
+        admit(&mut first, [100_000]);
+        learn_from(&mut first, second.clone());
+        learn_from(&mut second, first.clone());
+        assert_eq!(first, second);
+        assert!(has_had(&first, 100_000) && has_had(&first, 1) && !has_had(&first, 0));
+    }
+
+    #[test]
+    fn served_hosts_are_those_of_the_last_unknown_id() {
+        let member = |ids: &[u64], hosts: &str| KnownTransactions {
+            unknown: ids.iter().flat_map(|id| unknown(*id)).collect(),
+            served_hosts: hosts.chars().map(String::from).collect(),
+            ..known("a", &[])
+        };
+        for (ids, hosts, expected) in [
+            (&[1][..], "", "ab"),
+            (&[1, 2], "bc", "bc"),
+            (&[2], "bc", "b"),
+            (&[1, 2], "", ""),
+        ] {
+            let mut own = member(&[1], "ab");
+            learn_from(&mut own, member(ids, hosts));
+            assert_eq!(
+                String::from_iter(own.served_hosts),
+                expected,
+                "{ids:?} {hosts}"
+            );
+        }
     }
 
     #[test]

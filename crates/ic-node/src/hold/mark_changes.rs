@@ -12,16 +12,17 @@ use serde_json::{Value, json};
 
 use super::state::{HoldState, MarkChange};
 use super::{Hold, NORTHBOUND};
+use crate::clock::timestamp;
 
 /// Pause after a failure to change the mark.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Hold {
-    /// Starts adding a mark, unless the database has one or is getting one.
-    pub(super) fn mark_if_unmarked(self: &Arc<Self>, state: &mut HoldState) {
-        if !state.is_marked() {
+    /// Starts adding a mark if an unknown ID calls for one.
+    pub(super) fn mark_if_due(self: &Arc<Self>, state: &mut HoldState) {
+        if state.begin_change(MarkChange::Addition) {
             let why = "a zone has seen a transaction that this database never had, so zones are held back";
-            self.start_change(state, MarkChange::Addition, why.to_owned());
+            tokio::spawn(Arc::clone(self).change_mark(MarkChange::Addition, why.to_owned()));
         }
     }
 
@@ -40,18 +41,15 @@ impl Hold {
         let handle = server.and_then(|it| it.databases.get(NORTHBOUND.database()));
         if handle.is_some_and(|it| it.leads()) {
             let mut state = self.state.lock();
-            // A silent zone may have arrived since the observer's tick.
-            if state.is_marked() && !(self.is_enabled && state.has_silent_zone()) {
+            let has_begun = if self.is_enabled {
+                state.begin_change(MarkChange::Removal)
+            } else {
+                state.is_marked() && state.force_change(MarkChange::Removal)
+            };
+            if has_begun {
                 let why = format!("zones of an earlier database are served from now on: {why}");
-                self.start_change(&mut state, MarkChange::Removal, why);
+                tokio::spawn(Arc::clone(self).change_mark(MarkChange::Removal, why));
             }
-        }
-    }
-
-    fn start_change(self: &Arc<Self>, state: &mut HoldState, change: MarkChange, why: String) {
-        if state.own_change.is_none() {
-            state.own_change = Some(change);
-            tokio::spawn(Arc::clone(self).change_mark(change, why));
         }
     }
 
@@ -71,7 +69,7 @@ impl Hold {
             // A full disk and a lost quorum have their own findings.
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        self.state.lock().own_change = None;
+        self.state.lock().end_change(timestamp());
     }
 }
 

@@ -3,43 +3,39 @@
 //! `ovn-ic` deletes every transit switch that the database lacks, together with the zone's own ports on it, and no
 //! backup contains those ports. As long as `ovn-ic` receives no rows, it deletes nothing.
 //!
-//! [`hold_mark`] is the stored state, and [`reason_to_hold`] decides about each request. The observer supplies the
-//! evidence, and decides when the hold ends.
+//! [`ic_files::hold_mark`] is the stored state, and [`ic_observer::hold::phase`] names the states. The observer supplies
+//! the evidence. This file connects them to the server; the decisions are in `state`.
 
 mod after_repair;
 mod at_startup;
 pub mod keeping;
 mod known;
 mod mark_changes;
+mod sessions;
 #[cfg(test)]
 mod simulation;
 mod state;
 mod switches;
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-#[cfg(doc)]
-use ic_files::hold_mark;
 use ic_observer::hold::HoldReport;
 use ic_observer::hold::admission::Reason;
 use ic_observer::observer::Observer;
 use ic_observer::remembered::SavedState;
-use ic_observer::reports::clients::HeldHost;
 use ic_observer::reports::member::KnownTransactions;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb::Uuid;
 use ovsdb_engine::Version;
 use ovsdb_server::database::Database;
-use ovsdb_server::resume_check::ResumeRequest;
+use ovsdb_server::resume_check::{Admission, ResumeRequest};
 use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
 
 pub(crate) use self::after_repair::mark_after_repair;
-use self::known::short_id;
 use self::state::{Attempt, Committed, HoldState};
 pub use self::switches::switch_names;
 use crate::clock::timestamp;
@@ -79,9 +75,7 @@ pub(crate) struct Hold {
     /// Whether the zones file exists, but has no transaction IDs.
     lacks_saved_ids: bool,
     state: Mutex<HoldState>,
-    /// Whether this member may have repaired its file, and has yet to commit a new mark. No zone may resume meanwhile.
-    is_awaiting_mark: AtomicBool,
-    /// Limits the log lines about the sessions that are closed for a short time.
+    /// Limits the log lines about the zones that are held for a short time.
     log_limit: LogRateLimiter,
 }
 
@@ -97,8 +91,7 @@ impl Hold {
             server: Arc::downgrade(server),
             is_enabled,
             lacks_saved_ids: saved.is_some() && known.is_none(),
-            state: Mutex::new(HoldState::new(known.unwrap_or_default())),
-            is_awaiting_mark: AtomicBool::new(false),
+            state: Mutex::new(HoldState::new(timestamp(), known.unwrap_or_default())),
             log_limit: LogRateLimiter::with(3, Duration::from_secs(60)),
         });
         if is_enabled {
@@ -126,6 +119,7 @@ impl Hold {
         let mut state = self.state.lock();
         let version = &database.committed().version;
         let new_ids = database.take_transaction_ids();
+        let is_standalone = !database.is_replicated();
         database.with_history(|history| {
             state.catch_up(
                 timestamp(),
@@ -133,49 +127,36 @@ impl Hold {
                     version,
                     history,
                     new_ids,
+                    is_standalone,
                 },
-            )
+            );
         });
         read(&mut state, version)
     }
 
-    fn admits(self: &Arc<Self>, request: ResumeRequest<'_>) -> bool {
+    fn admits(self: &Arc<Self>, request: ResumeRequest<'_>) -> Admission {
         let monitors = |table| request.monitor.tables.iter().any(|it| it == table);
         if !monitors("Transit_Switch") {
-            return true;
+            return Admission::Served(None);
         }
-        let (now, host) = (timestamp(), request.host.as_str());
-        let (reason, is_first) = self.with_state(request.database, |state, _| {
+        let attempt = Attempt {
+            host: &request.host,
             // The guard hides no northbound rows, so clients see the database's real transaction IDs.
-            let attempt = Attempt {
-                host,
-                since: request.since,
-                // The OVN release that added this table is also the first that writes nothing while it is held.
-                is_silent: monitors("Transit_Router"),
-            };
-            let reason = if self.is_awaiting_mark.load(Ordering::Acquire) {
-                Some(Reason::Repair)
-            } else {
-                state.judge(now, &attempt, !request.database.is_replicated())
-            };
-            if !request.is_daemon {
-                return (reason, false);
-            }
-            if reason == Some(Reason::OtherData) {
-                self.mark_if_unmarked(state);
-            }
-            let attempt = HeldHost {
-                host: host.to_owned(),
-                last: now,
-                transaction: request.since.map(short_id),
-                is_silent: attempt.is_silent,
-            };
-            (reason, state.record(attempt, reason))
+            since: request.since,
+            is_daemon: request.is_daemon,
+            // The OVN release that added this table is also the first that writes nothing while it is held.
+            is_silent: monitors("Transit_Router"),
+            is_standalone: !request.database.is_replicated(),
+        };
+        let verdict = self.with_state(request.database, |state, _| {
+            let verdict = state.admit(timestamp(), &attempt);
+            self.mark_if_due(state);
+            verdict
         });
-        if let Some(reason) = reason.filter(|_| request.is_daemon) {
-            self.log(host, reason, is_first);
+        if let Some(reason) = verdict.reason.filter(|_| request.is_daemon) {
+            self.log(attempt.host, reason, verdict.is_first);
         }
-        reason.is_none()
+        verdict.admission
     }
 
     fn log(&self, host: &str, reason: Reason, is_first: bool) {
@@ -190,6 +171,11 @@ impl Hold {
                 db,
                 "{host}: ovn-ic held back: its zone may have a transit switch that this database has lost; see \
                  `ovn-ic-db doctor`"
+            ),
+            Reason::Founding if is_first => tracing::warn!(
+                db,
+                "{host}: ovn-ic held back: this cluster was created empty, and its members have never been a majority \
+                 of NODE_IPS; see `ovn-ic-db doctor`"
             ),
             Reason::Repair if self.log_limit.allow().is_some() => tracing::warn!(
                 db,
@@ -209,12 +195,10 @@ impl Hold {
     pub(crate) fn report(self: &Arc<Self>, now: Timestamp) -> Option<HoldReport> {
         let database = self.database()?;
         self.with_state(&database, |state, version| {
-            // Such a zone may have restarted since, and then starts no further attempt.
-            if self.is_enabled && state.has_silent_zone() && !database.is_replicated() {
-                self.mark_if_unmarked(state);
+            if self.is_enabled {
+                self.mark_if_due(state);
             }
-            database.with_history(|history| state.note_deletions(history, version));
-            state.report(now, version)
+            database.with_history(|history| state.report(now, version, history))
         })
     }
 
@@ -227,7 +211,7 @@ impl Hold {
 
     /// Returns whether the state has a change that a restart must not lose.
     pub(crate) fn has_news(&self) -> bool {
-        self.state.lock().has_news
+        self.state.lock().has_news()
     }
 
     /// Returns the state to persist across a restart, or `None` if the database is not served.
@@ -242,12 +226,10 @@ impl Hold {
         self.with_state(&database, |state, _| state.state_to_share())
     }
 
-    /// Adds what another member knows. Its transaction IDs may predate this member's join.
-    pub(crate) fn learn_from_member(&self, other: KnownTransactions) {
+    /// Adds what another member knows, or `None` if it does not answer. Its transaction IDs may predate this member's join.
+    pub(crate) fn learn_from_member(&self, host: &str, other: Option<KnownTransactions>) {
         if let Some(database) = self.database() {
-            self.with_state(&database, |state, _| {
-                known::learn_from(&mut state.known, other)
-            });
+            self.with_state(&database, |state, _| state.learn_from_member(host, other));
         }
     }
 }

@@ -311,11 +311,14 @@ impl Driver {
                     if let Some(known) = report.transactions_of_hold.take()
                         && self.members.contains(&host)
                     {
-                        self.hold.learn_from_member(known);
+                        self.hold.learn_from_member(&host, Some(known));
                     }
                     observer.report(now, *report);
                 }
-                PeerAnswer::Lost(why) => observer.member_lost(now, &host, &why),
+                PeerAnswer::Lost(why) => {
+                    self.hold.learn_from_member(&host, None);
+                    observer.member_lost(now, &host, &why);
+                }
             }
         }
         for (time, batch) in self.peers.take_publications() {

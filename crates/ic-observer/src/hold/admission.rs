@@ -4,11 +4,13 @@
 //! more, and would delete them. A restart erases the ID but not the zone's switches, so the decision rests on what the
 //! server knows of the loss.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use ic_view::view::Timestamp;
 
+use super::decision::RECONNECT_TIME;
+use super::phase::Phase;
 use crate::time::Time;
 
 /// Time after its first southbound session in which a running zone writes its ports.
@@ -27,22 +29,16 @@ pub enum Transaction {
 
 /// What the server knows of its northbound database.
 #[derive(Debug, Clone, Copy)]
-pub enum Situation<'a> {
-    /// It has no mark.
-    Unmarked {
-        /// Whether the server knows the transactions that sound zones have seen.
-        knows_transactions: bool,
-    },
-    /// This member may have repaired its file, and needs a quorum to renew the mark.
-    Repaired,
-    Marked {
-        /// See [`crate::reports::member::KnownTransactions::is_new`].
-        is_new: bool,
-        /// Whether a zone that does not show its switches has resumed from an unknown transaction.
-        has_silent_zone: bool,
-        /// `None` until the observer has looked at the database with this mark.
-        evidence: Option<&'a LossEvidence>,
-    },
+pub struct Situation<'a> {
+    pub phase: Phase,
+    /// A cluster checks no ID without a mark: a member catches up, and zones compare the log index.
+    pub is_standalone: bool,
+    /// Whether a zone that does not show its switches has resumed from an unknown transaction.
+    pub has_silent_zone: bool,
+    /// See [`crate::reports::member::KnownTransactions::served_hosts`].
+    pub served_hosts: &'a BTreeSet<String>,
+    /// Empty until the observer has looked at the database with this mark.
+    pub evidence: &'a LossEvidence,
 }
 
 /// What the rows and the southbound sessions show of a loss.
@@ -50,10 +46,11 @@ pub enum Situation<'a> {
 pub struct LossEvidence {
     /// When the observer has collected it.
     pub time: Timestamp,
-    /// Whether the server has just started, and lacks the southbound rows.
-    pub awaits_rows: bool,
-    /// Whether every running `ovn-ic` has had the time to connect.
-    pub has_met_zones: bool,
+    pub is_southbound_served: bool,
+    /// Whether the members are a majority of `NODE_IPS`. True for a standalone server.
+    pub has_majority: bool,
+    /// Whether a zone is registered that no session of this process has written. Set only in [`Phase::Founding`].
+    pub has_earlier_zones: bool,
     /// Whether the northbound database lacks a switch on which a zone has a port, although nobody has deleted it.
     pub is_switch_lost: bool,
     /// The hosts whose zones are known, and have no port on such a switch.
@@ -64,22 +61,31 @@ pub struct LossEvidence {
 }
 
 impl LossEvidence {
-    /// Returns whether a known loss may affect the zone of an `ovn-ic` without an ID.
-    pub fn may_affect(&self, host: &str, has_silent_zone: bool) -> bool {
-        has_silent_zone || self.is_switch_lost && !self.unaffected_hosts.contains(host)
+    /// Returns whether a known loss may affect the zone of an `ovn-ic` without an ID. See [`Situation`] for the last two
+    /// parameters.
+    pub fn may_affect(
+        &self,
+        host: &str,
+        has_silent_zone: bool,
+        served_hosts: &BTreeSet<String>,
+    ) -> bool {
+        has_silent_zone && !served_hosts.contains(host)
+            || self.is_switch_lost && !self.unaffected_hosts.contains(host)
     }
 }
 
 /// Why an `ovn-ic` is held back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// See [`Situation::Repaired`].
+    /// See [`Phase::Repairing`].
     Repair,
+    /// See [`Phase::Founding`].
+    Founding,
     /// It has seen data that this database never had.
     OtherData,
     /// A loss is known, and its zone may be affected.
     Loss,
-    /// The zones have not had the time to show a loss.
+    /// The zones have not had the time to show a loss. Only for this reason does the request wait for its answer.
     FirstContact,
 }
 
@@ -90,109 +96,130 @@ pub fn reason_to_hold(
     transaction: Transaction,
     situation: Situation<'_>,
 ) -> Option<Reason> {
-    let (is_new, evidence) = match (situation, transaction) {
-        (Situation::Repaired, _) => return Some(Reason::Repair),
-        (_, Transaction::Known) | (Situation::Unmarked { .. }, Transaction::Missing) => {
-            return None;
+    let Situation {
+        phase, evidence, ..
+    } = situation;
+    let first_contact = evidence.first_contacts.get(host);
+    match (phase, transaction) {
+        (Phase::Repairing, _) => return Some(Reason::Repair),
+        (Phase::Open, Transaction::Unknown) => {
+            return situation.is_standalone.then_some(Reason::OtherData);
         }
-        (Situation::Unmarked { knows_transactions }, Transaction::Unknown) => {
-            return knows_transactions.then_some(Reason::OtherData);
+        (Phase::Open | Phase::Released { .. }, _) => return None,
+        (_, Transaction::Unknown) => return Some(Reason::OtherData),
+        // An old tool waits while the other nodes start. An `ovn-ic` is sent on, as they may have its data.
+        (Phase::Founding { since, .. }, Transaction::Missing)
+            if first_contact.is_none() && now.since(since) < RECONNECT_TIME =>
+        {
+            return Some(Reason::FirstContact);
         }
-        (Situation::Marked { .. }, Transaction::Unknown) => return Some(Reason::OtherData),
-        (
-            Situation::Marked {
-                has_silent_zone: true,
-                ..
-            },
-            _,
-        ) => return Some(Reason::Loss),
-        (Situation::Marked { evidence: None, .. }, _) => return Some(Reason::FirstContact),
-        (
-            Situation::Marked {
-                is_new,
-                evidence: Some(evidence),
-                ..
-            },
-            _,
-        ) => (is_new, evidence),
-    };
-    if evidence.may_affect(host, false) {
+        (Phase::Founding { .. }, _) => return Some(Reason::Founding),
+        (_, Transaction::Known) => return None,
+        (_, Transaction::Missing) => {}
+    }
+    if evidence.may_affect(host, situation.has_silent_zone, situation.served_hosts) {
         return Some(Reason::Loss);
     }
-    let must_wait = match evidence.first_contacts.get(host) {
-        Some(&first) if is_new || evidence.is_switch_lost => {
+    let must_wait = match first_contact {
+        _ if matches!(phase, Phase::Marking | Phase::Loading { .. }) => true,
+        Some(&first) if phase.is_new() || evidence.is_switch_lost => {
             now.since(first) < SHOW_TIME || evidence.time.since(first) < OBSERVED_TIME
         }
-        _ => is_new,
+        _ => phase.is_new(),
     };
-    (must_wait || evidence.awaits_rows).then_some(Reason::FirstContact)
+    must_wait.then_some(Reason::FirstContact)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Reason::{FirstContact, Loss, OtherData, Repair};
+    use super::Reason::{FirstContact, Founding, Loss, OtherData, Repair};
     use super::*;
 
-    const NOW: Timestamp = 10_000;
+    const NOW: Timestamp = 100_000;
 
-    fn reasons(host: &str, situation: Situation<'_>) -> [Option<Reason>; 3] {
+    /// Returns the reasons for a known ID, an unknown one, and none.
+    fn reasons(phase: Phase, facts: &str) -> [Option<Reason>; 3] {
+        let has = |word| facts.split(' ').any(|it| it == word);
+        let host_if = |word| has(word).then(|| "a".to_owned()).into_iter();
+        let contacts = [("arriving", NOW - 2_500), ("connected", NOW - 3_000)];
+        let contacts = contacts.into_iter().filter(|it| has(it.0));
+        let situation = Situation {
+            phase,
+            is_standalone: !has("clustered"),
+            has_silent_zone: has("silent"),
+            served_hosts: &host_if("served").collect(),
+            evidence: &LossEvidence {
+                time: if has("outdated") { NOW - 2_000 } else { NOW },
+                is_switch_lost: has("lost"),
+                unaffected_hosts: host_if("unaffected").collect(),
+                first_contacts: contacts.map(|it| ("a".to_owned(), it.1)).collect(),
+                ..LossEvidence::default()
+            },
+        };
         [
             Transaction::Known,
             Transaction::Unknown,
             Transaction::Missing,
         ]
-        .map(|it| reason_to_hold(NOW, host, it, situation))
+        .map(|it| reason_to_hold(NOW, "a", it, situation))
     }
 
     #[test]
     fn database_without_a_mark_holds_only_unknown_transactions() {
-        let unmarked = |knows_transactions| Situation::Unmarked { knows_transactions };
-        assert_eq!(reasons("a", unmarked(true)), [None, Some(OtherData), None]);
-        assert_eq!(reasons("a", unmarked(false)), [None; 3]);
-        assert_eq!(reasons("a", Situation::Repaired), [Some(Repair); 3]);
+        assert_eq!(reasons(Phase::Open, ""), [None, Some(OtherData), None]);
+        assert_eq!(reasons(Phase::Open, "clustered"), [None; 3]);
+        assert_eq!(reasons(Phase::Released { since: NOW }, ""), [None; 3]);
+        assert_eq!(reasons(Phase::Repairing, ""), [Some(Repair); 3]);
+    }
+
+    #[test]
+    fn cluster_without_its_first_majority_holds_all() {
+        for (since, facts, expected) in [
+            (NOW, "", FirstContact),
+            (NOW, "arriving", Founding),
+            (0, "", Founding),
+        ] {
+            let phase = Phase::Founding {
+                since,
+                has_looked: true,
+            };
+            assert_eq!(
+                reasons(phase, facts),
+                [Founding, OtherData, expected].map(Some)
+            );
+        }
     }
 
     #[test]
     fn zone_without_an_id_is_held_while_a_loss_is_known_or_may_show() {
-        for (facts, expected) in [
-            ("", None),
-            ("arriving", None),
-            ("unobserved", Some(FirstContact)),
-            ("loading", Some(FirstContact)),
-            ("new", Some(FirstContact)),
-            ("new arriving", Some(FirstContact)),
-            ("new connected", None),
-            ("new connected outdated", Some(FirstContact)),
-            ("lost", Some(Loss)),
-            ("lost new connected", Some(Loss)),
-            ("lost unaffected", None),
-            ("lost unaffected connected", None),
-            ("lost unaffected arriving", Some(FirstContact)),
-            ("silent unaffected connected", Some(Loss)),
+        let loading = Phase::Loading {
+            since: NOW,
+            is_new: false,
+        };
+        let looking = Phase::Looking { since: Some(NOW) };
+        for (phase, facts, expected) in [
+            (Phase::Watching, "", None),
+            (Phase::Watching, "arriving", None),
+            (Phase::Marking, "", Some(FirstContact)),
+            (Phase::Marking, "silent", Some(Loss)),
+            (loading, "connected", Some(FirstContact)),
+            (looking, "", Some(FirstContact)),
+            (looking, "arriving", Some(FirstContact)),
+            (looking, "connected", None),
+            (looking, "connected outdated", Some(FirstContact)),
+            (looking, "lost connected", Some(Loss)),
+            (Phase::Lost, "lost", Some(Loss)),
+            (Phase::Lost, "lost unaffected", None),
+            (Phase::Lost, "lost unaffected connected", None),
+            (Phase::Lost, "lost unaffected arriving", Some(FirstContact)),
+            (Phase::Lost, "silent unaffected connected", Some(Loss)),
+            (Phase::Lost, "silent served", None),
+            (Phase::Lost, "silent served lost", Some(Loss)),
         ] {
-            let has = |word| facts.split(' ').any(|it| it == word);
-            let contacts = [("arriving", NOW - 2_500), ("connected", NOW - 3_000)];
-            let contacts = contacts.into_iter().filter(|it| has(it.0));
-            let evidence = LossEvidence {
-                time: if has("outdated") { NOW - 2_000 } else { NOW },
-                awaits_rows: has("loading"),
-                is_switch_lost: has("lost"),
-                unaffected_hosts: has("unaffected")
-                    .then(|| "a".to_owned())
-                    .into_iter()
-                    .collect(),
-                first_contacts: contacts.map(|it| ("a".to_owned(), it.1)).collect(),
-                ..LossEvidence::default()
-            };
-            let situation = Situation::Marked {
-                is_new: has("new"),
-                has_silent_zone: has("silent"),
-                evidence: Some(&evidence).filter(|_| !has("unobserved")),
-            };
             assert_eq!(
-                reasons("a", situation),
+                reasons(phase, facts),
                 [None, Some(OtherData), expected],
-                "{facts}"
+                "{phase:?} {facts}"
             );
         }
     }

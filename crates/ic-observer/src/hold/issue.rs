@@ -29,6 +29,8 @@ pub struct HeldHosts {
     pub silent: Vec<String>,
     /// Those that name no transaction while a loss is known.
     pub waiting: Vec<String>,
+    /// Whether the server had zones of its own when another one came with other data.
+    pub may_be_stray: bool,
 }
 
 impl HeldHosts {
@@ -72,12 +74,24 @@ impl HeldHosts {
     }
 }
 
-/// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
+/// Returns the issue about a known loss, and about the hosts that are held. `switches` are those that are known to be
+/// missing.
 pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issue {
-    let what = text!(
-        "The northbound database was created empty or from old data, so ovn-ic at {} is held back",
-        listed(&hosts.all(), |it| text!("{:address}", it), "and")
-    );
+    let cause = if hosts.may_be_stray {
+        "A zone has seen data that the northbound database never had"
+    } else {
+        "The northbound database was created empty or from old data"
+    };
+    let all = hosts.all();
+    let what = if all.is_empty() {
+        text!("{}, so an ovn-ic that restarts can be held back", cause)
+    } else {
+        text!(
+            "{}, so ovn-ic at {} is held back",
+            cause,
+            listed(&all, |it| text!("{:address}", it), "and")
+        )
+    };
     let names = listed(switches, |it| text!("{:name}", it), "and");
     let missing = match switches.len() {
         0 => text!("all transit switches and routers that the zones had"),
@@ -97,11 +111,20 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
             missing
         )
     };
-    let remedy = text!(
-        "If the server was started without its data volume or settings such as `NODE_IPS` or \
-         `TS_NUM`, fix its configuration. {}",
-        way_out
-    );
+    let remedy = if hosts.may_be_stray {
+        text!(
+            "That zone's host may belong to another interconnection: then lead it back to its own servers, and run \
+             `ovn-ic-db zone release`. If it belongs here, this database has old data, so create {}, or restore a \
+             backup from before the loss. If zones stay held, check that each zone lists no other switch, and release them.",
+            missing
+        )
+    } else {
+        text!(
+            "If the server was started without its data volume or settings such as `NODE_IPS` or \
+             `TS_NUM`, fix its configuration. {}",
+            way_out
+        )
+    };
     let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(
@@ -110,8 +133,10 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
     );
     issue.evidence = hosts.evidence();
     let named = &switches[..switches.len().min(MAX_COMMANDS)];
-    issue.commands = vec![restore()];
-    if !hosts.silent.is_empty() {
+    if !hosts.may_be_stray {
+        issue.commands.push(restore());
+    }
+    if !hosts.silent.is_empty() || hosts.may_be_stray {
         issue.commands.extend(listings());
     }
     issue
@@ -124,10 +149,50 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
             command
         }));
     issue.commands.push(release());
+    if hosts.may_be_stray {
+        let mut command = restore();
+        command.line += "  # instead, if this database has lost data";
+        issue.commands.push(command);
+    }
     issue.subjects = named.iter().cloned().map(Subject::Switch).collect();
     if switches.is_empty() {
         issue.grace = GRACE;
     }
+    issue
+}
+
+/// Returns the issue about a cluster in [`Phase::Founding`](super::phase::Phase::Founding). `hosts` are held.
+pub fn founding(hosts: &[String]) -> Issue {
+    let remedy = text!(
+        "Start the other nodes. If they have the data of an earlier cluster, this node joins them. If there was no \
+         such cluster, and the zones cannot wait for them, run `ovn-ic-db zone release`."
+    );
+    let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
+    let what = text!(
+        "This cluster was created empty, and its members have never been a majority of `NODE_IPS`"
+    );
+    let mut issue = if hosts.is_empty() {
+        Issue::warning(
+            kind,
+            key,
+            text!("{}, so it serves no zone yet", what),
+            remedy,
+        )
+    } else {
+        let hosts = listed(hosts, |it| text!("{:address}", it), "and");
+        Issue::critical(
+            kind,
+            key,
+            text!("{}, so ovn-ic at {} is held back", what, hosts),
+            remedy,
+        )
+    };
+    issue.effect = Text::from(
+        "Zones keep their ports, but get no updates. Once released, they delete every transit switch that is missing \
+         here, along with their ports on it.",
+    );
+    issue.commands = vec![Command::new("", "ovn-ic-db cluster members"), release()];
+    issue.grace = GRACE;
     issue
 }
 

@@ -10,11 +10,9 @@ use ic_rows::contents::Contents;
 use ic_view::view::{Timestamp, Zone};
 
 use super::admission::LossEvidence;
-use super::decision::RECONNECT_TIME;
 use super::{HoldReport, MAX_HELD_HOSTS, add_switches};
 use crate::reports::member::Sighting;
 use crate::sessions::presence::Presence;
-use crate::time::Time;
 
 /// Maximum number of pairs of a host and its zone. At the limit, those of removed zones are forgotten.
 const MAX_ZONE_HOSTS: usize = 65_536;
@@ -24,6 +22,8 @@ pub(crate) struct LossInput<'a> {
     pub(crate) report: &'a HoldReport,
     pub(crate) contents: &'a Contents,
     pub(crate) is_southbound_served: bool,
+    pub(crate) has_majority: bool,
+    pub(crate) has_earlier_zones: bool,
     pub(crate) zones: &'a [&'a Zone],
     pub(crate) presence: &'a Presence,
     pub(crate) sightings: &'a [Sighting],
@@ -37,29 +37,20 @@ pub(crate) struct LossWatch {
     pub(crate) evidence: LossEvidence,
     /// Each host with a zone that has run there. Kube-OVN removes a zone before it starts the zone's next `ovn-ic`.
     zone_hosts: BTreeSet<(String, String)>,
-    first_tick: Option<Timestamp>,
-    /// When the southbound database was first served.
-    first_rows: Option<Timestamp>,
 }
 
 impl LossWatch {
     pub(crate) fn update(&mut self, now: Timestamp, input: &LossInput<'_>) {
         self.update_lost(input);
-        let first_tick = *self.first_tick.get_or_insert(now);
-        self.first_rows = self
-            .first_rows
-            .or(input.is_southbound_served.then_some(now));
         let evidence = &mut self.evidence;
         evidence.time = now;
-        // The other members may serve the southbound database while this one cannot.
-        evidence.awaits_rows = self.first_rows.is_none() && now.since(first_tick) < RECONNECT_TIME;
-        evidence.has_met_zones = self
-            .first_rows
-            .is_some_and(|it| now.since(it) >= RECONNECT_TIME);
+        evidence.is_southbound_served = input.is_southbound_served;
+        evidence.has_majority = input.has_majority;
+        evidence.has_earlier_zones = input.has_earlier_zones;
         evidence.is_switch_lost = !self.lost.is_empty();
         evidence.unaffected_hosts.clear();
         // A first installation keeps its mark for long, and should not pay for it.
-        if evidence.is_switch_lost || input.report.is_new {
+        if evidence.is_switch_lost || input.report.phase.is_new() {
             add_contacts(&mut evidence.first_contacts, input.sightings);
             self.update_hosts(input);
         } else {
@@ -111,7 +102,9 @@ impl LossWatch {
             .filter(|it| affected_zones.contains(&it.1));
         affected_hosts.extend(affected.map(|it| &it.0));
         let hosts = self.zone_hosts.iter().map(|it| &it.0);
+        // Such a host may run a standby, whose zone is unknown.
         self.evidence.unaffected_hosts = hosts
+            .chain(&input.report.served_hosts)
             .filter(|it| !affected_hosts.contains(it))
             .cloned()
             .collect();

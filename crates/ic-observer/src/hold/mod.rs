@@ -8,6 +8,7 @@ pub mod admission;
 pub mod decision;
 pub mod issue;
 pub(crate) mod losses;
+pub mod phase;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,10 +18,13 @@ use ic_rows::row::{Row, RowChange};
 use ic_view::view::Timestamp;
 
 use self::losses::LossWatch;
+use self::phase::Phase;
 use crate::reports::clients::HeldHost;
 
 /// The database counts as filled this long after a switch was last added.
 pub const FILL_TIME: Duration = Duration::from_secs(60);
+/// Time without an attempt after which a host counts as held only if it has a southbound session that is not served.
+pub const MAX_PAUSE: Duration = Duration::from_secs(45);
 /// Maximum number of held hosts that are known. Further ones are held too, but not named.
 pub const MAX_HELD_HOSTS: usize = 4_096;
 /// Maximum number of missing switches that are remembered, and of deleted ones. Further missing ones count only while
@@ -32,15 +36,16 @@ pub const MAX_SWITCHES: usize = 1_024;
 pub struct HoldReport {
     /// The value of the mark.
     pub mark: String,
-    /// See [`crate::reports::member::KnownTransactions::is_new`].
-    pub is_new: bool,
+    pub phase: Phase,
     /// The hosts whose sessions it has closed because they resumed from an unknown transaction.
     pub held: Vec<HeldHost>,
-    /// The hosts whose sessions it has closed because a loss is known. They have named no transaction.
+    /// The hosts whose sessions it has closed because a loss is known, or because the cluster has had no majority.
     pub waiting: Vec<HeldHost>,
     /// The [silent](HeldHost::is_silent) hosts that have resumed from a transaction that is still unknown, at any member
     /// and at any time under this mark.
     pub silent_hosts: BTreeSet<String>,
+    /// See [`crate::reports::member::KnownTransactions::served_hosts`].
+    pub served_hosts: BTreeSet<String>,
     /// When a client or a backup last added a transit switch. `None` if neither has created one.
     pub last_addition: Option<Timestamp>,
     /// Whether the database was created from a backup, or by a recovery or repair.
@@ -69,6 +74,16 @@ pub enum HoldEnd {
     NothingMissing,
 }
 
+/// A host that is held for its transaction ID.
+#[derive(Debug)]
+pub(crate) struct WatchedHost {
+    pub(crate) held: HeldHost,
+    /// See [`decision::HostEvidence::served`].
+    pub(crate) served: usize,
+    /// Whether it keeps trying to connect.
+    pub(crate) is_trying: bool,
+}
+
 /// The state of the hold across all members.
 #[derive(Debug, Default)]
 pub(crate) struct HoldWatch {
@@ -79,21 +94,16 @@ pub(crate) struct HoldWatch {
     pub(crate) losses: LossWatch,
     /// The hosts that any member has lately held back without a transaction ID.
     pub(crate) waiting: BTreeSet<String>,
-    /// The held hosts, each with [`HostEvidence::served`].
-    pub(crate) hosts: BTreeMap<String, (HeldHost, usize)>,
+    pub(crate) hosts: BTreeMap<String, WatchedHost>,
     /// The missing switches that the zones are known to have had. The rows that reveal them do not last: a new zone
     /// deletes the datapaths, and so does a restore.
     pub(crate) missing: BTreeSet<String>,
     /// Since when hosts have been held and all sessions have been visible.
     pub(crate) watched_since: Option<Timestamp>,
-    /// Since when a held host has kept trying to connect.
-    pub(crate) held_since: Option<Timestamp>,
-    /// Since when all registered zones have been connected, and none has been held.
-    pub(crate) all_served_since: Option<Timestamp>,
+    /// Since when the zones have had the chance to show a missing switch, and no further one has been held.
+    pub(crate) quiet_since: Option<Timestamp>,
     /// Since when nothing has been missing.
     pub(crate) complete_since: Option<Timestamp>,
-    /// Since when this server has had the southbound rows, which show the missing switches.
-    pub(crate) southbound_since: Option<Timestamp>,
     /// The last tick during the hold, or 0 before the first one.
     pub(crate) last_tick: Timestamp,
 }

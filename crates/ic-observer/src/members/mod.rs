@@ -211,6 +211,15 @@ impl Members {
             })
     }
 
+    /// Returns whether the northbound voters are a majority of this server's `NODE_IPS`, or that lists no other node.
+    pub fn are_majority_of_nodes(&self) -> bool {
+        self.own_report().is_some_and(|report| {
+            let raft = report.databases.first().and_then(|it| it.raft.as_ref());
+            let voters = raft.iter().flat_map(|it| &it.members).filter(|it| it.votes);
+            report.nodes.len() <= 1 || voters.count() * 2 > report.nodes.len()
+        })
+    }
+
     fn own_report(&self) -> Option<&MemberReport> {
         self.servers.get(&self.own)?.report.as_ref()
     }

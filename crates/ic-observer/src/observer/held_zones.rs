@@ -12,8 +12,10 @@ use crate::hold::admission::LossEvidence;
 use crate::hold::decision::{HoldEvidence, HostEvidence, RECONNECT_TIME};
 use crate::hold::issue::HeldHosts;
 use crate::hold::losses::LossInput;
-use crate::hold::{FILL_TIME, HoldEnd, HoldReport, HoldWatch, add_switches, issue};
-use crate::reports::clients::{HeldHost, Side};
+use crate::hold::{
+    FILL_TIME, HoldEnd, HoldReport, HoldWatch, MAX_PAUSE, WatchedHost, add_switches, issue,
+};
+use crate::reports::clients::Side;
 use crate::reports::member::Sighting;
 use crate::sessions::presence::Northbound;
 use crate::time::Time;
@@ -21,9 +23,6 @@ use crate::time::Time;
 /// How long nothing must be missing before the hold ends. A zone that has just connected needs this time to write its
 /// rows.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
-
-/// Time without an attempt after which a host counts as held only if it has a southbound session that is not served.
-const MAX_PAUSE: Duration = Duration::from_secs(45);
 
 impl Observer {
     /// Sets the state of the northbound database: `None` unless it was created empty or from a backup and has not been
@@ -49,18 +48,14 @@ impl Observer {
             start.is_some_and(|start| self.hold.last_tick.since(start) >= time)
         };
         let report: &HoldReport = self.hold.own.as_ref()?;
-        // A member of the last release reports its silent hosts only as held ones.
-        let holds_silent = self.hold.hosts.values().any(|(it, _)| it.is_silent);
+        // Another member's held hosts can be known before its unknown IDs are.
+        let holds_silent = self.hold.hosts.values().any(|it| it.held.is_silent);
         if self.lacks_switch() || holds_silent || !report.silent_hosts.is_empty() {
             return None;
         }
-        let has_looked = has_lasted(self.hold.southbound_since, SETTLE_TIME);
-        // A backup has switches from the start, so time alone proves nothing: the zones that know newer ones may not
-        // have reached this database yet.
-        let has_met_zones = !report.is_of_backup
-            || has_lasted(self.hold.held_since, FILL_TIME)
-            || has_lasted(self.hold.all_served_since, FILL_TIME);
-        if has_looked && has_met_zones && has_lasted(report.last_addition, FILL_TIME) {
+        if has_lasted(self.hold.quiet_since, FILL_TIME)
+            && has_lasted(report.last_addition, FILL_TIME)
+        {
             return Some(HoldEnd::NothingAdded);
         }
         has_lasted(self.hold.complete_since, SETTLE_TIME).then_some(HoldEnd::NothingMissing)
@@ -102,41 +97,54 @@ impl Observer {
 
     /// Brings the hold up to date, and returns its issue.
     pub(super) fn update_hold(&mut self, now: Timestamp, sightings: &[Sighting]) -> Option<Issue> {
-        if self.hold.own.is_none() {
+        let Some(report) = &self.hold.own else {
             return self.after_hold(now);
-        }
-        self.hold.hosts = self.held_hosts(now, sightings);
-        let is_served = self
-            .members
-            .databases(now)
+        };
+        let (is_of_backup, is_founding) = (report.is_of_backup, report.phase.is_founding());
+        let hosts = self.held_hosts(now, sightings);
+        let former = std::mem::replace(&mut self.hold.hosts, hosts);
+        let databases = self.members.databases(now);
+        let is_served = databases
             .iter()
             .any(|it| Side::Southbound.is_named(&it.name) && it.served);
-        self.hold.southbound_since = is_served.then(|| self.hold.southbound_since.unwrap_or(now));
-        self.update_missing(now, sightings);
-        let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
-        let serves_all = is_visible && self.are_all_zones_connected();
-        self.hold.all_served_since = serves_all.then(|| self.hold.all_served_since.unwrap_or(now));
-        if self.hold.hosts.is_empty() {
-            self.hold.held_since = None;
-            (self.hold.watched_since, self.hold.complete_since) = (None, None);
-            return self.hold_issue(Vec::new());
-        }
-        self.hold.watched_since = is_visible.then(|| self.hold.watched_since.unwrap_or(now));
-        let evidence = self.hold_evidence(now, sightings);
-        let is_complete = is_visible && !self.lacks_switch() && evidence.is_complete();
-        self.hold.complete_since = is_complete.then(|| self.hold.complete_since.unwrap_or(now));
+        self.update_missing(now, is_served, sightings);
 
-        let hosts = self.hold.hosts.values().zip(&evidence.hosts);
-        let hosts = hosts
-            .filter(|((it, _), known)| now.since(it.last) <= MAX_PAUSE || known.southbound > 0);
-        let hosts: Vec<_> = hosts.map(|((it, _), _)| it.host.clone()).collect();
-        self.hold.held_since = (!hosts.is_empty()).then(|| self.hold.held_since.unwrap_or(now));
-        self.hold.all_served_since.take_if(|_| !hosts.is_empty());
-        self.hold_issue(hosts)
+        let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
+        let is_watched = is_visible && !self.hold.hosts.is_empty();
+        keep_start(&mut self.hold.watched_since, now, is_watched);
+        let is_complete =
+            is_watched && !self.lacks_switch() && self.hold_evidence(now, sightings).is_complete();
+        keep_start(&mut self.hold.complete_since, now, is_complete);
+
+        let trying = self.hold.hosts.values().filter(|it| it.is_trying);
+        let trying = Vec::from_iter(trying.map(|it| it.held.host.clone()));
+        // A zone that has just been held needs time to show its switches.
+        let has_newcomer = trying
+            .iter()
+            .any(|host| former.get(host).is_none_or(|it| !it.is_trying));
+        let has_last_left = trying.is_empty() && former.values().any(|it| it.is_trying);
+        if has_newcomer || is_of_backup && has_last_left {
+            self.hold.quiet_since = None;
+        }
+        // A backup has switches from the start, so time alone proves nothing: the zones that know newer ones may not
+        // have reached this database yet.
+        let has_met_zones =
+            !is_of_backup || !trying.is_empty() || is_visible && self.are_all_zones_connected();
+        keep_start(
+            &mut self.hold.quiet_since,
+            now,
+            is_served && has_met_zones && !is_founding,
+        );
+        self.hold_issue(trying)
     }
 
     /// Updates which switches are missing, and which of them are lost.
-    fn update_missing(&mut self, now: Timestamp, sightings: &[Sighting]) {
+    fn update_missing(
+        &mut self,
+        now: Timestamp,
+        is_southbound_served: bool,
+        sightings: &[Sighting],
+    ) {
         let hold = &mut self.hold;
         let Some(report) = &hold.own else {
             return;
@@ -159,7 +167,13 @@ impl Observer {
         let input = LossInput {
             report,
             contents: &self.contents,
-            is_southbound_served: hold.southbound_since.is_some(),
+            is_southbound_served,
+            has_majority: self.members.are_majority_of_nodes(),
+            has_earlier_zones: report.phase.is_founding()
+                && self
+                    .zones
+                    .iter()
+                    .any(|it| !self.writers.has_written(&it.name)),
             zones: &Vec::from_iter(self.zones.iter()),
             presence: &self.presence,
             sightings,
@@ -171,14 +185,22 @@ impl Observer {
         hold.waiting = waiting.map(|it| it.host.clone()).collect();
     }
 
-    /// Returns the issue about the waiting hosts, and about `resuming`, which are held for their transaction ID.
+    /// Returns the issue about a known loss, about the waiting hosts, and about `resuming`, which are held for their
+    /// transaction ID.
     fn hold_issue(&self, resuming: Vec<String>) -> Option<Issue> {
-        let silent_hosts = &self.hold.own.as_ref()?.silent_hosts;
-        let losses = &self.hold.losses.evidence;
-        let is_held = |host: &String| losses.may_affect(host, !silent_hosts.is_empty());
+        let report = self.hold.own.as_ref()?;
+        if report.phase.is_founding() {
+            let hosts = Vec::from_iter(&self.hold.waiting | &BTreeSet::from_iter(resuming));
+            return Some(self.with_zones_at(&hosts, issue::founding(&hosts)));
+        }
+        let (silent_hosts, losses) = (&report.silent_hosts, &self.hold.losses.evidence);
+        let has_silent_zone = !silent_hosts.is_empty();
+        let is_held =
+            |host: &String| losses.may_affect(host, has_silent_zone, &report.served_hosts);
         let (waiting, freed): (Vec<_>, Vec<_>) =
             self.hold.waiting.iter().cloned().partition(is_held);
-        if resuming.is_empty() && waiting.is_empty() {
+        // A loss stops the next `ovn-ic` that restarts, even if none is held now.
+        if resuming.is_empty() && !has_silent_zone && !losses.is_switch_lost {
             return self.released(freed.iter());
         }
         let is_other = |host: &String| !silent_hosts.contains(host);
@@ -186,6 +208,7 @@ impl Observer {
             other_data: resuming.into_iter().filter(is_other).collect(),
             silent: self.hold.silent_hosts(),
             waiting: waiting.into_iter().filter(is_other).collect(),
+            may_be_stray: !report.served_hosts.is_empty(),
         };
         let issue = issue::held(&hosts, &self.missing_switches(), &self.contents);
         Some(self.with_zones_at(&hosts.all(), issue))
@@ -243,30 +266,33 @@ impl Observer {
     }
 
     /// Returns the hosts that any member holds back.
-    fn held_hosts(
-        &self,
-        now: Timestamp,
-        sightings: &[Sighting],
-    ) -> BTreeMap<String, (HeldHost, usize)> {
+    fn held_hosts(&self, now: Timestamp, sightings: &[Sighting]) -> BTreeMap<String, WatchedHost> {
         let own = self.hold.own.iter().flat_map(|it| &it.held);
         let others = self.peers.clients().flat_map(|it| &it.held);
         let mut hosts = BTreeMap::new();
         for held in own.chain(others) {
-            let entry = hosts.entry(held.host.clone());
-            entry.or_insert_with(|| (held.clone(), 0)).0.merge(held);
+            let first = || WatchedHost {
+                held: held.clone(),
+                served: 0,
+                is_trying: false,
+            };
+            hosts
+                .entry(held.host.clone())
+                .or_insert_with(first)
+                .held
+                .merge(held);
         }
         let sessions = std::cell::LazyCell::new(|| self.northbound_sessions());
         let southbound = std::cell::LazyCell::new(|| self.southbound_sessions(sightings));
-        hosts.retain(|host, (held, served)| {
+        hosts.retain(|host, watched| {
             let present = sessions.get(host.as_str()).copied().unwrap_or(0);
-            *served = present.max(self.hold.hosts.get(host).map_or(0, |it| it.1));
+            let southbound = southbound.get(host.as_str()).copied().unwrap_or(0);
+            let is_recent = now.since(watched.held.last) <= MAX_PAUSE;
+            watched.served = present.max(self.hold.hosts.get(host).map_or(0, |it| it.served));
+            watched.is_trying = is_recent || southbound > 0;
             // A host that has a session and was not held recently has restarted its `ovn-ic`, unless another one runs
             // behind the same address. That one can take any time to return, as it first tries each lost member.
-            present == 0
-                || now.since(held.last) <= MAX_PAUSE
-                || southbound
-                    .get(host.as_str())
-                    .is_some_and(|it| *it > present)
+            present == 0 || is_recent || southbound > present
         });
         hosts
     }
@@ -284,12 +310,16 @@ impl Observer {
     fn hold_evidence(&self, now: Timestamp, sightings: &[Sighting]) -> HoldEvidence {
         let zones = count(self.zones.iter().filter_map(|it| self.host_of(&it.name)));
         let southbound = self.southbound_sessions(sightings);
-        let hosts = self.hold.hosts.values().map(|(held, served)| HostEvidence {
-            transaction: held.transaction,
-            zones: zones.get(held.host.as_str()).copied().unwrap_or(0),
-            southbound: southbound.get(held.host.as_str()).copied().unwrap_or(0),
-            served: *served,
-        });
+        let hosts = self
+            .hold
+            .hosts
+            .values()
+            .map(|WatchedHost { held, served, .. }| HostEvidence {
+                transaction: held.transaction,
+                zones: zones.get(held.host.as_str()).copied().unwrap_or(0),
+                southbound: southbound.get(held.host.as_str()).copied().unwrap_or(0),
+                served: *served,
+            });
         HoldEvidence {
             hosts: hosts.collect(),
             duration: now.since(self.hold.watched_since.unwrap_or(now)),
@@ -310,6 +340,11 @@ impl Observer {
         issue.subjects = zones.chain(issue.subjects).collect();
         issue
     }
+}
+
+/// Keeps `start` at the time since which a condition has been true without a gap.
+fn keep_start(start: &mut Option<Timestamp>, now: Timestamp, is_true: bool) {
+    *start = is_true.then(|| start.unwrap_or(now));
 }
 
 fn count<'a>(hosts: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {

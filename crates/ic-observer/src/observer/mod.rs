@@ -295,6 +295,36 @@ impl Observer {
     /// Evaluates what has happened since the last call, and returns the new events.
     pub fn tick(&mut self, now: Timestamp) -> Vec<Event> {
         let started = *self.started.get_or_insert(now);
+        let sightings = self.update_zones(now);
+        self.add_member_events(now);
+
+        let is_start = now.since(started) < START_TIME;
+        if !is_start {
+            self.former_findings.clear();
+        }
+        let starts = self.peers.finding_starts().chain(&self.former_findings);
+        self.tracker.set_known_starts(starts);
+        self.guard
+            .tick(now, &self.contents, &sightings, || self.zones.to_vec());
+        let mut issues = self.issues(now, &sightings);
+        self.add_tunnel_issues(now, &mut issues);
+        self.tracker.update(now, issues, &self.acceptances);
+        self.update_acceptances(now);
+        self.add_finding_events(now, is_start);
+        self.events.tick(now);
+        self.events.take_new()
+    }
+
+    /// Does only the part of [`Observer::tick`] that the hold needs, and returns its issue. The hold's simulation would
+    /// spend most of its time on the other findings.
+    pub fn tick_hold(&mut self, now: Timestamp) -> Option<Issue> {
+        self.started.get_or_insert(now);
+        let sightings = self.update_zones(now);
+        self.update_hold(now, &sightings)
+    }
+
+    /// Brings the members and the zones' connections up to date. Returns the sightings of all members.
+    fn update_zones(&mut self, now: Timestamp) -> Vec<Sighting> {
         self.members.tick(now);
         self.peers.expire(now);
         let zones = self.contents.zones();
@@ -322,25 +352,9 @@ impl Observer {
             self.events.add(now, now, &zone, what);
         }
         self.add_zone_events(now);
-        self.add_member_events(now);
         self.zones
             .update(&zones, &self.presence, &self.contests, &self.last_changes);
-
-        let is_start = now.since(started) < START_TIME;
-        if !is_start {
-            self.former_findings.clear();
-        }
-        let starts = self.peers.finding_starts().chain(&self.former_findings);
-        self.tracker.set_known_starts(starts);
-        self.guard
-            .tick(now, &self.contents, &sightings, || self.zones.to_vec());
-        let mut issues = self.issues(now, &sightings);
-        self.add_tunnel_issues(now, &mut issues);
-        self.tracker.update(now, issues, &self.acceptances);
-        self.update_acceptances(now);
-        self.add_finding_events(now, is_start);
-        self.events.tick(now);
-        self.events.take_new()
+        sightings
     }
 
     /// Returns whether the rows are loaded, and each database has a quorum.

@@ -156,9 +156,20 @@ pub struct KnownTransactions {
     /// The transactions of other databases from which held zones have resumed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unknown: BTreeSet<UnknownTransaction>,
-    /// Those whose hold has ended, and the last ones of restored backups. They count as known.
+    /// The hosts that were being served when the last of them came, and that have shown none of them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub served_hosts: BTreeSet<String>,
+    /// Further IDs that count as known, oldest first: those from which the `ovn-ic` of an ended session may resume, those
+    /// whose hold has ended, and the last ones of restored backups.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<u64>,
+    /// The IDs from which the `ovn-ic` of an open session may resume. Only reports have them; the saved state has them
+    /// in `admitted`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub in_use: Vec<u64>,
+    /// Whether the hold is in [`Phase::Founding`](crate::hold::phase::Phase::Founding).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_founding: bool,
     /// Whether the mark is so new that running zones may not have connected yet.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_new: bool,

@@ -140,6 +140,11 @@ impl Writers {
         });
     }
 
+    /// Returns whether a session is known to have written rows of a zone.
+    pub fn has_written(&self, zone: &str) -> bool {
+        self.records.contains_key(zone)
+    }
+
     /// Forgets a zone that is not registered any more.
     pub fn forget(&mut self, zone: &str) {
         self.records.remove(zone);

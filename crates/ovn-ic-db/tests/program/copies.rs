@@ -18,6 +18,9 @@ use test_harness::wait::wait_until;
 #[test]
 fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
     let mut program = Node::started()?;
+    program
+        .cli()
+        .wait("zone release", 0, "All zones are served")?;
     for number in 0..50 {
         program.add_switch(&format!("s{number}"))?;
     }
@@ -68,6 +71,9 @@ fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
 #[test]
 fn repeatedly_lost_connection_is_reported() -> Result<()> {
     let program = Node::started()?;
+    program
+        .cli()
+        .wait("zone release", 0, "All zones are served")?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (utf8(&run)?, utf8(&copies)?);
     says(&["backup", "--run-dir", run, directory])?;

@@ -13,7 +13,7 @@ use test_harness::world::Side;
 
 use crate::cluster_commands::{LONG_TIMER, start_three};
 
-const NB: &str = "OVN_IC_Northbound";
+pub const NB: &str = "OVN_IC_Northbound";
 pub const ZERO: &str = "00000000-0000-0000-0000-000000000000";
 pub const FOREIGN: &str = "11111111-1111-4111-8111-111111111111";
 

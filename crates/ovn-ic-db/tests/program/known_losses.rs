@@ -1,10 +1,11 @@
 //! The hold depends on what the server knows of a loss, and not on what a client remembers.
 
 use std::fs;
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
-use test_harness::client::Client;
+use test_harness::client::{Client, Received};
 use test_harness::fixtures::resume::kill_and_start;
 use test_harness::fixtures::zones::{view, wait_for_finding};
 use test_harness::node::Node;
@@ -12,7 +13,7 @@ use test_harness::ovn_ic::monitor;
 use test_harness::world::Side;
 
 use crate::empty_server::{
-    FOREIGN, Program, ZERO, last_transaction, mark, resume, resume_with, wait_until_saved,
+    FOREIGN, NB, Program, ZERO, last_transaction, mark, resume, resume_with, wait_until_saved,
 };
 
 /// Writes the rows of a zone with a port on a switch.
@@ -27,11 +28,39 @@ fn add_used_switch(node: &Node, switch: &str) -> Result<()> {
 }
 
 fn wait_until_fresh_zone_is_served(node: &mut Node) -> Result<()> {
+    skip_minutes(node)?;
     node.wait("a zone without an ID to be served", |node| {
-        node.control("sb", &["ovn-ic-db/skip-time", "5000"])?;
         resume(node, ZERO)
     })
     .map(drop)
+}
+
+/// Asks for the rows as an `ovn-ic` does that has just started. An `ovn-ic-nbctl` from before OVN 23.03 does the same.
+fn ask_without_id(node: &Node) -> Result<Client> {
+    let mut client = node.client("nb")?;
+    let tables = json!({"Transit_Switch": [{"columns": ["name"]}]});
+    client.request(
+        "monitor_cond_since",
+        json!([NB, ["monid", NB], tables, ZERO]),
+    )?;
+    client.request("set_db_change_aware", json!([true]))?;
+    Ok(client)
+}
+
+/// Returns the transaction ID in the reply to that request, or `None` if the reply has not come yet.
+fn first_id(client: &mut Client) -> Result<Option<String>> {
+    loop {
+        match client.receive_within(Duration::from_millis(10))? {
+            Received::Nothing => return Ok(None),
+            Received::Closed => bail!("the session was closed"),
+            Received::Message(reply) => {
+                ensure!(reply["error"].is_null(), "{reply}");
+                if let Some(id) = reply["result"][1].as_str() {
+                    return Ok(Some(id.to_owned()));
+                }
+            }
+        }
+    }
 }
 
 fn wait_for_view(node: &mut Node, field: &str, expected: &Value) -> Result<()> {
@@ -52,13 +81,130 @@ fn skip_minutes(node: &Node) -> Result<()> {
 #[test]
 fn first_zone_waits_only_for_its_own_southbound_session() -> Result<()> {
     let mut node = Node::started()?;
-    ensure!(resume(&node, ZERO)?.is_none());
+    let mut zone = ask_without_id(&node)?;
+    node.wait_for_log("nb", "ovn-ic waits a few seconds")?;
+    zone.call("echo", json!([]))?;
     ensure!(resume_with(node.client("nb")?, Program::Command, ZERO)?.is_some());
     let mut southbound = node.client("sb")?;
     monitor(&mut southbound, Side::Southbound)?;
-    node.wait("the zone to be served", |node| resume(node, ZERO))?;
+    let id = node.wait("the zone to be served", |_| first_id(&mut zone))?;
+    assert_eq!(id, last_transaction(&node)?);
     ensure!(mark(&node)?.is_some());
     node.cli().wait("doctor", 0, "").map(drop)
+}
+
+#[test]
+fn old_tool_gets_its_answer_without_a_southbound_session() -> Result<()> {
+    let mut node = Node::started()?;
+    let mut tool = ask_without_id(&node)?;
+    node.wait("the rows", |node| {
+        node.control("sb", &["ovn-ic-db/skip-time", "5000"])?;
+        first_id(&mut tool)
+    })
+    .map(drop)
+}
+
+#[test]
+fn absent_zone_is_served_after_any_number_of_commits() -> Result<()> {
+    let mut node = Node::started()?;
+    node.cli().wait("zone release", 0, "All zones are served")?;
+    // A restart ends the time in which the release admits any ID.
+    node.stop()?;
+    node.start()?;
+    let rename = |node: &Node, count: usize| -> Result<()> {
+        let mut client = node.client("nb")?;
+        for number in 0..count {
+            let update = json!({"op": "update", "table": "Transit_Switch", "where": [], "row": {"name": format!("{count}-{number}")}});
+            client.transact(NB, &[update])?;
+        }
+        Ok(())
+    };
+    node.add_switch("blue")?;
+    let only_blue =
+        json!({"op": "delete", "table": "Transit_Switch", "where": [["name", "!=", "blue"]]});
+    node.transact("nb", &[only_blue])?;
+    let departed = resume(&node, ZERO)?.context("held")?;
+    rename(&node, 1)?;
+    let never_sent = last_transaction(&node)?;
+    rename(&node, 2)?;
+    // This zone is cut off after its first reply, and the server keeps sending.
+    let mut zone = ask_without_id(&node)?;
+    let cut_off = node.wait("the rows", |_| first_id(&mut zone))?;
+    rename(&node, ovsdb_server::database::MAX_TRANSACTION_IDS + 1)?;
+    for _ in 0..2 {
+        ensure!(resume(&node, &departed)?.is_some() && resume(&node, &cut_off)?.is_some());
+        ensure!(mark(&node)?.is_none());
+        node.stop()?;
+        node.start()?;
+    }
+    ensure!(resume(&node, &never_sent)?.is_none());
+    Ok(())
+}
+
+#[test]
+fn stray_zone_spares_the_host_that_was_being_served() -> Result<()> {
+    let mut node = Node::new()?.set("OVN_IC_DB_SCHEMA", "latest");
+    node.start()?;
+    skip_minutes(&node)?;
+    let mut zone = ask_without_id(&node)?;
+    node.wait("the rows", |_| first_id(&mut zone))?;
+    let server = ([127, 0, 0, 1], node.port("nb")?).into();
+    let from_network = |since| resume_with(Client::tcp(server)?, Program::SilentOvnIc, since);
+    ensure!(from_network(FOREIGN)?.is_none());
+    drop(zone);
+    // The finding outlasts the stray zone's attempts.
+    skip_minutes(&node)?;
+    let finding = wait_for_finding(&mut node, "empty-database", || Ok(()))?;
+    ensure!(
+        finding["remedy"]
+            .to_string()
+            .contains("another interconnection"),
+        "{finding}"
+    );
+    ensure!(
+        !finding["commands"][0].to_string().contains("restore"),
+        "{finding}"
+    );
+    ensure!(resume(&node, ZERO)?.is_some() && from_network(ZERO)?.is_none());
+    Ok(())
+}
+
+#[test]
+fn first_node_holds_all_zones_until_a_release() -> Result<()> {
+    let node = Node::new()?.single_member()?.set("LEADER_IP", "127.0.0.1");
+    let mut node = node.set("NODE_IPS", "127.0.0.1,127.0.0.2,127.0.0.3");
+    node.start()?;
+    node.cli().wait("health", 0, "healthy")?;
+    node.add_switch("blue")?;
+    wait_until_saved(&mut node, "is_founding")?;
+    // A zone that is held registers too.
+    node.insert("sb", "Availability_Zone", &json!({"name": "az1"}))?;
+    for _ in 0..2 {
+        skip_minutes(&node)?;
+        ensure!(
+            resume(&node, ZERO)?.is_none() && resume(&node, &last_transaction(&node)?)?.is_none()
+        );
+        node.cli().wait("doctor", 1, "zone release")?;
+        kill_and_start(&mut node)?;
+        node.cli().wait("health", 0, "healthy")?;
+    }
+    node.cli().wait("zone release", 0, "All zones are served")?;
+    node.wait("the zone to be served", |node| resume(node, ZERO))
+        .map(drop)
+}
+
+#[test]
+fn release_needs_no_view() -> Result<()> {
+    let node = Node::started()?;
+    let (nb, sb) = (node.socket("nb"), node.path("none"));
+    let line = format!(
+        "zone release --nb unix:{} --sb unix:{}",
+        nb.display(),
+        sb.display()
+    );
+    node.cli().expect(&line, 0, "All zones are served")?;
+    ensure!(mark(&node)?.is_none());
+    Ok(())
 }
 
 #[test]
@@ -74,15 +220,13 @@ fn restarted_zone_is_held_until_its_switch_is_back() -> Result<()> {
     node.stop()?;
     node.start()?;
     skip_minutes(&node)?;
-    let socket = node.socket("nb");
-    let finding = wait_for_finding(&mut node, "empty-database", || {
-        ensure!(resume_with(Client::unix(&socket)?, Program::OvnIc, ZERO)?.is_none());
-        Ok(())
+    // The finding does not wait for a zone to be held.
+    let finding = wait_for_finding(&mut node, "empty-database", || Ok(()))?;
+    node.wait("the held host in the finding", |node| {
+        ensure!(resume(node, ZERO)?.is_none());
+        let findings = view(node)?["findings"].to_string();
+        Ok(findings.contains("has restarted").then_some(()))
     })?;
-    ensure!(
-        finding["evidence"].to_string().contains("has restarted"),
-        "{finding}"
-    );
     for since in [ZERO, FOREIGN] {
         ensure!(resume_with(node.client("nb")?, Program::Command, since)?.is_some());
     }

@@ -123,6 +123,7 @@ fn protection_applies_at_every_member() -> Result<()> {
 #[test]
 fn restore_keeps_the_servers_value_and_deletes_no_protected_switch() -> Result<()> {
     let node = Node::started()?;
+    node.cli().wait("zone release", 0, "All zones are served")?;
     let cases = [
         ("added", None, Some("true"), "true"),
         ("lifted", Some("true"), Some("false"), "false"),

@@ -371,6 +371,8 @@ fn keep_this_keeps_a_used_switch_and_raises_the_counter() -> Result<()> {
     force_recovery(&mut cluster)?;
     let recovered = cluster.node(2);
     cluster.wait(2, "health", 0, "healthy")?;
+    // Under the hold's mark, every switch would stay.
+    cluster.wait(2, "zone release", 0, "All zones are served")?;
     for name in ["green", "unused"] {
         recovered.add_switch(name)?;
     }

@@ -1,4 +1,4 @@
-//! Tests of `ovn-ic-db restore` while another client keeps writing.
+//! Tests of `ovn-ic-db restore` while another client keeps writing, or when its server is lost.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,6 +9,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
 use test_harness::node::Node;
+use test_harness::relay::{Afterwards, Moment, Relay};
 
 use crate::empty_server::mark;
 
@@ -85,5 +86,36 @@ fn failure_names_the_restored_database_and_points_to_doctor() -> Result<()> {
     let outcome = "OVN_IC_Southbound (OVN_IC_Northbound was restored): not restored";
     ensure!(said.contains(outcome), "{said}");
     ensure!(!node.switches()?.contains("wrong"), "{said}");
+    Ok(())
+}
+
+#[test]
+fn lost_server_is_reported_with_what_was_restored() -> Result<()> {
+    let node = Node::started()?;
+    node.cli().wait("zone release", 0, "All zones are served")?;
+    node.cli().expect("backup copy", 0, "")?;
+    node.add_switch("wrong")?;
+    node.insert("sb", "Availability_Zone", &json!({"name": "az1"}))?;
+    let (nb, server) = (node.port("nb")?, ([127, 0, 0, 1], node.port("sb")?).into());
+    for (request, progress) in [
+        (
+            r#""table":"Route""#,
+            "No database is known to have been restored",
+        ),
+        (
+            "ovn-ic-db restore",
+            "Only OVN_IC_Northbound is known to have been restored",
+        ),
+    ] {
+        let relay = Relay::start(server, request, Moment::InRequest, Afterwards::Closed)?;
+        let line = format!(
+            "restore --timeout=5 --nb tcp:127.0.0.1:{nb} --sb {} copy",
+            relay.remote()
+        );
+        let said = node.cli().expect(&line, 1, progress)?;
+        ensure!(said.contains("Run the same command again"), "{said}");
+    }
+    node.cli().expect("restore copy", 0, "")?;
+    ensure!(node.zones()?.is_empty() && !node.switches()?.contains("wrong"));
     Ok(())
 }

@@ -1,7 +1,12 @@
 //! Tests that `ovn-ic-db restore` keeps the switches, routers and ports that zones use, with their southbound rows.
 
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::thread;
+
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use test_harness::client::Client;
 use test_harness::node::Node;
 
 use crate::restore_keys::add_port;
@@ -65,6 +70,7 @@ fn keys(node: &Node) -> Result<[String; 2]> {
 fn server_with_backup(mut node: Node) -> Result<Node> {
     node.set_variable("TS_NAME", "");
     node.start()?;
+    node.cli().wait("zone release", 0, "All zones are served")?;
     node.insert("sb", "IC_SB_Global", &json!({}))?;
     add_zone(&node, "az1", "192.0.2.1")?;
     add_switch(&node, "blue", FIRST)?;
@@ -232,5 +238,72 @@ fn all_switches_stay_if_their_use_is_unknown() -> Result<()> {
     node.cli()
         .expect("restore copy", 0, "the southbound database was lost")?;
     assert_eq!(node.switches()?, "blue green");
+    Ok(())
+}
+
+#[test]
+fn all_switches_stay_after_a_total_loss() -> Result<()> {
+    for (flags, is_released) in [("", false), ("--only nb", false), ("", true)] {
+        let mut node = server_with_backup(Node::new()?)?;
+        node.stop()?;
+        node.lose_disk()?;
+        node.start()?;
+        node.add_switch("green")?;
+        if is_released {
+            node.cli().wait("zone release", 0, "All zones are served")?;
+        }
+        let said = node
+            .cli()
+            .expect(&format!("restore {flags} copy"), 0, "ts-del green")?;
+        assert_eq!(node.switches()?, "blue green");
+        assert_eq!(
+            said.trim_end().ends_with("`ovn-ic-db zone release`."),
+            !is_released,
+            "{said}"
+        );
+    }
+    Ok(())
+}
+
+/// Forwards a connection, and runs `operation` at the server just before a request for the names of ports.
+fn forward_after(mut near: TcpStream, port: u16, operation: Value) -> Result<()> {
+    let server = ([127, 0, 0, 1], port).into();
+    let mut far = TcpStream::connect(server)?;
+    let (mut from, mut to) = (far.try_clone()?, near.try_clone()?);
+    thread::spawn(move || io::copy(&mut from, &mut to));
+    let mut buffer = vec![0; 64 << 10];
+    while let length @ 1.. = near.read(&mut buffer)? {
+        if String::from_utf8_lossy(&buffer[..length])
+            .contains(r#"["transit_switch","logical_port"]"#)
+        {
+            Client::tcp(server)?.transact("OVN_IC_Southbound", std::slice::from_ref(&operation))?;
+        }
+        far.write_all(&buffer[..length])?;
+    }
+    Ok(far.shutdown(Shutdown::Both)?)
+}
+
+#[test]
+fn switch_stays_if_it_gets_its_first_port_during_the_command() -> Result<()> {
+    let node = server_with_backup(Node::new()?)?;
+    add_switch(&node, "green", FIRST + 1)?;
+    let row = json!({"transit_switch": "green", "logical_port": "green-az1", "tunnel_key": 1,
+        "availability_zone": uuid_of(&node, "sb", "Availability_Zone", "az1")?});
+    let insert = json!({"op": "insert", "table": "Port_Binding", "row": row});
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let (proxy, nb, sb) = (listener.local_addr()?, node.port("nb")?, node.port("sb")?);
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let insert = insert.clone();
+            thread::spawn(move || forward_after(near, sb, insert));
+        }
+    });
+    let line = format!("restore --nb tcp:127.0.0.1:{nb} --sb tcp:{proxy} copy");
+    node.cli().expect(&line, 0, "ts-del green")?;
+    assert_eq!(node.switches()?, "blue green");
+    assert_eq!(
+        node.list("sb", "Port_Binding", "logical_port")?,
+        "blue-az1 green-az1"
+    );
     Ok(())
 }

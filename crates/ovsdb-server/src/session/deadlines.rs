@@ -1,4 +1,5 @@
-//! The timers of a session: the inactivity probe, the check of the client's host, timeouts of `wait`, and a move.
+//! The timers of a session: the inactivity probe, the check of the client's host, timeouts of `wait`, a waiting monitor
+//! request, and a move.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,8 @@ impl Session {
         let probe = self.probe.next_deadline();
         let waits = self.transactions.next_deadline();
         let host = self.host.as_ref().map(HostCheck::next_deadline);
-        [probe, waits, host, self.move_deadline()]
+        let monitor = self.waiting_monitor.as_ref().map(|it| it.due);
+        [probe, waits, host, monitor, self.move_deadline()]
             .into_iter()
             .flatten()
             .min()

@@ -85,6 +85,9 @@ impl Session {
                 match (request.params.len(), aware) {
                     (1, Some(aware)) => {
                         self.change_aware = aware;
+                        for points in self.monitors.resume_points() {
+                            points.lock().is_daemon = aware;
+                        }
                         self.registration.record(|it| it.is_change_aware = aware);
                         self.schedule_move();
                         self.result(id, b"{}");

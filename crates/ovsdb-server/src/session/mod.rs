@@ -168,6 +168,9 @@ struct Session {
     change_aware: bool,
     /// The transaction ID of the last monitor request, if the [resume check](resume) has deferred it.
     deferred_since: Option<ovsdb::Uuid>,
+    /// The monitor request that the resume check lets wait, and whether any has had to.
+    waiting_monitor: Option<Box<resume::WaitingMonitor>>,
+    has_waited: bool,
     /// Whether the client has accessed `_Server` before.
     has_read_server: bool,
     /// Whether the session ends as soon as the outbox is empty. No more input is read.
@@ -262,6 +265,8 @@ pub(crate) async fn run(
         schemas: service.schemas(),
         change_aware: false,
         deferred_since: None,
+        waiting_monitor: None,
+        has_waited: false,
         has_read_server: false,
         is_closing: false,
         is_sent_to_reconnect: false,
@@ -284,6 +289,7 @@ pub(crate) async fn run(
     let _guard = SessionGuard { service, id };
     let Err(exit) = task::serve(&mut session).await;
     session.service.counters.session_ends.count(exit.kind());
+    session.record_waiting_monitor();
     session.record_role_check(exit.kind());
     match exit {
         SessionExit::Because(end, why) => {
@@ -350,6 +356,9 @@ impl Session {
                 break true;
             }
         };
+        if self.waiting_monitor.is_some() {
+            Box::pin(self.retry_waiting_monitor()).await;
+        }
         // While the client is behind, its updates wait in the shared cache instead of in a copy of its own.
         let are_updates_delayed = self.backlog && self.mailbox.has_updates();
         if !self.backlog && self.mailbox.has_updates() {

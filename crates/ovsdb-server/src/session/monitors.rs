@@ -12,13 +12,14 @@ use ovsdb_util::blocking::block_if_many_rows;
 
 use super::events::has_other_schemas;
 use super::initial_reply::{InitialReply, initial_reply};
-use super::resume::Resumption;
+use super::resume::{Resumption, ask_for_confirmation};
 use super::{Request, Session};
 use crate::database::Committed;
 use crate::job::JobKey;
 use crate::memory::{Account, Reservation, Share, SharedBuffer, metered};
 use crate::monitors::{SharedMonitor, Sight, Subscription, Viewer};
 use crate::outbox::Outbox;
+use crate::resume_check::SharedResumePoints;
 use crate::service::ServedDatabase;
 
 /// Maximum number of monitors per session. Requests for more get an error.
@@ -35,6 +36,8 @@ struct SessionMonitor {
     viewer: Option<Viewer>,
     /// Commit up to which the client has all updates.
     seen: Arc<Committed>,
+    /// `None` unless the resume check wants to know them.
+    resume_points: Option<SharedResumePoints>,
     /// Memory of the ID and of the parsed request.
     memory: Reservation,
 }
@@ -80,6 +83,10 @@ impl Monitors {
         shared.find(|shared| shared.is_encoding())
     }
 
+    pub(super) fn resume_points(&self) -> impl Iterator<Item = &SharedResumePoints> {
+        self.all.iter().flat_map(|it| &it.resume_points)
+    }
+
     fn take_number(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
@@ -121,6 +128,7 @@ fn notify(
     id: &[u8],
     transaction: Uuid,
     updates: &SharedBuffer,
+    resume_points: Option<&SharedResumePoints>,
 ) {
     envelope::notification(outbox, format.method(), |outbox| {
         outbox.copy(id);
@@ -131,6 +139,10 @@ fn notify(
         }
         outbox.share_counted(updates);
     });
+    if format == UpdateFormat::Update3 && resume_points.is_some_and(|it| it.lock().add(transaction))
+    {
+        ask_for_confirmation(outbox, transaction);
+    }
 }
 
 impl Session {
@@ -173,11 +185,12 @@ impl Session {
             // A client that is not change-aware learns of other databases by reconnecting, not from `_Server`. The
             // row changes after the database does, but may do so before this session has seen the flag `CONVERSION`.
             let may_show_change = monitor.served.reserved && !self.change_aware;
+            let points = monitor.resume_points.as_ref();
             let deliver = |transaction, updates: &SharedBuffer| {
                 if may_show_change && has_other_schemas(&self.service, &self.schemas) {
                     is_complete = false;
                 } else {
-                    notify(outbox, format, id, transaction, updates);
+                    notify(outbox, format, id, transaction, updates, points);
                 }
             };
             if monitor.is_stale(&now) {
@@ -257,15 +270,17 @@ impl Session {
                 Ok(parsed) => parsed,
                 Err(error) => return self.error(request.id.source(), &error),
             };
-            match self.check_resumption(&served.database, request.params, since) {
-                Resumption::Answered => {}
-                Resumption::Deferred(error) => return self.error(request.id.source(), &error),
-                Resumption::Refused => {
-                    self.is_closing = true;
-                    // Record the monitor anyway, or the client would appear to have rejected this server.
-                    return self.record_monitor(request.params);
-                }
-            }
+            let resume_points =
+                match self.check_resumption(&served.database, request, format, since) {
+                    Resumption::Answered(points) => points,
+                    Resumption::Waiting => return,
+                    Resumption::Deferred(error) => return self.error(request.id.source(), &error),
+                    Resumption::Refused => {
+                        self.is_closing = true;
+                        // Record the monitor anyway, or the client would appear to have rejected this server.
+                        return self.record_monitor(request.params);
+                    }
+                };
             let mut memory = self.account().reservation();
             if let Err(error) = memory.try_resize(monitor_size(&id, &monitor)) {
                 return self.error(request.id.source(), &error);
@@ -296,6 +311,7 @@ impl Session {
                         subscription,
                         viewer,
                         seen,
+                        resume_points,
                         memory,
                     };
                     self.record_monitor(request.params);
@@ -327,6 +343,11 @@ impl Session {
             outbox.share_counted(updates);
             outbox.copy(b"]");
         });
+        if let Some(points) = &monitor.resume_points
+            && monitor.format() == UpdateFormat::Update3
+        {
+            points.lock().add(monitor.last_id());
+        }
         self.monitors.all.push(monitor);
         // Other sessions may have committed since `seen`.
         self.mailbox.notify_updates();
@@ -430,7 +451,8 @@ impl Session {
         if let Some(updates) = change {
             let (format, id) = (monitor.format(), monitor.last_id());
             let updates = SharedBuffer::new(updates, &monitor.served.monitors.account);
-            notify(&mut self.outbox, format, &monitor.id, id, &updates);
+            let points = monitor.resume_points.as_ref();
+            notify(&mut self.outbox, format, &monitor.id, id, &updates, points);
         }
         let (served, mailbox) = (&monitor.served, &self.mailbox);
         let (schema, database) = (version.schema(), &served.database);

@@ -130,7 +130,8 @@ impl Session {
             Ok(Message::Notification { .. }) => {}
             // Without this, a client whose monitored tables never change would keep the last version that it has seen
             // in memory.
-            Ok(Message::Reply { id, error, .. }) if error.is_none() && id.is_string("echo") => {
+            Ok(Message::Reply { id, result, error }) if error.is_none() && id.is_string("echo") => {
+                self.follow_echo_reply(result);
                 self.flush_monitors()
             }
             Ok(Message::Reply { error, .. }) => {

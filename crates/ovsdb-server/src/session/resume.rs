@@ -3,23 +3,55 @@
 //! A daemon and a command send the same `monitor_cond_since`, and only the daemon then sends `set_db_change_aware`. So
 //! a request that the check refuses first gets an error. The library repeats it as `monitor_cond`, and by then the two
 //! differ.
+//!
+//! A request that only has to wait gets no error at first, because the updates of `monitor_cond` have no transaction
+//! IDs. The client gets an `echo` instead, and has shown what it is when it replies.
 
-use ovsdb::json::Json;
-use ovsdb::{Error, Tag, Uuid};
+use std::time::{Duration, Instant};
+
+use ovsdb::json::{Document, Json};
+use ovsdb::jsonrpc::envelope;
+use ovsdb::{Error, Tag, Uuid, atom};
+use ovsdb_engine::monitor::UpdateFormat;
 use ovsdb_net::peer::client_host;
 
-use super::Session;
+use super::{Request, Session};
 use crate::database::Database;
+use crate::memory::Reservation;
+use crate::outbox::Outbox;
 use crate::report::behavior::LibraryMonitor;
-use crate::resume_check::ResumeRequest;
+use crate::resume_check::{Admission, ResumeRequest, SharedResumePoints};
+
+/// Time between two checks of a waiting request.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum length of a waiting request, in bytes. That of `ovn-ic` has about 1,000. A longer one is refused.
+const MAX_WAITING_REQUEST: usize = 64 << 10;
 
 /// What becomes of a monitor request.
 pub(super) enum Resumption {
-    Answered,
+    Answered(Option<SharedResumePoints>),
+    /// The session has stored it, and checks it again.
+    Waiting,
     /// The client gets this error, and asks again.
     Deferred(Error),
     /// The session is closed.
     Refused,
+}
+
+/// A monitor request without a reply.
+pub(super) struct WaitingMonitor {
+    /// An array of its ID and its parameters.
+    request: Document<Vec<u8>>,
+    format: UpdateFormat,
+    /// When it is checked again.
+    pub(super) due: Instant,
+    _memory: Reservation,
+}
+
+/// Asks the client to confirm that it has read the updates up to `transaction`. The reply repeats the parameters.
+pub(super) fn ask_for_confirmation(outbox: &mut Outbox, transaction: Uuid) {
+    let params = format!(r#"["{transaction}"]"#);
+    envelope::request(outbox, envelope::PROBE_ID, "echo", params.as_bytes());
 }
 
 impl Session {
@@ -27,7 +59,8 @@ impl Session {
     pub(super) fn check_resumption(
         &mut self,
         database: &Database,
-        params: Json<'_>,
+        request: Request<'_>,
+        format: UpdateFormat,
         since: Option<Uuid>,
     ) -> Resumption {
         let deferred = self.deferred_since.take().filter(|_| since.is_none());
@@ -35,11 +68,11 @@ impl Session {
         let check = self.service.resume_check.get();
         let check = check.filter(|_| is_daemon || since.is_some());
         let Some((check, monitor)) =
-            check.and_then(|it| Some((it, LibraryMonitor::parse(params)?)))
+            check.and_then(|it| Some((it, LibraryMonitor::parse(request.params)?)))
         else {
-            return Resumption::Answered;
+            return Resumption::Answered(None);
         };
-        let is_admitted = check(ResumeRequest {
+        let admission = check(ResumeRequest {
             database,
             host: client_host(&self.peer),
             monitor,
@@ -47,14 +80,95 @@ impl Session {
             is_daemon,
         });
         // A daemon that has been admitted since the error must reconnect, or its updates would have no transaction IDs.
-        if is_admitted && deferred.is_none() {
-            Resumption::Answered
-        } else if is_daemon {
-            Resumption::Refused
-        } else {
-            self.deferred_since = since;
-            let details = "cannot resume at present; use monitor_cond";
-            Resumption::Deferred(Error::new(Tag::NotAllowed, details))
+        if deferred.is_none() {
+            match admission {
+                Admission::Served(points) => return Resumption::Answered(points),
+                Admission::Waiting if self.keep_waiting(request, format) => {
+                    return Resumption::Waiting;
+                }
+                Admission::Waiting | Admission::Refused => {}
+            }
+        }
+        if is_daemon {
+            return Resumption::Refused;
+        }
+        self.deferred_since = since;
+        let details = "cannot resume at present; use monitor_cond";
+        Resumption::Deferred(Error::new(Tag::NotAllowed, details))
+    }
+
+    /// Stores a request for its next check. Returns false if it cannot wait, or if the client is a command.
+    fn keep_waiting(&mut self, request: Request<'_>, format: UpdateFormat) -> bool {
+        let is_command = self.has_waited && !self.change_aware;
+        if is_command || self.waiting_monitor.is_some() || request.length > MAX_WAITING_REQUEST {
+            return false;
+        }
+        let text = [
+            b"[",
+            request.id.source(),
+            b",",
+            request.params.source(),
+            b"]",
+        ]
+        .concat();
+        let mut memory = self.account().reservation();
+        let (Ok(()), Ok(request)) = (memory.try_resize(text.len()), Document::parse(text)) else {
+            return false;
+        };
+        self.waiting_monitor = Some(Box::new(WaitingMonitor {
+            request,
+            format,
+            due: Instant::now() + RETRY_INTERVAL,
+            _memory: memory,
+        }));
+        self.has_waited = true;
+        if !self.change_aware {
+            envelope::probe(&mut self.outbox);
+        }
+        true
+    }
+
+    /// Handles the waiting request again if that is due.
+    pub(super) async fn retry_waiting_monitor(&mut self) {
+        let Some(waiting) = self.waiting_monitor.take_if(|it| it.due <= Instant::now()) else {
+            return;
+        };
+        let stored = waiting.request.root();
+        let (Some(id), Some(params)) = (stored.element(0), stored.element(1)) else {
+            return;
+        };
+        if self.is_closing {
+            return self.record_monitor(params);
+        }
+        let request = Request {
+            method: "monitor_cond_since",
+            params,
+            id,
+            length: params.source().len(),
+            last: true,
+        };
+        self.monitor(request, waiting.format).await;
+    }
+
+    /// Records a request that still waits when the session ends. Otherwise the client would appear to have missed a reply.
+    pub(super) fn record_waiting_monitor(&mut self) {
+        if let Some(waiting) = self.waiting_monitor.take()
+            && let Some(params) = waiting.request.root().element(1)
+        {
+            self.record_monitor(params);
+        }
+    }
+
+    /// Handles the reply to an `echo` of this server.
+    pub(super) fn follow_echo_reply(&mut self, result: Option<Json<'_>>) {
+        if let Some(waiting) = self.waiting_monitor.as_mut().filter(|_| !self.change_aware) {
+            waiting.due = Instant::now();
+        }
+        let confirmed = result.and_then(|it| atom::parse_uuid(&it.element(0)?.string()?));
+        if let Some(transaction) = confirmed {
+            for points in self.monitors.resume_points() {
+                points.lock().confirm(transaction);
+            }
         }
     }
 }

@@ -49,6 +49,9 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
     add_switch(&site, 'B', "mistake")?;
     wait_for_switches(&["mistake", "ts"])?;
     site.follow("backup.md#protect-a-transit-switch")?;
+    // Under the hold's mark, a restore keeps every switch.
+    let (status, said) = site.run('A', "ovn-ic-db zone release --yes")?;
+    ensure!(status == Some(0), "{said}");
     site.follow("backup.md#restore")?;
     site.follow("backup.md#check")?;
     wait_for_switches(&["copied", "ts"])?;

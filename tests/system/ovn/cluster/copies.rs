@@ -86,6 +86,11 @@ fn with_cluster(test: impl FnOnce(&mut Cluster, &Path, &Rows) -> Result<()>) -> 
     let options = Options::steady();
     run(&options, |cluster| {
         add(cluster, &["one", "two"])?;
+        // Under the hold's mark, a restore keeps every switch.
+        cluster
+            .node(leader(cluster)?)
+            .cli()
+            .wait("zone release", 0, "All zones are served")?;
         let before = rows(cluster)?;
         let temporary = tempfile::tempdir()?;
         let backup = temporary.path().join("copies");

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use ic_observer::hold::admission::Reason;
-use ic_view::view::{Finding, FindingKind, Timestamp};
+use ic_view::finding::Issue;
+use ic_view::view::Timestamp;
 
 use super::data::{Data, Port, Switches, switch_name};
 use super::world::{SECOND, World};
-use crate::hold::state::Attempt;
+use super::zones::without_id;
 
 /// Maximum time for which a sound zone is held, and for which any zone is held without a finding.
 const MAX_DELAY: u64 = 30 * SECOND;
@@ -39,6 +40,8 @@ pub(super) struct Knowledge {
     foreign_id: Option<ovsdb::Uuid>,
     /// Whether a silent zone has been held for data that was lost.
     pub(super) has_silent_witness: bool,
+    /// The hosts that were being served while a zone was held for its ID.
+    bystanders: BTreeSet<String>,
     released: Option<Timestamp>,
     /// Since when a zone would be held after a restart.
     pub(super) restart_held_since: Option<Timestamp>,
@@ -61,6 +64,7 @@ impl World {
 
     pub(super) fn note_loss(&mut self) {
         self.knowledge.has_lost = true;
+        self.knowledge.bystanders.clear();
         self.knowledge.has_silent_witness = false;
     }
 
@@ -76,10 +80,14 @@ impl World {
 
     pub(super) fn note_refusal(&mut self, index: usize, reason: Reason) {
         let instance = &self.instances[index];
+        let served = self.instances.iter().filter(|it| it.northbound.is_up());
+        let served = BTreeSet::from_iter(served.map(|it| it.host.clone()));
+        if reason == Reason::OtherData {
+            self.knowledge.bystanders.extend(served.iter().cloned());
+        }
         if instance.zone == self.foreign_zone() {
             if self.knowledge.foreign_id != instance.last_id || self.knowledge.spared.is_none() {
-                let served = self.instances.iter().filter(|it| it.northbound.is_up());
-                self.knowledge.spared = Some(served.map(|it| it.host.clone()).collect());
+                self.knowledge.spared = Some(served);
                 self.knowledge.foreign_id = instance.last_id;
             }
         } else if reason == Reason::OtherData && self.zones[instance.zone].is_silent {
@@ -126,9 +134,9 @@ impl World {
         } else {
             let binding = self.data.southbound.ports.get(&Port { zone, switch });
             let is_shown = is_marked && binding.is_some_and(|it| self.now >= it + NOTICE_TIME);
-            let mut others = self.instances.iter().filter(|it| it.zone != zone);
-            let shares_host = others.any(|it| it.host == instance.host);
-            !is_shown && (!self.knowledge.has_silent_witness || shares_host)
+            // Such a host runs a standby that has missed the switch, or a second zone.
+            let is_bystander = self.knowledge.bystanders.contains(&instance.host);
+            !is_shown && (!self.knowledge.has_silent_witness || is_bystander)
         };
         if is_excused {
             Ok(())
@@ -166,7 +174,8 @@ impl World {
         since: Timestamp,
         reason: Reason,
     ) -> Result<(), Violation> {
-        if self.is_sound("local socket") {
+        let has_failed = self.old_tool.is_none() || self.now - since > MAX_DELAY;
+        if has_failed && self.is_sound("local socket") {
             return violation(
                 "an old tool fails",
                 format!("{reason:?} after {} ms", self.now - since),
@@ -196,12 +205,10 @@ impl World {
             };
             return violation(rule, format!("az{} at {}", instance.zone, instance.host));
         }
-        let attempt = Attempt {
-            host: "a new host",
-            since: None,
-            is_silent: false,
-        };
-        let reason = self.leading().and_then(|it| it.judge(self.now, &attempt));
+        let attempt = without_id("a new host", self.is_standalone);
+        let reason = self
+            .leading()
+            .and_then(|it| it.state.judge(self.now, &attempt));
         if reason.is_some_and(|it| it != Reason::FirstContact) {
             self.knowledge.restart_held_since.get_or_insert(self.now);
         } else {
@@ -211,11 +218,8 @@ impl World {
     }
 
     /// Returns the leader's finding about the hold.
-    pub(super) fn finding(&self) -> Option<Finding> {
-        let findings = self.leading()?.observer.view(self.now).findings;
-        findings
-            .into_iter()
-            .find(|it| it.kind == FindingKind::EmptyDatabase)
+    pub(super) fn finding(&self) -> Option<&Issue> {
+        self.leading()?.finding(self.now)
     }
 
     pub(super) fn check_finding(&self) -> Result<(), Violation> {

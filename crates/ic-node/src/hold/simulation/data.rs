@@ -47,8 +47,6 @@ pub(super) struct Northbound {
     pub(super) log: Vec<Transaction>,
     /// The Raft index before the first of them.
     first_index: u64,
-    /// Stands for the UUID of the global row, which a restore takes from the backup.
-    pub(super) identity: Uuid,
 }
 
 impl Northbound {
@@ -65,7 +63,6 @@ impl Northbound {
                 is_monitored: true,
             }],
             first_index: 0,
-            identity: id,
         }
     }
 
@@ -179,7 +176,7 @@ pub(super) struct Southbound {
     /// The bindings, and when each was written.
     pub(super) ports: BTreeMap<Port, Timestamp>,
     pub(super) index: u64,
-    /// See [`Northbound::identity`].
+    /// Stands for the UUID of the global row, which a restore takes from the backup.
     pub(super) identity: Uuid,
 }
 

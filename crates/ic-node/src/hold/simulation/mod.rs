@@ -66,7 +66,6 @@ fn selected_seeds() -> Range<u64> {
 }
 
 #[test]
-#[ignore = "finds the faults that the next commit fixes"]
 fn random_steps_break_no_rule() {
     play_all(selected_seeds());
 }

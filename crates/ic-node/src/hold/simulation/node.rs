@@ -1,20 +1,21 @@
 //! A server's process, with the calls that `Hold` and the view make.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use ic_files::hold_mark;
-use ic_observer::hold::admission::Reason;
+use ic_observer::hold::issue::HELD_KEY;
 use ic_observer::observer::Observer;
 use ic_observer::remembered::SavedState;
-use ic_observer::reports::clients::HeldHost;
 use ic_observer::reports::member::Commit;
+use ic_view::finding::Issue;
 use ic_view::view::Timestamp;
 use ovsdb::Uuid;
 use ovsdb_server::database::MAX_TRANSACTION_IDS;
 
 use super::data::{Data, Northbound, changes};
-use crate::hold::known::{StartFile, short_id};
-use crate::hold::state::{Attempt, Committed, HoldState, MarkChange};
+use crate::hold::known::StartFile;
+use crate::hold::state::{Attempt, Committed, HoldState, MarkChange, Verdict};
 use crate::hold::switch_names;
 
 /// Minimum time between two writes of the zones file without news, in milliseconds.
@@ -36,6 +37,10 @@ pub(super) struct Process {
     /// Number of the northbound commits that the state has got.
     taken: usize,
     saved_at: Timestamp,
+    /// The time of its last pass, or 0 before the first.
+    pub(super) last_pass: Timestamp,
+    /// The hold's issue, and since when it has been present.
+    issue: Option<(Timestamp, Issue)>,
 }
 
 fn last_ids(northbound: &Northbound, from: usize) -> impl Iterator<Item = Uuid> {
@@ -53,7 +58,7 @@ impl Node {
         is_standalone: bool,
     ) {
         let known = self.saved.as_ref().and_then(|it| it.transactions.clone());
-        let mut state = HoldState::new(known.unwrap_or_default());
+        let mut state = HoldState::new(now, known.unwrap_or_default());
         if let Some(file) = file {
             let start = StartFile {
                 mark: hold_mark::value(&file.version).unwrap_or_default(),
@@ -70,6 +75,8 @@ impl Node {
             is_standalone,
             taken: 0,
             saved_at: 0,
+            last_pass: 0,
+            issue: None,
         });
         self.load(now, data);
     }
@@ -96,7 +103,7 @@ impl Node {
         let Some(process) = &mut self.process else {
             return;
         };
-        if is_stopping || process.state.has_news || now >= process.saved_at + WRITE_INTERVAL {
+        if is_stopping || process.state.has_news() || now >= process.saved_at + WRITE_INTERVAL {
             process.saved_at = now;
             process.catch_up(now, northbound);
             self.saved = Some(SavedState {
@@ -113,43 +120,42 @@ impl Process {
             version: &northbound.version,
             history: &northbound.history,
             new_ids: last_ids(northbound, self.taken).collect(),
+            is_standalone: self.is_standalone,
         };
         self.taken = northbound.log.len();
         self.state.catch_up(now, committed);
     }
 
-    pub(super) fn judge(&self, now: Timestamp, attempt: &Attempt<'_>) -> Option<Reason> {
-        self.state.judge(now, attempt, self.is_standalone)
-    }
-
-    /// Judges and records the request of an `ovn-ic`.
     pub(super) fn admit(
         &mut self,
         now: Timestamp,
         northbound: &Northbound,
         attempt: &Attempt<'_>,
-    ) -> Option<Reason> {
+    ) -> Verdict {
         self.catch_up(now, northbound);
-        let reason = self.judge(now, attempt);
-        if reason == Some(Reason::OtherData) && !self.state.is_marked() {
-            self.state.own_change = Some(MarkChange::Addition);
-        }
-        let held = HeldHost {
-            host: attempt.host.to_owned(),
-            last: now,
-            transaction: attempt.since.map(short_id),
-            is_silent: attempt.is_silent,
-        };
-        self.state.record(held, reason);
-        reason
+        self.state.admit(now, attempt)
     }
 
     pub(super) fn report_hold(&mut self, now: Timestamp, northbound: &Northbound) {
         self.catch_up(now, northbound);
-        self.state
-            .note_deletions(&northbound.history, &northbound.version);
-        let report = self.state.report(now, &northbound.version);
+        let report = self
+            .state
+            .report(now, &northbound.version, &northbound.history);
         self.observer.set_hold_report(report);
+    }
+
+    pub(super) fn tick(&mut self, now: Timestamp) {
+        self.last_pass = now;
+        let issue = self.observer.tick_hold(now).filter(|it| it.key == HELD_KEY);
+        let since = self.issue.as_ref().map_or(now, |it| it.0);
+        self.issue = issue.map(|it| (since, it));
+        self.state.learn_from_observer(&self.observer, true);
+    }
+
+    /// Returns the hold's issue if it has lasted long enough to be a finding.
+    pub(super) fn finding(&self, now: Timestamp) -> Option<&Issue> {
+        let (since, issue) = self.issue.as_ref()?;
+        (Duration::from_millis(now - since) >= issue.grace).then_some(issue)
     }
 
     /// Commits the change of the mark that is due, if any. Only the leader calls this.
@@ -159,21 +165,20 @@ impl Process {
         northbound: &mut Northbound,
         id: Uuid,
     ) -> Option<MarkChange> {
-        let is_marked = self.state.is_marked();
-        if self.state.has_silent_zone() && self.is_standalone && !is_marked {
-            self.state.own_change = Some(MarkChange::Addition);
+        let change = match self.observer.hold_end() {
+            Some(_) => MarkChange::Removal,
+            None => MarkChange::Addition,
+        };
+        if !self.state.begin_change(change) {
+            return None;
         }
-        if is_marked && self.observer.hold_end().is_some() && !self.state.has_silent_zone() {
-            self.state.own_change = Some(MarkChange::Removal);
-        }
-        let change = self.state.own_change?;
         let version = match change {
             MarkChange::Addition => hold_mark::renewed(&northbound.version),
             MarkChange::Removal => hold_mark::removed_from(&northbound.version),
         };
         northbound.commit(id, version.expect("rows"));
         self.catch_up(now, northbound);
-        self.state.own_change = None;
+        self.state.end_change(now);
         Some(change)
     }
 }

@@ -21,6 +21,8 @@ pub(super) enum Step {
     /// Starts the first node on an empty disk.
     Install,
     AddSwitch,
+    /// A set-up job adds some of the switches that were lost.
+    SetUpAgain,
     DeleteSwitch,
     /// A zone adds ports on some of its switches.
     Attach {
@@ -131,6 +133,8 @@ impl World {
         loop {
             let step = self.any_step();
             if self.is_possible(step) {
+                // The commits take time, in which the server makes a pass.
+                let pause = pause.max(matches!(step, Step::Burst { .. }).into());
                 return (step, pause);
             }
         }
@@ -140,7 +144,7 @@ impl World {
         let zone = self.rng.usize(..self.foreign_zone());
         let instance = self.rng.usize(..self.instances.len() - 1);
         let (node, flag) = (self.rng.usize(..3), self.rng.bool());
-        match self.rng.u8(..66) {
+        match self.rng.u8(..69) {
             0..2 => Step::Wait,
             2..6 => Step::AddSwitch,
             6..8 => Step::DeleteSwitch,
@@ -188,6 +192,7 @@ impl World {
                 is_standalone: flag,
             },
             62 => Step::Release,
+            63..66 => Step::SetUpAgain,
             _ => Step::FollowAdvice,
         }
     }
@@ -199,6 +204,7 @@ impl World {
         let is_whole_cluster = self.nodes.iter().all(|it| it.process.is_some());
         match step {
             Step::AddSwitch | Step::RunOldTool => self.leader.is_some(),
+            Step::SetUpAgain => is_served && !self.lost_switches().is_empty(),
             Step::DeleteSwitch | Step::Burst { .. } | Step::Backup | Step::TakeSnapshot => {
                 is_served
             }
@@ -228,6 +234,13 @@ impl World {
             Step::AddSwitch => {
                 self.last_switch += 1;
                 self.add_switch(self.last_switch);
+            }
+            Step::SetUpAgain => {
+                for switch in self.lost_switches() {
+                    if self.rng.u8(..4) > 0 {
+                        self.add_switch(switch);
+                    }
+                }
             }
             Step::DeleteSwitch => self.delete_switch(),
             Step::Attach { zone } => self.attach(zone),
@@ -277,6 +290,11 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    fn lost_switches(&self) -> Switches {
+        let all = Switches::from_iter(1..=self.last_switch);
+        &(&all - &self.data.northbound.switches) - &self.knowledge.given_up
     }
 
     fn add_switch(&mut self, switch: usize) {
@@ -392,7 +410,12 @@ impl World {
         (0..3).for_each(|node| self.kill(node));
         let identity = self.new_id();
         if northbound {
-            self.data.northbound = Northbound::created(identity, hold_mark::renewed);
+            let mark = if self.is_standalone {
+                hold_mark::renewed
+            } else {
+                hold_mark::founded
+            };
+            self.data.northbound = Northbound::created(identity, mark);
         }
         if southbound {
             self.data.southbound = Southbound {
@@ -451,14 +474,11 @@ impl World {
     /// Restores both databases of the running servers, and keeps what the command keeps.
     fn restore(&mut self) -> Result<(), Violation> {
         let (backup, live) = (self.backup.clone().expect("a backup"), &self.data);
-        let view = self.leading().expect("a leader").observer.view(self.now);
         let is_marked = live.northbound.is_marked();
         let facts = RestoreFacts {
-            has_silent_hosts: !view.silent_hosts.is_empty(),
-            is_only_southbound_lost: live.northbound.identity == backup.northbound.identity
-                && !backup.southbound.zones.is_empty()
-                && live.southbound.identity != backup.southbound.identity
-                && (is_marked || live.southbound.zones.is_empty()),
+            is_marked,
+            has_forgotten_zone: live.southbound.identity != backup.southbound.identity
+                && !backup.southbound.zones.is_subset(&live.southbound.zones),
         };
         let keeps_all = facts.missing_evidence().is_some();
         let newer = &live.northbound.switches - &backup.northbound.switches;
@@ -488,7 +508,6 @@ impl World {
         self.data.southbound = southbound;
         self.data.northbound.commit(id, version);
         self.data.northbound.switches = &backup.northbound.switches | &kept;
-        self.data.northbound.identity = backup.northbound.identity;
         self.knowledge.given_up.extend(deleted);
         self.knowledge.has_silent_witness = false;
         Ok(())
@@ -504,7 +523,10 @@ impl World {
     }
 
     fn follow_advice(&mut self) {
-        let commands = self.finding().map(|it| it.commands).unwrap_or_default();
+        let commands = self
+            .finding()
+            .map(|it| it.commands.clone())
+            .unwrap_or_default();
         let is_offered = |words: &str| {
             commands
                 .iter()

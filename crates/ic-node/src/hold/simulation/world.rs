@@ -18,6 +18,8 @@ use super::steps::Step;
 use super::zones::{Instance, Zone};
 
 pub(super) const SECOND: u64 = 1_000;
+/// Time between two passes of a follower during a pause. It must be less than the age at which its report is ignored.
+const FOLLOWER_INTERVAL: u64 = 5 * SECOND;
 const START: Timestamp = 1_800_000_000_000;
 
 pub(super) struct World {
@@ -119,7 +121,7 @@ impl World {
             };
             self.now = end.min(self.now + pause * SECOND);
             self.run_zones()?;
-            self.run_servers();
+            self.run_servers(self.now == end);
             self.check_delays()?;
         }
         self.check_finding()
@@ -173,13 +175,17 @@ impl World {
         }
     }
 
-    /// Makes one pass of the view at each node.
-    fn run_servers(&mut self) {
+    /// Makes one pass of the view at the leader, and at the other nodes if theirs is due or the step ends.
+    fn run_servers(&mut self, is_last: bool) {
         let now = self.now;
-        let has_peers = self.members() > 1;
+        let mut processes = self.nodes.iter().flat_map(|it| &it.process);
+        let is_for_all = is_last || processes.any(|it| now >= it.last_pass + FOLLOWER_INTERVAL);
+        let has_peers = is_for_all && self.members() > 1;
+        let leader = self.leader;
+        let rests = |index| !is_for_all && leader != Some(index);
         let mut reports = Vec::new();
         for index in 0..self.nodes.len() {
-            if self.nodes[index].process.is_none() {
+            if self.nodes[index].process.is_none() || rests(index) {
                 reports.push(None);
                 continue;
             }
@@ -202,23 +208,23 @@ impl World {
         let members = Vec::from_iter(members.map(|(index, node)| (index, node.host.clone())));
         let id = self.new_id();
         for index in 0..self.nodes.len() {
-            let Some(process) = &mut self.nodes[index].process else {
+            let Some(process) = self.nodes[index].process.as_mut().filter(|_| !rests(index)) else {
                 continue;
             };
-            for (other, host) in members.iter().filter(|it| it.0 != index) {
+            for (other, host) in members.iter().filter(|it| has_peers && it.0 != index) {
                 let Some(mut report) = reports[*other].clone() else {
+                    process.state.learn_from_member(host, None);
                     process
                         .observer
                         .member_lost(now, host, "connection refused");
                     continue;
                 };
                 if let Some(known) = report.transactions_of_hold.take() {
-                    crate::hold::known::learn_from(&mut process.state.known, known);
+                    process.state.learn_from_member(host, Some(known));
                 }
                 process.observer.report(now, report);
             }
-            process.observer.tick(now);
-            process.state.learn_from_observer(&process.observer, true);
+            process.tick(now);
             if self.leader == Some(index)
                 && let Some(change) = process.change_mark(now, &mut self.data.northbound, id)
             {

@@ -8,6 +8,7 @@ use ic_observer::reports::clients::{Session, Side};
 use ic_observer::reports::member::Origin;
 use ic_view::view::Timestamp;
 use ovsdb::Uuid;
+use ovsdb_server::resume_check::{Admission, SharedResumePoints};
 
 use super::checks::Violation;
 use super::data::{Port, Switches};
@@ -50,6 +51,8 @@ pub(super) struct Instance {
     pub(super) last_id: Option<Uuid>,
     /// Number of the northbound commits that its session has passed.
     sent: usize,
+    /// What the server records of that session.
+    points: Option<SharedResumePoints>,
     /// The highest Raft index that it has seen of each database. It rejects a cluster with a lower one.
     northbound_index: u64,
     southbound_index: u64,
@@ -111,15 +114,28 @@ impl Instance {
             copy: None,
             last_id: None,
             sent: 0,
+            points: None,
             northbound_index: 0,
             southbound_index: 0,
             held: None,
         }
     }
 
+    fn send(&mut self, id: Uuid, arrives: bool) {
+        let mut points = self.points.as_ref().expect("a session").lock();
+        let is_asked = points.add(id);
+        if arrives {
+            self.last_id = Some(id);
+            if is_asked {
+                points.confirm(id);
+            }
+        }
+    }
+
     pub(super) fn disconnect(&mut self, now: Timestamp, rng: &mut Rng) {
         self.northbound = retry(now, rng);
         self.southbound = retry(now, rng);
+        self.points = None;
         self.held = None;
     }
 }
@@ -226,16 +242,23 @@ impl World {
         let attempt = Attempt {
             host: &instance.host,
             since: instance.last_id,
+            is_daemon: true,
             is_silent: self.zones[instance.zone].is_silent,
+            is_standalone: self.is_standalone,
         };
         let leader = self.leader.and_then(|it| self.nodes[it].process.as_mut());
-        let reason = leader.expect("a leader").admit(now, northbound, &attempt);
+        let verdict = leader.expect("a leader").admit(now, northbound, &attempt);
         let (zone, host, has_id) = (
             instance.zone,
             instance.host.clone(),
             instance.last_id.is_some(),
         );
-        if let Some(reason) = reason {
+        match verdict.admission {
+            Admission::Served(points) => instance.points = points,
+            Admission::Waiting => instance.northbound = Link::Waiting,
+            Admission::Refused => {}
+        }
+        if let Some(reason) = verdict.reason {
             let first = instance.held.map(|it| it.0);
             instance.held = Some((first.unwrap_or(now), now));
             if first.is_none() {
@@ -250,7 +273,7 @@ impl World {
         };
         instance.held = None;
         instance.sent = northbound.log.len();
-        instance.last_id = Some(northbound.version.id());
+        instance.send(northbound.version.id(), true);
         self.log(format_args!(
             "  az{zone} at {host} is served; has an ID: {has_id}"
         ));
@@ -266,9 +289,7 @@ impl World {
             }
             let is_reached = self.zones[instance.zone].cut_since.is_none();
             for transaction in log[instance.sent..].iter().filter(|it| it.is_monitored) {
-                if is_reached {
-                    instance.last_id = Some(transaction.id);
-                }
+                instance.send(transaction.id, is_reached);
             }
             instance.sent = log.len();
             if is_reached {
@@ -340,14 +361,25 @@ impl World {
         let (Some(since), Some(leader)) = (self.old_tool.take(), leader) else {
             return Ok(());
         };
-        let attempt = Attempt {
-            host: "local socket",
-            since: None,
-            is_silent: false,
-        };
-        let Some(reason) = leader.admit(self.now, &self.data.northbound, &attempt) else {
+        let attempt = without_id("local socket", self.is_standalone);
+        let verdict = leader.admit(self.now, &self.data.northbound, &attempt);
+        let Some(reason) = verdict.reason else {
             return Ok(());
         };
+        if matches!(verdict.admission, Admission::Waiting) {
+            self.old_tool = Some(since);
+        }
         self.check_old_tool(since, reason)
+    }
+}
+
+/// Returns the request of an `ovn-ic` that has just started.
+pub(super) fn without_id(host: &str, is_standalone: bool) -> Attempt<'_> {
+    Attempt {
+        host,
+        since: None,
+        is_daemon: true,
+        is_silent: false,
+        is_standalone,
     }
 }

@@ -143,7 +143,10 @@ impl FileBuilder {
         schema: Arc<Schema>,
         server_id: ServerId,
     ) -> anyhow::Result<NewLogFile> {
-        let version = hold_mark::new_database(schema, self.protects_zones)?;
+        let mut version = Version::empty(schema);
+        if self.protects_zones {
+            version = hold_mark::founded(&version)?;
+        }
         self.new_cluster(&version, server_id, "new database", Position::default())
     }
 

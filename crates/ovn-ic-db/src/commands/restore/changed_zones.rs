@@ -37,17 +37,27 @@ pub fn warnings(present: &Version, wanted: &Version, is_lost: bool) -> Vec<Strin
 }
 
 /// Returns whether the server has lost the southbound database of the backup, and the zones have not filled the new one.
+/// Their rows prove nothing while they are held, as those before OVN 26.03 register nevertheless.
+pub fn is_lost(present: &Version, backup: &Version, are_zones_held: bool) -> bool {
+    let is_unfilled = if rows(backup, SB_GLOBAL).next().is_some() {
+        registered_zones(present).is_empty()
+    } else {
+        present.row_count() == 0
+    };
+    is_replaced(present, backup) && (are_zones_held || is_unfilled)
+}
+
+/// Returns whether the server has another southbound database than that of the backup.
 ///
 /// The global row keeps its UUID for as long as a database exists. If the backup has none, any of its zones or
-/// datapaths shows that the database is the old one. Other zones prove nothing while they are held, as those before
-/// OVN 26.03 register nevertheless.
-pub fn is_lost(present: &Version, backup: &Version, are_zones_held: bool) -> bool {
+/// datapaths shows that the database is the old one.
+pub fn is_replaced(present: &Version, backup: &Version) -> bool {
     let uuids =
         |version, table| -> HashSet<_> { rows(version, table).map(|it| it.uuid()).collect() };
-    let is_replaced = |table| uuids(backup, table).is_disjoint(&uuids(present, table));
+    let has_other_rows = |table| uuids(backup, table).is_disjoint(&uuids(present, table));
     if rows(backup, SB_GLOBAL).next().is_some() {
-        is_replaced(SB_GLOBAL) && (are_zones_held || registered_zones(present).is_empty())
+        has_other_rows(SB_GLOBAL)
     } else {
-        present.row_count() == 0 || (are_zones_held && is_replaced(ZONES) && is_replaced(DATAPATHS))
+        has_other_rows(ZONES) && has_other_rows(DATAPATHS)
     }
 }

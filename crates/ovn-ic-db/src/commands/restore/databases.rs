@@ -1,6 +1,7 @@
 //! Restores one or both databases to running servers, in the order that the zones need.
 
 use anyhow::Context;
+use ic_client::LeaderRequirement;
 use ic_client::view_query::ViewQuery;
 use ic_files::hold_mark;
 use ic_guard::rules::Mode;
@@ -10,7 +11,7 @@ use ovsdb_engine::Version;
 
 use super::backup_file::BackupFile;
 use super::held_zones::{self, HeldZones};
-use super::into_server::{LiveDatabase, RestoreTarget, other_rows, restore_one};
+use super::into_server::{LiveDatabase, RestoreTarget, find_leader, other_rows, restore_one};
 use super::live_rules::{RulesSource, rules_of};
 use super::plan::Policy;
 use super::situation::{Rows, Situation};
@@ -50,7 +51,14 @@ impl Databases {
     ) -> anyhow::Result<Databases> {
         let (mut fetched, mut versions) = (Vec::new(), Vec::new());
         for backup in backups {
-            let mut live = LiveDatabase::fetch(query, backup.database).await?;
+            let leader = if fetched.is_empty() {
+                query
+                    .connect(backup.database, LeaderRequirement::Leader)
+                    .await?
+            } else {
+                find_leader(query, backup.database).await?
+            };
+            let mut live = LiveDatabase::fetch(leader, query, backup.database).await?;
             if source != Source::OtherCluster {
                 let checked = live.leader.check_unfiltered(query.limit).await;
                 checked.context("nothing was changed")?;
@@ -91,7 +99,6 @@ impl Databases {
         let are_rules_last =
             situation.has_never_had_rules() && shut_out_caller(&mut fetched, query).await?;
         let counter = situation.counter(are_zones_held || source == Source::OtherCluster);
-        let has_silent_hosts = held.as_ref().is_some_and(HeldZones::has_silent_hosts);
         let mut targets: Vec<RestoreTarget> = Vec::new();
         for (backup, live) in fetched {
             let is_northbound = backup.database == Northbound;
@@ -103,7 +110,7 @@ impl Databases {
                 },
                 counter,
                 has_started_empty: situation.has_started_empty(backup.database),
-                missing_evidence: situation.missing_evidence(has_silent_hosts),
+                missing_evidence: situation.missing_evidence(),
             };
             let other = if is_northbound {
                 southbound
@@ -207,17 +214,27 @@ impl Databases {
         Ok(())
     }
 
-    /// Warns of the zones that are still held back after the restore, unless `announced` has said so.
+    /// Warns of the zones that are still held back after the restore, unless `announced` has said so. Ends with what a
+    /// zone needs that returns later.
     pub async fn warn_of_held_zones(&self, query: &ViewQuery, announced: &[String]) {
         let target = self.target(Northbound);
         let Some(target) = target.filter(|it| hold_mark::value(it.present()).is_some()) else {
             return;
         };
-        let warnings =
-            held_zones::warnings_after(query, target.backup(), &target.plan().wanted).await;
+        let (backup, wanted) = (target.backup(), &target.plan().wanted);
+        let warnings = held_zones::warnings_after(query, backup, wanted).await;
         for warning in warnings.iter().filter(|it| !announced.contains(it)) {
             program::notice(&format!("warning: {warning}"));
         }
+        if let Some(note) = self.closing_note() {
+            program::notice(&note);
+        }
+    }
+
+    /// See [`held_zones::closing_note`].
+    pub fn closing_note(&self) -> Option<String> {
+        let target = self.target(Northbound).filter(|_| self.held.is_some())?;
+        held_zones::closing_note(target.backup(), &target.plan().wanted)
     }
 }
 

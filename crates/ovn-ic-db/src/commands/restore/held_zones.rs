@@ -50,7 +50,7 @@ impl HeldZones {
         })
     }
 
-    pub fn has_silent_hosts(&self) -> bool {
+    fn has_silent_hosts(&self) -> bool {
         !self.silent_hosts.is_empty()
     }
 
@@ -106,18 +106,16 @@ pub async fn warnings_after(
     }
 }
 
-/// Returns a line about the zones that a server holds back when it starts from a backup. Empty for the southbound
-/// database, and for a schema that OVN 26.03 cannot have used.
-pub fn note_for_file(backup: &BackupFile) -> String {
-    if backup.version.schema().find("Transit_Router").is_none() {
-        return String::new();
-    }
+/// Returns the last words of a restore that leaves a database with the hold's mark. `rows` are those after it. `None` for
+/// the southbound database, and for a schema that OVN 26.03 cannot have used.
+pub fn closing_note(backup: &BackupFile, rows: &Version) -> Option<String> {
+    rows.schema().find("Transit_Router")?;
     let condition = match backup.transaction {
-        Some(_) => "that has seen other data than the backup",
-        None => "that ran before the restore",
+        Some(_) => "that has seen newer data than the backup on an earlier server",
+        None => "that has used an earlier server",
     };
-    format!(
-        "  The server holds back each ovn-ic of OVN 26.03 or later {condition}, and `ovn-ic-db doctor` names it. {}\n",
+    Some(format!(
+        "The server holds back each ovn-ic of OVN 26.03 or later {condition}, and `ovn-ic-db doctor` names it. {}",
         silent_advice()
-    )
+    ))
 }

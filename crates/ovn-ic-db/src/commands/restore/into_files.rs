@@ -68,7 +68,6 @@ pub fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> any
             ));
         }
         program::print(&live_remotes::describe_taken(backup, !dry_run));
-        program::print(&held_zones::note_for_file(backup));
         if live_values::has_tunnel_keys(&backup.version) {
             program::print(&format!(
                 "  The tunnel keys are those of the backup. If zones use others by now, start the server, and {}.\n",
@@ -78,6 +77,12 @@ pub fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> any
     }
     if dry_run {
         program::print(&preview.text());
+    }
+    for note in backups
+        .iter()
+        .filter_map(|it| held_zones::closing_note(it, &it.version))
+    {
+        program::print(&format!("{note}\n"));
     }
     Ok(())
 }

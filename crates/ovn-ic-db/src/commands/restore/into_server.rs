@@ -17,8 +17,10 @@ use serde_json::{Value, json};
 use super::backup_file::BackupFile;
 use super::counters::{self, COUNTER};
 use super::difference::Difference;
+use super::interruption::NoLeader;
+use super::kept_bindings::{BoundPorts, PARENT, PORT_NAME};
 use super::kept_switches::NewerSwitches;
-use super::live_values::NB_GLOBAL;
+use super::live_values::{NB_GLOBAL, PORTS};
 use super::plan::{Plan, Policy};
 use super::transaction::params;
 use super::{changed_zones, live_remotes, live_rules, size, tunnel_keys};
@@ -42,9 +44,12 @@ pub struct LiveDatabase {
 }
 
 impl LiveDatabase {
-    /// Finds the leader, and fetches its data.
-    pub async fn fetch(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<LiveDatabase> {
-        let mut leader = find_leader(query, database).await?;
+    /// Fetches the data of a database from its leader.
+    pub async fn fetch(
+        mut leader: ServerConnection,
+        query: &ViewQuery,
+        database: IcDatabase,
+    ) -> anyhow::Result<LiveDatabase> {
         let progress = Progress::stream(database.database());
         let shown = progress.clone();
         let present = fetch_for_update(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
@@ -61,17 +66,41 @@ impl LiveDatabase {
     }
 }
 
-async fn find_leader(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<ServerConnection> {
-    let (servers, name) = (query.servers.of(database), database.database());
-    ServerConnection::find(servers, name, LeaderRequirement::Leader, query.limit).await
+/// Finds the leader of a database, after a server has answered this command before.
+pub async fn find_leader(
+    query: &ViewQuery,
+    database: IcDatabase,
+) -> anyhow::Result<ServerConnection> {
+    let leader = query.connect(database, LeaderRequirement::Leader).await;
+    leader.context(NoLeader)
 }
 
 /// Returns the rows of the other database than `restored`, or `None` if it does not answer.
 pub async fn other_rows(query: &ViewQuery, restored: IcDatabase) -> Option<Version> {
     let other = IcDatabase::BOTH.into_iter().find(|it| *it != restored)?;
-    let server = query.connect(other, LeaderRequirement::Leader);
-    let server = tokio::time::timeout(OTHER_DATABASE_TIMEOUT, server).await;
-    present_rows(query, &mut server.ok()?.ok()?).await.ok()
+    present_rows(query, &mut other_leader(query, other).await?)
+        .await
+        .ok()
+}
+
+async fn other_leader(query: &ViewQuery, database: IcDatabase) -> Option<ServerConnection> {
+    let server = tokio::time::timeout(OTHER_DATABASE_TIMEOUT, find_leader(query, database));
+    server.await.ok()?.ok()
+}
+
+/// Returns the ports that have a binding now, or `None` if the southbound database does not answer. Reads only their
+/// names, so that the answer is still fresh when it arrives.
+async fn present_ports(query: &ViewQuery) -> Option<BoundPorts> {
+    let mut server = other_leader(query, IcDatabase::Southbound).await?;
+    let select =
+        json!({"op": "select", "table": PORTS, "where": [], "columns": [PARENT, PORT_NAME]});
+    let results = server.transact(vec![select], query.limit).await.ok()?;
+    let mut bound = BoundPorts::new();
+    for row in results.first()?["rows"].as_array()? {
+        let ports = bound.entry(row[PARENT].as_str()?.to_owned()).or_default();
+        ports.insert(row[PORT_NAME].as_str()?.to_owned());
+    }
+    Some(bound)
 }
 
 /// A backup, and the server whose data it replaces.
@@ -154,7 +183,8 @@ impl RestoreTarget {
         } else {
             None
         };
-        let live = LiveDatabase::fetch(query, backup.database).await?;
+        let leader = find_leader(query, backup.database).await?;
+        let live = LiveDatabase::fetch(leader, query, backup.database).await?;
         let fresh =
             RestoreTarget::prepare(backup, live, other.as_ref(), self.policy, query.limit).await?;
         let northbound = std::mem::take(&mut self.northbound);
@@ -264,12 +294,21 @@ impl RestoreTarget {
         Ok(true)
     }
 
-    /// Sends the transaction and waits for its results.
-    async fn send(&mut self, limit: Duration) -> Result<TransactionOutcome, CallError> {
+    /// Sends the transaction and waits for its results, unless a zone has begun to use a row that it deletes.
+    async fn send(&mut self, query: &ViewQuery) -> Result<TransactionOutcome, CallError> {
+        // The transaction cannot wait for rows of the other database, so they are read as late as possible.
+        let newer = &self.plan.newer_switches;
+        if newer.has_deleted()
+            && present_ports(query)
+                .await
+                .is_none_or(|it| newer.is_outdated_by(&it))
+        {
+            return Ok(TransactionOutcome::Changed);
+        }
         let (params, waits) = &self.transaction;
         let size = ic_view::format::size(u64::try_from(params.len()).unwrap_or(u64::MAX));
         let progress = Progress::wait(format!("{}: sending {size}", self.database_name()));
-        let outcome = send(&mut self.leader, params, *waits, limit).await;
+        let outcome = send(&mut self.leader, params, *waits, query.limit).await;
         progress.clear();
         outcome
     }
@@ -301,10 +340,6 @@ pub async fn restore_one(
     query: &ViewQuery,
     mut before: impl FnMut(&Version) -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {
-    // A zone may have begun to use a switch while a person was reading the warnings.
-    if target.plan.newer_switches.has_deleted() {
-        target.refresh(query).await.context("not restored")?;
-    }
     // The changes of the last transaction whose connection was lost before the reply.
     let mut unconfirmed: Option<String> = None;
     let mut lost_connections = 0;
@@ -317,7 +352,7 @@ pub async fn restore_one(
         }
         before(&target.present.version)?;
         let changes = target.describe(true);
-        match target.send(query.limit).await {
+        match target.send(query).await {
             Ok(TransactionOutcome::Done) => return Ok(changes),
             Ok(TransactionOutcome::Changed) => {}
             Ok(TransactionOutcome::Rejected(why)) => {

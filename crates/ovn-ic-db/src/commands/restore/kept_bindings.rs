@@ -24,9 +24,9 @@ const ENCAPS: &str = "Encap";
 const ZONE_TABLES: [&str; 4] = [GATEWAYS, PORTS, ROUTES, "Address_Set"];
 const ZONE: &str = "availability_zone";
 /// The column with the name of a switch or router. The datapath of a router has only [`NORTHBOUND_UUID`].
-const PARENT: &str = "transit_switch";
+pub const PARENT: &str = "transit_switch";
 const NORTHBOUND_UUID: &str = "nb_ic_uuid";
-const PORT_NAME: &str = "logical_port";
+pub const PORT_NAME: &str = "logical_port";
 
 /// The names of the ports that have a binding, by the name of their switch or router.
 pub type BoundPorts = HashMap<String, HashSet<String>>;

@@ -44,8 +44,7 @@ impl Usage {
             return Some("the southbound database does not answer, and zones may use it");
         };
         let name = parent.text("name");
-        let ports = bound.get(&name);
-        if ports.is_some_and(|ports| port.is_none_or(|it| ports.contains(&it.text("name")))) {
+        if is_bound(bound, &name, port.map(|it| it.text("name")).as_deref()) {
             return Some("a zone uses it");
         }
         // The server creates such a switch again if its settings ask for it.
@@ -54,9 +53,18 @@ impl Usage {
             MissingEvidence::LostDatabase => {
                 "the southbound database was lost, and zones may use it"
             }
-            MissingEvidence::SilentZones => "zones that are held back may use it",
+            MissingEvidence::Hold => {
+                "the server has started empty or from old data, and absent zones or zones that are held back may use it"
+            }
         })
     }
+}
+
+/// Returns whether a port has a binding, or without one, whether any port of the switch or router has.
+fn is_bound(bound: &BoundPorts, parent: &str, port: Option<&str>) -> bool {
+    bound
+        .get(parent)
+        .is_some_and(|ports| port.is_none_or(|it| ports.contains(it)))
 }
 
 /// What a restore does with the northbound rows that the backup lacks.
@@ -66,6 +74,8 @@ pub struct NewerSwitches {
     kept: BTreeMap<String, String>,
     /// The titles and the UUIDs of the deleted rows.
     deleted: HashSet<String>,
+    /// The same rows, by the name of the switch or router, and for a port also by its own.
+    unused: Vec<(String, Option<String>)>,
 }
 
 /// A switch or router with its ports.
@@ -91,20 +101,28 @@ pub fn keep(
             if let Some(saved_ports) = saved_ports.get(&name) {
                 ports.retain(|port| {
                     let own = port.text("name");
-                    !saved_ports.contains(&own)
-                        && newer.decide(
-                            format!("port {own} of {title}"),
-                            *port,
-                            &format!("{prefix}p-del"),
-                            usage.reason(parent, Some(*port)),
-                        )
+                    if saved_ports.contains(&own) {
+                        return false;
+                    }
+                    let reason = usage.reason(parent, Some(*port));
+                    let title = format!("port {own} of {title}");
+                    newer
+                        .unused
+                        .extend(reason.is_none().then(|| (name.clone(), Some(own))));
+                    newer.decide(title, *port, &format!("{prefix}p-del"), reason)
                 });
                 kept.extend((!ports.is_empty()).then_some((parent, ports)));
             } else {
                 let reason = usage.reason(parent, None);
                 if newer.decide(title, parent, &format!("{prefix}-del"), reason) {
-                    ports.retain(|port| usage.reason(parent, Some(*port)).is_some());
+                    let unused =
+                        ports.extract_if(.., |port| usage.reason(parent, Some(*port)).is_none());
+                    newer
+                        .unused
+                        .extend(unused.map(|port| (name.clone(), Some(port.text("name")))));
                     kept.push((parent, ports));
+                } else {
+                    newer.unused.push((name, None));
                 }
             }
         }
@@ -227,7 +245,14 @@ impl NewerSwitches {
     }
 
     pub fn has_deleted(&self) -> bool {
-        !self.deleted.is_empty()
+        !self.unused.is_empty()
+    }
+
+    /// Returns whether a zone has begun to use a row that the restore deletes.
+    pub fn is_outdated_by(&self, bound: &BoundPorts) -> bool {
+        self.unused
+            .iter()
+            .any(|(parent, port)| is_bound(bound, parent, port.as_deref()))
     }
 
     /// Returns whether a change concerns the datapath of a deleted row, which `ovn-ic` does not create again.

@@ -8,6 +8,7 @@ mod databases;
 mod difference;
 mod edits;
 mod held_zones;
+mod interruption;
 mod into_files;
 mod into_server;
 mod kept_bindings;
@@ -62,8 +63,10 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
         limit,
     };
     program::block_on(async move {
-        let mut databases = Databases::prepare(backups, Source::Backups(rules), &query).await?;
-        let mut preview = databases.preview(&query).await?;
+        let unchanged = |error| interruption::explained(error, &[]);
+        let prepared = Databases::prepare(backups, Source::Backups(rules), &query).await;
+        let mut databases = prepared.map_err(unchanged)?;
+        let mut preview = databases.preview(&query).await.map_err(unchanged)?;
         if dry_run {
             for target in &databases.targets {
                 program::print(&target.describe(false));
@@ -73,10 +76,14 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
                 .harms
                 .splice(..0, databases.silent_warning());
             program::print(&preview.text());
+            if let Some(note) = databases.closing_note() {
+                program::print(&format!("{note}\n"));
+            }
             return Ok(());
         }
         preview.confirm(may_ask)?;
-        databases.restore(&query, |_, _| Ok(())).await?;
+        let outcome = databases.restore(&query, |_, _| Ok(())).await;
+        outcome.map_err(|error| interruption::explained(error, &databases.restored))?;
         let names = Vec::from_iter(databases.restored.iter().map(|it| it.database()));
         let event = format!("restored {} from backups", names.join(" and "));
         record(&query.servers, &event).await;

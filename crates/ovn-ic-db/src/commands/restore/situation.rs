@@ -82,20 +82,16 @@ impl<'a> Situation<'a> {
     }
 
     /// Returns why the bindings may not show all ports that the zones have, or `None` if they do.
-    pub fn missing_evidence(&self, has_silent_hosts: bool) -> Option<MissingEvidence> {
-        let is_only_southbound_lost = self.northbound.is_origin_of_backup() == Some(true)
-            && self
-                .southbound
-                .live
-                .zip(self.southbound.saved)
-                .is_some_and(|(live, saved)| {
-                    !registered_zones(saved).is_empty()
-                        && changed_zones::is_lost(live, saved, self.are_zones_held())
-                });
-        RestoreFacts {
-            has_silent_hosts,
-            is_only_southbound_lost,
-        }
-        .missing_evidence()
+    pub fn missing_evidence(&self) -> Option<MissingEvidence> {
+        let both = self.southbound.live.zip(self.southbound.saved);
+        let has_forgotten_zone = both.is_some_and(|(live, saved)| {
+            changed_zones::is_replaced(live, saved)
+                && !registered_zones(saved).is_subset(&registered_zones(live))
+        });
+        let facts = RestoreFacts {
+            is_marked: self.are_zones_held(),
+            has_forgotten_zone,
+        };
+        facts.missing_evidence()
     }
 }
