@@ -1,6 +1,5 @@
 //! Sends the echoes for all targets in rounds, at a bounded rate, and collects the answers.
 
-use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
@@ -52,7 +51,7 @@ pub struct Wire {
 impl Wire {
     /// Opens the socket. Times count from `start`.
     pub fn open(start: Instant) -> io::Result<Wire> {
-        let token = RandomState::new().hash_one(0).to_be_bytes();
+        let token = fastrand::u64(..).to_be_bytes();
         Ok(Wire {
             token,
             start,

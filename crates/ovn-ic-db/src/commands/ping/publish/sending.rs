@@ -1,7 +1,6 @@
 //! Keeps a publisher connected to one of the servers, which sends the rows and takes the results.
 
 use std::convert::Infallible;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,7 +47,7 @@ pub async fn run(
         .map(|it| (it, StateLog::default()))
         .collect();
     // The gateways spread over the members.
-    let first = RandomState::new().hash_one(0) as usize % servers.len().max(1);
+    let first = fastrand::usize(..servers.len().max(1));
     servers.rotate_left(first);
     // The service outlives its certificate.
     if let Some(tls) = servers.iter().find_map(|it| keys::of(it.0)) {
