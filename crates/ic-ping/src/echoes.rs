@@ -6,7 +6,8 @@ use std::time::Duration;
 use ic_tunnels::causes::Cause;
 
 use crate::packet::{MIN_SIZE, OuterHeaders, Tunnel};
-use crate::plan::Plan;
+use crate::path::Path;
+use crate::plan::{Plan, Target};
 use crate::replies::{EchoState, ReplyCheck};
 use crate::search::{Probe, Search};
 
@@ -25,6 +26,8 @@ pub trait Round {
 /// What has happened to the echoes for one target.
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
+    /// The place among the target's paths of the one that is being tried, or was tried last.
+    pub(crate) attempt: usize,
     pub(crate) search: Search,
     /// The echoes to the router, which are sent if an address behind it does not answer.
     pub(crate) router: Search,
@@ -34,6 +37,18 @@ pub struct Observation {
     pub(crate) mismatch: Option<Cause>,
     /// Why the kernel has not sent the last small packet.
     pub(crate) send_error: Option<String>,
+}
+
+impl Observation {
+    pub(crate) fn has_answer(&self) -> bool {
+        self.search.time.or(self.router.time).is_some()
+    }
+
+    /// Returns the path that has answered, or else the most likely one. `None` if nothing was sent.
+    pub(crate) fn path<'a>(&self, target: &'a Target) -> Option<&'a Path> {
+        let place = if self.has_answer() { self.attempt } else { 0 };
+        target.paths().nth(place)
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +69,7 @@ struct Echo<'a> {
 /// The echoes of a run, by their number. Times count from its start.
 pub struct Echoes<'a> {
     plan: &'a Plan<'a>,
+    size: Option<u16>,
     check: ReplyCheck,
     echoes: Vec<Echo<'a>>,
     /// The number of the present round's first echo.
@@ -79,6 +95,7 @@ impl<'a> Echoes<'a> {
         });
         Echoes {
             plan,
+            size,
             check: ReplyCheck::new(plan),
             echoes: Vec::new(),
             first: 0,
@@ -91,7 +108,16 @@ impl<'a> Echoes<'a> {
         self.first = self.echoes.len();
         let mut timeout = None;
         for (target, seen) in self.observations.iter_mut().enumerate() {
-            let Ok(path) = &self.plan.targets[target].path else {
+            let paths = || self.plan.targets[target].paths();
+            if seen.search.has_given_up()
+                && !seen.has_answer()
+                && let Some(next) = paths().nth(seen.attempt + 1)
+            {
+                seen.attempt += 1;
+                seen.search = Search::new(&next.tunnel, self.size);
+                seen.router = seen.search.clone();
+            }
+            let Some(path) = paths().nth(seen.attempt) else {
                 continue;
             };
             let mut add = |tunnel, destination, search: &Search| {
@@ -137,8 +163,12 @@ impl Round for Echoes<'_> {
             (echo.sent_at, echo.state) = (now, EchoState::Waiting);
         }
         // A larger packet may just exceed the MTU of the device.
-        if matches!(echo.destination, Destination::Target(probe) if probe.size == MIN_SIZE) {
-            self.observations[echo.target].send_error = error;
+        let is_small =
+            matches!(echo.destination, Destination::Target(probe) if probe.size == MIN_SIZE);
+        // A further address without a route says nothing about the first one.
+        let seen = &mut self.observations[echo.target];
+        if is_small && (seen.attempt == 0 || error.is_none()) {
+            seen.send_error = error;
         }
     }
 
@@ -151,6 +181,10 @@ impl Round for Echoes<'_> {
         };
         let seen = &mut self.observations[echo.target];
         let time = now.saturating_sub(echo.sent_at);
+        // The kernel's tunnel device shows only replies whose checksum it has accepted.
+        if outer.is_none() && !matches!(echo.destination, Destination::Host) {
+            seen.mismatch.take_if(|it| *it == Cause::WrongChecksum);
+        }
         match (echo.destination, outcome) {
             (Destination::Host, _) => seen.host_answers = true,
             (_, Err(mismatch)) => seen.mismatch = Some(mismatch),

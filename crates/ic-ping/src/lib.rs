@@ -5,7 +5,9 @@
 //! sent to one target, [`packet`] builds and reads the packets, and [`echoes`] matches the replies. [`report`] has the
 //! result. For `--publish`, the [`watcher`] takes the place of the last two, and never ends.
 
+mod addresses;
 pub mod echoes;
+pub mod ends;
 pub mod flows;
 pub mod host;
 mod losses;
@@ -17,6 +19,7 @@ mod replies;
 pub mod report;
 pub mod search;
 mod verdict;
+pub mod vswitch;
 mod watch;
 pub mod watcher;
 mod wording;

@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
+use etherparse::checksum::Sum16BitWords;
 use etherparse::{
     IpHeaders, IpNumber, Ipv4Header, Ipv6Header, LaxNetSlice, LaxSlicedPacket, PacketBuilder,
-    TransportSlice,
+    TransportSlice, UdpSlice,
 };
 use ic_addresses::Mac;
 
@@ -20,7 +21,7 @@ const MARK: usize = 14;
 pub const MIN_SIZE: u16 = 64;
 
 /// A type of tunnel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Encapsulation {
     Geneve,
     Vxlan,
@@ -196,6 +197,36 @@ pub struct OuterHeaders {
     pub udp_port: u16,
     /// The tunnel keys of the switch and of the destination port.
     pub keys: (u32, u16),
+    /// Whether the UDP checksum is known to be wrong.
+    pub has_wrong_checksum: bool,
+}
+
+/// Returns the source and the destination of an IP packet.
+pub(crate) fn addresses(header: &LaxNetSlice) -> Option<(IpAddr, IpAddr)> {
+    match header {
+        LaxNetSlice::Ipv4(ip) => Some((ip.header().source().into(), ip.header().destination().into())),
+        LaxNetSlice::Ipv6(ip) => Some((ip.header().source().into(), ip.header().destination().into())),
+        LaxNetSlice::Arp(_) => None,
+    }
+}
+
+/// Returns whether a UDP checksum is wrong. That is not known of a large packet, of which only the beginning is read.
+pub(crate) fn has_wrong_checksum((source, destination): (IpAddr, IpAddr), udp: &UdpSlice) -> bool {
+    if udp.checksum() == 0 || udp.slice().len() != usize::from(udp.length()) {
+        return false;
+    }
+    let mut pseudo_header = Sum16BitWords::new()
+        .add_2bytes([0, IpNumber::UDP.0])
+        .add_2bytes(udp.length().to_be_bytes());
+    for address in [source, destination] {
+        pseudo_header = match address {
+            IpAddr::V4(it) => pseudo_header.add_slice(&it.octets()),
+            IpAddr::V6(it) => pseudo_header.add_slice(&it.octets()),
+        };
+    }
+    // Between virtual cards, the checksum is never completed, and has only the sum of the pseudo header.
+    let partial = (!pseudo_header.ones_complement()).to_ne_bytes();
+    partial != udp.checksum().to_be_bytes() && pseudo_header.add_slice(udp.slice()).ones_complement() != 0
 }
 
 /// Returns the keys of the switch and of the destination port in a UDP payload, and the inner frame.
@@ -222,16 +253,13 @@ pub fn read_reply(packet: &[u8]) -> Option<(Mark, Option<OuterHeaders>)> {
     let packet = LaxSlicedPacket::from_ip(packet).ok()?;
     let (mut transport, mut outer) = (packet.transport?, None);
     if let TransportSlice::Udp(udp) = &transport {
-        let source = match packet.net? {
-            LaxNetSlice::Ipv4(ip) => ip.header().source().into(),
-            LaxNetSlice::Ipv6(ip) => ip.header().source().into(),
-            LaxNetSlice::Arp(_) => return None,
-        };
+        let addresses = addresses(&packet.net?)?;
         let (keys, frame) = read_tunnel(udp.payload())?;
         outer = Some(OuterHeaders {
-            source,
+            source: addresses.0,
             udp_port: udp.destination_port(),
             keys,
+            has_wrong_checksum: has_wrong_checksum(addresses, udp),
         });
         transport = LaxSlicedPacket::from_ethernet(frame).ok()?.transport?;
     }
@@ -255,6 +283,32 @@ pub fn read_reply(packet: &[u8]) -> Option<(Mark, Option<OuterHeaders>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn checksum_is_wrong_unless_it_is_right_absent_or_left_to_the_card() {
+        let (one, other) = ([192, 0, 2, 1], [192, 0, 2, 2]);
+        // The sums of the addresses, the protocol and the length.
+        for (builder, partial) in [
+            (PacketBuilder::ipv4(one, other, TTL), 0x8422),
+            (PacketBuilder::ipv6([1; 16], [2; 16], TTL), 0x1836),
+        ] {
+            let mut packet = Vec::new();
+            builder.udp(1, 6081).write(&mut packet, b"hello").expect("a packet");
+            let place = packet.len() - 7;
+            let right = u16::from_be_bytes([packet[place], packet[place + 1]]);
+            for (checksum, is_wrong) in [(right, false), (0, false), (partial, false), (right ^ 1, true), (0x1234, true)] {
+                packet[place..place + 2].copy_from_slice(&checksum.to_be_bytes());
+                for (length, expected) in [(packet.len(), is_wrong), (packet.len() - 1, false)] {
+                    let read = LaxSlicedPacket::from_ip(&packet[..length]).expect("IP");
+                    let (Some(ip), Some(TransportSlice::Udp(udp))) = (read.net, read.transport) else {
+                        panic!("no UDP");
+                    };
+                    let addresses = addresses(&ip).expect("addresses");
+                    assert_eq!(has_wrong_checksum(addresses, &udp), expected, "{checksum:x}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn reply_is_read_in_each_tunnel_and_family_but_no_request() {
@@ -290,6 +344,7 @@ mod tests {
                     source: [192, 0, 2, 2].into(),
                     udp_port: 7000,
                     keys: (7, 2),
+                    has_wrong_checksum: false,
                 };
                 assert_eq!(read_reply(&packet[..256]), Some((mark, Some(headers))));
                 assert!((0..icmp + HEADER + 12).all(|end| read_reply(&packet[..end]).is_none()));

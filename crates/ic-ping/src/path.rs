@@ -6,8 +6,10 @@ use ic_tunnels::causes::Cause;
 use ic_view::text::{Text, text};
 use ic_zones::interconnection::{Gateway, Interconnection, TransitPort};
 
-use crate::host::{Host, Source};
+use crate::ends::{Ends, ends, preferred_type, udp_port};
+use crate::host::Host;
 use crate::packet::{Encapsulation, Tunnel};
+use crate::search::MAX_MTU;
 
 /// Why nothing is sent to a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +41,11 @@ pub struct Path {
 }
 
 impl Path {
+    /// Returns the size of the largest packet that is ever tried.
+    pub(crate) fn max_packet(&self) -> u16 {
+        self.tunnel.largest_within(MAX_MTU)
+    }
+
     /// Returns why the kernel may refuse to send.
     pub(crate) fn not_sent(&self) -> Cause {
         Cause::NotSent {
@@ -78,14 +85,15 @@ impl Path {
     }
 }
 
-/// Returns the path from the port `own` to the port `other`, or to an address behind it.
-pub(crate) fn path(
+/// Returns the paths from the port `own` to the port `other`, or to an address behind it: one for each tunnel address
+/// of the far gateway, the most likely first. There is at least one.
+pub(crate) fn paths(
     all: &Interconnection,
     host: &Host,
     local: &Gateway,
     (own, other): (&TransitPort, &TransitPort),
     address: Option<IpAddr>,
-) -> Result<Path, Obstacle> {
+) -> Result<Vec<Path>, Obstacle> {
     let gateway = |port: &TransitPort| {
         all.gateway(port).ok_or_else(|| {
             Obstacle::Broken(text!("port {:name} is not bound to a gateway", port.name))
@@ -95,7 +103,7 @@ pub(crate) fn path(
     if near.chassis != local.chassis {
         return Err(Obstacle::Elsewhere(near.host.clone()));
     }
-    let (encapsulation, (own_address, far_address)) = ends(host, near, far)?;
+    let (encapsulation, pairs) = preferred_type(host, near, far)?;
     let (switch_key, port_keys) = keys(all, encapsulation, own, other)?;
     // The sender looks up the output port, so an outdated key of the own port does no harm here.
     if let Some(cause) = outdated_key(all, host, other) {
@@ -107,86 +115,33 @@ pub(crate) fn path(
             "the two ports have no address family in common".into(),
         ));
     };
-    let port_of = |address| {
-        let port = all
-            .udp_ports
-            .get(&(encapsulation.name().to_owned(), address));
-        port.copied().unwrap_or(encapsulation.default_port())
-    };
-    let routed = (host.source_for)(far_address).unwrap_or(own_address);
-    let (source, udp_port) = match &host.vswitch {
-        Ok(vswitch) => {
-            let interface = vswitch.tunnel(encapsulation, own_address, far_address);
-            match interface.ok_or(Obstacle::Local(Cause::NoTunnel {
-                address: far_address,
-            }))? {
-                (Source::Fixed(source), port) => (source, port),
-                (Source::Routed, port) => (routed, port),
-            }
-        }
-        Err(_) => (own_address, port_of(far_address)),
-    };
-    let tunnel = |inner| Tunnel {
-        encapsulation,
-        outer: (source, far_address),
-        udp_port,
-        switch_key,
-        port_keys,
-        macs,
-        inner,
-    };
     let is_behind_router = other.networks.iter().all(|it| it.addr() != inner.1);
-    let unread = host.vswitch.as_ref().err().filter(|_| routed != source);
-    Ok(Path {
-        tunnel: tunnel(inner),
-        to_router: inner_addresses(own, other, None)
-            .filter(|_| is_behind_router)
-            .map(tunnel),
-        own_address,
-        own_udp_port: port_of(own_address),
-        is_behind_nat: !(host.has_address)(own_address),
-        possible_source: unread.map(|why| (routed, why.clone())),
-    })
-}
-
-/// Returns the tunnel type that OVN prefers between two gateways, and their addresses for it.
-fn ends(
-    host: &Host,
-    near: &Gateway,
-    far: &Gateway,
-) -> Result<(Encapsulation, (IpAddr, IpAddr)), Obstacle> {
-    let addresses = |kind: &str| {
-        let sources = near.tunnels.iter().filter(|it| it.0 == kind);
-        let pairs = sources.flat_map(|(_, source)| {
-            let targets = far
-                .tunnels
-                .iter()
-                .filter(|it| it.0 == kind && it.1.is_ipv4() == source.is_ipv4());
-            targets.map(|it| (*source, it.1))
+    let router = inner_addresses(own, other, None).filter(|_| is_behind_router);
+    let path = |ends: Ends| {
+        let tunnel = |inner| Tunnel {
+            encapsulation,
+            outer: (ends.source, ends.far),
+            udp_port: ends.udp_port,
+            switch_key,
+            port_keys,
+            macs,
+            inner,
+        };
+        let possible_source = host.vswitch.as_ref().err().and_then(|why| {
+            let routed = (host.source_for)(ends.far)?;
+            (routed != ends.source).then(|| (routed, why.clone()))
         });
-        // Of several addresses, prefer the pair that the route selects.
-        pairs.min_by_key(|&(from, to)| {
-            (
-                (host.source_for)(to) != Some(from),
-                !(host.has_address)(from),
-                from,
-                to,
-            )
-        })
+        Path {
+            tunnel: tunnel(inner),
+            to_router: router.map(tunnel),
+            own_address: ends.own,
+            own_udp_port: udp_port(all, encapsulation, ends.own),
+            is_behind_nat: !(host.has_address)(ends.own),
+            possible_source,
+        }
     };
-    let found = Encapsulation::ALL
-        .into_iter()
-        .find_map(|it| Some((it, addresses(it.name())?)));
-    found.ok_or_else(
-        || match near.tunnels.iter().find(|it| addresses(&it.0).is_some()) {
-            Some((kind, _)) => {
-                Obstacle::Untried(text!("this command cannot send over {:name}", kind))
-            }
-            None => Obstacle::Broken(
-                "the gateways have no tunnel type and address family in common".into(),
-            ),
-        },
-    )
+    let tunnels = ends(all, host, encapsulation, &pairs).map_err(Obstacle::Local)?;
+    Ok(tunnels.into_iter().map(path).collect())
 }
 
 /// Returns the tunnel keys of the switch and of both ports.

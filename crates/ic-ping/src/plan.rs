@@ -3,10 +3,12 @@
 use std::net::IpAddr;
 
 use ic_view::text::{Text, text};
+use ic_view::view::MIN_PACKET;
 use ic_zones::interconnection::{Gateway, Interconnection, TransitPort};
 
 use crate::host::Host;
-use crate::path::{Obstacle, Path, path};
+use crate::path::{Obstacle, Path, paths};
+use crate::vswitch::Setup;
 use crate::wording::{gateway_at, listed};
 
 /// A port of another zone.
@@ -18,6 +20,20 @@ pub struct Target<'a> {
     /// The host name of the port's gateway. Empty if it has none.
     pub host: &'a str,
     pub path: Result<Path, Obstacle>,
+    /// The paths to the further tunnel addresses of that gateway.
+    pub other_paths: Vec<Path>,
+}
+
+impl Target<'_> {
+    /// Returns the path to each tunnel address of the far gateway, the most likely first.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
+        self.path.iter().chain(&self.other_paths)
+    }
+
+    /// Returns the chassis name of the far gateway. Empty if the port has none.
+    pub(crate) fn chassis(&self) -> &str {
+        self.port.gateway.as_deref().unwrap_or_default()
+    }
 }
 
 /// The local gateway and the targets that it pings.
@@ -28,6 +44,15 @@ pub struct Plan<'a> {
     pub targets: Vec<Target<'a>>,
     /// The address that is pinged. `None` for the ports' own ones.
     pub address: Option<IpAddr>,
+    /// `None` if Open vSwitch could not be read.
+    pub setup: Option<Setup>,
+}
+
+impl Plan<'_> {
+    /// Returns the MTU of this gateway's OVN ports, or the usual one if it is not known.
+    pub(crate) fn port_mtu(&self) -> u16 {
+        self.setup.map_or(MIN_PACKET, |it| it.port_mtu)
+    }
 }
 
 /// Plans the pings to all zones, or to the one that `wanted` names or has as an address.
@@ -75,6 +100,7 @@ pub fn plan<'a>(
             gateway,
             targets,
             address,
+            setup: host.setup(),
         }),
         (true, Some(address)) => Err(text!(
             "No other zone advertises {:address} to {:name}. To ping a zone's router, specify the zone name.",
@@ -103,6 +129,7 @@ pub fn plan_own_ports<'a>(all: &'a Interconnection, host: &Host) -> Result<Plan<
             all.gateway(own) == Some(gateway)
         }),
         address: None,
+        setup: host.setup(),
     })
 }
 
@@ -133,12 +160,20 @@ fn targets<'a>(
             .ports
             .iter()
             .filter(|it| it.switch == own.switch && it.zone != own.zone && is_wanted(own, it));
-        targets.extend(others.map(|port| Target {
-            own,
-            port,
-            host: all.gateway(port).map_or("", |it| &it.host),
-            path: path(all, host, gateway, (own, port), address),
-        }));
+        for port in others {
+            let mut other_paths = Vec::new();
+            let path = paths(all, host, gateway, (own, port), address).map(|mut paths| {
+                other_paths = paths.split_off(1);
+                paths.remove(0)
+            });
+            targets.push(Target {
+                own,
+                port,
+                host: all.gateway(port).map_or("", |it| &it.host),
+                path,
+                other_paths,
+            });
+        }
     }
     targets
 }

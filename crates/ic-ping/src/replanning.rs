@@ -1,5 +1,5 @@
 //! Decides when a publisher reads its Open vSwitch again. Listing flows makes that go through all of them, so it is done
-//! only after a change or a failure.
+//! only after a change or a failure. The same holds for what it asks a server.
 
 use std::time::Duration;
 
@@ -57,9 +57,42 @@ impl Replanning {
     }
 }
 
+/// Decides when a publisher asks a server for the MTUs at the other gateways, which only narrow paths depend on.
+#[derive(Debug, Default)]
+pub struct MtuQueries {
+    narrow: usize,
+    due: Duration,
+    pause: Duration,
+}
+
+impl MtuQueries {
+    /// Returns whether a query is due with this number of narrow paths, and counts it as done.
+    pub fn is_due(&mut self, now: Duration, narrow: usize) -> bool {
+        if narrow > std::mem::replace(&mut self.narrow, narrow) {
+            self.due = now;
+            self.pause = FIRST_PAUSE;
+        }
+        if narrow == 0 || now < self.due {
+            return false;
+        }
+        // The far gateway may not have published yet.
+        self.due = now + self.pause;
+        self.pause = (2 * self.pause).min(MAX_PAUSE);
+        true
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mtus_are_asked_for_only_while_a_path_is_narrow() {
+        let mut queries = MtuQueries::default();
+        let narrow = |second| usize::from((10..200).contains(&second));
+        let due = (0..400).filter(|it| queries.is_due(Duration::from_secs(*it), narrow(*it)));
+        assert_eq!(Vec::from_iter(due), [10, 12, 16, 24, 40, 72, 132, 192]);
+    }
 
     #[test]
     fn flows_are_read_only_after_a_change_or_while_a_path_is_down() {

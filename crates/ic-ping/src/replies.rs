@@ -52,7 +52,13 @@ impl ReplyCheck {
             }
             (_, outer) => outer.and_then(|it| self.mismatch(tunnel, it)),
         };
-        *state = mismatch.map_or(EchoState::Answered, |_| EchoState::Rejected);
+        *state = match mismatch {
+            None => EchoState::Answered,
+            // A card may vouch for a checksum that it has not kept. If the kernel believes it, the reply shows again on
+            // the tunnel device, and then counts.
+            Some(Cause::WrongChecksum) => *state,
+            Some(_) => EchoState::Rejected,
+        };
         Some(mismatch.map_or(Ok(()), Err))
     }
 
@@ -74,6 +80,8 @@ impl ReplyCheck {
                 seen: outer.keys,
                 expected: (tunnel.switch_key, tunnel.port_keys.0),
             })
+        } else if outer.has_wrong_checksum {
+            Some(Cause::WrongChecksum)
         } else {
             None
         }

@@ -7,7 +7,7 @@ use ic_terminal::names::{name, sentence};
 use ic_terminal::paragraph;
 use ic_terminal::table::{Cell, Table};
 use ic_tunnels::advice::Advice;
-use ic_tunnels::causes::Bypass;
+use ic_tunnels::port_mtus::PortMtus;
 use ic_view::format::counted;
 use ic_view::text::{Span, Text, text};
 use serde::Serialize;
@@ -15,7 +15,7 @@ use serde::Serialize;
 use crate::echoes::Observation;
 use crate::path::Obstacle;
 use crate::plan::Plan;
-use crate::search::FLOWS;
+use crate::search::{FLOWS, Search};
 use crate::verdict::{Judge, Verdict};
 use crate::wording::{gateway_at, listed};
 
@@ -46,20 +46,26 @@ pub struct Report {
     notes: Vec<Text>,
 }
 
+/// Returns whether the report depends on the MTUs at the other gateways.
+pub fn needs_far_mtus(plan: &Plan, observations: &[Observation]) -> bool {
+    let searches = observations.iter().flat_map(|it| [&it.search, &it.router]);
+    let mut sizes = searches.filter_map(Search::largest);
+    sizes.any(|it| it < plan.port_mtu())
+}
+
 impl Report {
-    /// Makes the report. `bypass` names what may hide answers from the kernel on this host.
     pub fn new(
         plan: &Plan,
         observations: &[Observation],
         size: Option<u16>,
-        bypass: Option<Bypass>,
+        far_mtus: &PortMtus,
     ) -> Report {
-        let judge = Judge::new(plan, observations, size, bypass);
+        let judge = Judge::new(plan, observations, size, far_mtus);
         let (mut results, mut advice) = (Vec::new(), BTreeSet::new());
         for (target, seen) in plan.targets.iter().zip(observations) {
             let (result, note, causes) = judge.judge(target, seen);
             advice.extend(causes);
-            let outer = target.path.as_ref().ok().map(|it| it.tunnel.outer);
+            let outer = seen.path(target).map(|it| it.tunnel.outer);
             results.push(Line {
                 zone: target.port.zone.clone(),
                 switch: target.port.switch.clone(),
@@ -90,7 +96,7 @@ impl Report {
             .iter()
             .map(Advice::text)
             .chain(source)
-            .chain(limits(plan));
+            .chain(limits(plan, observations));
         Report {
             text: text!(
                 "From {:name} (gateway {:name}), {}.",
@@ -196,13 +202,15 @@ fn summary(results: &[Line], worst: Option<Verdict>) -> Text {
 }
 
 /// Returns what the echoes have not tested. `None` if none was sent.
-fn limits(plan: &Plan) -> Option<Text> {
+fn limits(plan: &Plan, observations: &[Observation]) -> Option<Text> {
     let (mut zones, mut hosts, mut tried) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    for target in &plan.targets {
+    for (target, seen) in plan.targets.iter().zip(observations) {
         let Ok(path) = &target.path else { continue };
         zones.extend([&plan.gateway.zone, &target.port.zone]);
         hosts.insert(target.host);
-        tried.extend([path.own_address, path.tunnel.outer.1]);
+        tried.insert(path.own_address);
+        let paths = target.paths().take(seen.attempt + 1);
+        tried.extend(paths.map(|it| it.tunnel.outer.1));
     }
     hosts.first()?;
     let gateways = plan

@@ -19,7 +19,7 @@ const STEPS: u16 = 8;
 /// The MTU of the usual link, which is tried first.
 const USUAL_MTU: u16 = 1500;
 /// The largest MTU that is tried.
-const MAX_MTU: u16 = 9216;
+pub(crate) const MAX_MTU: u16 = 9216;
 /// Time to wait for an answer whose absence would count as loss.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 /// Time to wait for the answer to an echo that may be too large, beyond twice the shortest round trip.
@@ -179,6 +179,11 @@ impl Search {
         // The next larger size is in each round, and twice in the last ones, so that chance cannot end the search.
         sizes.push(low + 1);
         sizes
+    }
+
+    /// Returns whether all flows were tried, and none has had an answer.
+    pub(crate) fn has_given_up(&self) -> bool {
+        self.time.is_none() && self.rounds >= CONTACT.len()
     }
 
     /// Returns how long to wait for the answers of the present round.

@@ -3,15 +3,16 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
+use ic_tunnels::addresses::any_of;
 use ic_tunnels::advice::Advice;
 use ic_tunnels::causes::{Bypass, Cause};
+use ic_tunnels::port_mtus::PortMtus;
 use ic_view::format::counted;
 use ic_view::text::{Text, text};
-use ic_view::view::MIN_PACKET;
 use serde::Serialize;
 
 use crate::echoes::Observation;
-use crate::path::Obstacle;
+use crate::path::{Obstacle, Path};
 use crate::plan::{Plan, Target};
 use crate::search::{FLOWS, Search};
 
@@ -37,6 +38,9 @@ type Judgement = (Verdict, Text, Vec<Advice>);
 pub struct Judge<'a> {
     zone: &'a str,
     size: Option<u16>,
+    /// The MTU of the OVN ports on this gateway, and on the others.
+    own_mtu: u16,
+    far_mtus: &'a PortMtus,
     /// What may have hidden the answers. `None` if any was seen.
     bypass: Option<Bypass>,
     /// A switch on which each gateway address has answered.
@@ -48,7 +52,7 @@ impl<'a> Judge<'a> {
         plan: &'a Plan,
         observations: &[Observation],
         size: Option<u16>,
-        bypass: Option<Bypass>,
+        far_mtus: &'a PortMtus,
     ) -> Judge<'a> {
         let answering = plan
             .targets
@@ -57,12 +61,15 @@ impl<'a> Judge<'a> {
             .filter_map(|(target, seen)| {
                 seen.search.time.or(seen.router.time)?;
                 Some((
-                    target.path.as_ref().ok()?.tunnel.outer.1,
+                    seen.path(target)?.tunnel.outer.1,
                     target.port.switch.as_str(),
                 ))
             });
         let answering: HashMap<_, _> = answering.collect();
+        let bypass = plan.setup.and_then(|it| it.bypass);
         Judge {
+            own_mtu: plan.port_mtu(),
+            far_mtus,
             zone: &plan.gateway.zone,
             size,
             bypass: bypass.filter(|_| answering.is_empty()),
@@ -72,9 +79,21 @@ impl<'a> Judge<'a> {
 
     pub fn judge(&self, target: &Target, seen: &Observation) -> Judgement {
         let path = match &target.path {
-            Ok(path) => path,
+            Ok(first) => seen.path(target).unwrap_or(first),
             Err(obstacle) => return unsent(target, obstacle),
         };
+        let (verdict, mut note, mut advice) = self.judge_path(target, path, seen);
+        if seen.attempt > 0 {
+            let silent = seen.attempt + usize::from(!seen.has_answer());
+            let silent = any_of(target.paths().take(silent).map(|it| it.tunnel.outer.1));
+            let separator = if note.is_empty() { "" } else { "; " };
+            note = text!("{}{}nothing usable from {}", note, separator, silent);
+            advice.extend(seen.has_answer().then_some(Advice::SeveralAddresses));
+        }
+        (verdict, note, advice)
+    }
+
+    fn judge_path(&self, target: &Target, path: &Path, seen: &Observation) -> Judgement {
         let explain = |cause| explain(target, cause);
         let only_router_answers = seen.search.time.is_none() && seen.router.time.is_some();
         let search = if only_router_answers {
@@ -119,7 +138,7 @@ impl<'a> Judge<'a> {
                 advice,
             );
         };
-        let (verdict, note) = self.judge_size(target, largest);
+        let (verdict, note) = self.judge_size(target, path, largest);
         let (doubt, advice) = match path.doubt().zip(path.possible_source.as_ref()) {
             _ if verdict == Verdict::NoAnswer => return (verdict, note, Vec::new()),
             Some((cause, (_, why))) => {
@@ -146,7 +165,8 @@ impl<'a> Judge<'a> {
         )
     }
 
-    fn judge_size(&self, target: &Target, largest: u16) -> (Verdict, Text) {
+    fn judge_size(&self, target: &Target, path: &Path, largest: u16) -> (Verdict, Text) {
+        let own_mtu = self.own_mtu.min(path.max_packet());
         match self.size {
             Some(size) if largest < size => (
                 Verdict::NoAnswer,
@@ -155,11 +175,20 @@ impl<'a> Judge<'a> {
                     size
                 ),
             ),
-            None if largest < MIN_PACKET => (
+            None if largest < self.far_mtus.needed(own_mtu, target.chassis()) => (
                 Verdict::SmallMtu,
                 text!(
                     "pods of {:name} and {:name} need an MTU of at most {}",
                     self.zone,
+                    target.port.zone,
+                    largest
+                ),
+            ),
+            None if largest < own_mtu && !self.far_mtus.0.contains_key(target.chassis()) => (
+                Verdict::Answers,
+                text!(
+                    "pods here have an MTU of {}, so those of {:name} need one of at most {}",
+                    self.own_mtu,
                     target.port.zone,
                     largest
                 ),

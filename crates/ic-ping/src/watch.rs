@@ -8,8 +8,9 @@ use std::time::Duration;
 use ic_tunnels::causes::Cause;
 use ic_view::view::{Figures, MIN_PACKET};
 
+use crate::addresses::Addresses;
 use crate::losses::{Flaps, LONG_OUTAGE, Losses, Sample};
-use crate::packet::MIN_SIZE;
+use crate::packet::{MIN_SIZE, Tunnel};
 use crate::path::Path;
 use crate::search::{FLOWS, Probe, Search};
 
@@ -27,6 +28,8 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(300);
 const SEARCH_RETRY: Duration = Duration::from_secs(30);
 /// Number of turns over which the shortest round trip is taken.
 const TIME_TURNS: usize = 8;
+/// Number of echoes that a burst has for each further address of the far gateway.
+const OTHER_FLOWS: usize = 4;
 
 /// Why an echo is sent.
 #[derive(Debug, Clone, Copy)]
@@ -35,7 +38,10 @@ pub(crate) enum Purpose {
     Search(Probe),
     /// It has the largest size, or if that is too small, the next one. An unexpected outcome starts a search.
     Check(Probe),
-    Host,
+    /// It goes to another address of the far gateway, which has this place.
+    Other(usize, Probe),
+    /// A plain ping to the address with this place.
+    Host(usize),
 }
 
 /// What has happened in the present turn.
@@ -53,7 +59,9 @@ struct Turn {
 /// The state of one target.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    pub path: Path,
+    pub addresses: Addresses,
+    /// The size of the packets that the path must carry.
+    pub needed: u16,
     turn: Turn,
     turns: usize,
     pub wants_burst: bool,
@@ -78,9 +86,10 @@ pub(crate) struct Watch {
 
 impl Watch {
     /// Begins with the turn `offset`, so that the targets do not all have their checks in one round.
-    pub fn new(path: Path, offset: usize) -> Watch {
+    pub fn new(addresses: Addresses, offset: usize) -> Watch {
         Watch {
-            path,
+            addresses,
+            needed: MIN_PACKET,
             turn: Turn::default(),
             turns: offset,
             wants_burst: false,
@@ -95,6 +104,18 @@ impl Watch {
             search: None,
             search_due: Duration::ZERO,
             largest: None,
+        }
+    }
+
+    /// Returns the path to the address that is measured.
+    pub fn path(&self) -> &Path {
+        self.addresses.used()
+    }
+
+    pub fn tunnel(&self, purpose: Purpose) -> &Tunnel {
+        match purpose {
+            Purpose::Other(place, _) | Purpose::Host(place) => &self.addresses.path(place).tunnel,
+            _ => &self.path().tunnel,
         }
     }
 
@@ -119,15 +140,22 @@ impl Watch {
                 .down_since
                 .is_some_and(|it| (self.turns - it).is_multiple_of(HOST_TURNS))
         {
-            echoes.push(Purpose::Host);
+            echoes.extend(self.addresses.places().map(Purpose::Host));
+        }
+        let is_failing = self.wants_burst || self.is_down() || !self.has_answered;
+        let count = if self.wants_burst { OTHER_FLOWS } else { 1 };
+        for place in self.addresses.begin_turn(self.turns, is_failing) {
+            let probes = (self.turns..self.turns + count).map(|it| Probe::new(it, MIN_SIZE));
+            echoes.extend(probes.map(|it| Purpose::Other(place, it)));
         }
         if let Some((largest, narrowest)) = self.largest
             && self.turns.is_multiple_of(CHECK_TURNS)
             && self.can_search()
         {
-            echoes.push(Purpose::Check(match largest {
-                MIN_PACKET.. => Probe::new(self.turns / CHECK_TURNS, largest),
-                _ => Probe::new(narrowest, largest + 1),
+            echoes.push(Purpose::Check(if self.is_too_small() {
+                Probe::new(narrowest, largest + 1)
+            } else {
+                Probe::new(self.turns / CHECK_TURNS, largest)
             }));
         }
         self.turn = Turn::default();
@@ -135,8 +163,8 @@ impl Watch {
             match echo {
                 Purpose::Small(probe) => self.turn.sample.sent |= 1 << probe.flow,
                 Purpose::Check(_) => self.turn.check = Some(false),
-                Purpose::Host => self.turn.host = Some(false),
-                Purpose::Search(_) => {}
+                Purpose::Host(_) => self.turn.host = Some(false),
+                Purpose::Search(_) | Purpose::Other(..) => {}
             }
         }
         echoes
@@ -160,7 +188,7 @@ impl Watch {
     }
 
     pub fn start_search(&mut self) {
-        self.search = Some(Search::new(&self.path.tunnel, None));
+        self.search = Some(Search::new(&self.path().tunnel, None));
     }
 
     /// Returns the next echoes of the search, and takes its result if there are none.
@@ -185,7 +213,8 @@ impl Watch {
     /// Notes an answer. One that is late shows that the target is up, but counts as lost.
     pub fn answered(&mut self, purpose: Purpose, time: Duration, is_late: bool) {
         match (purpose, &mut self.search) {
-            (Purpose::Host, _) => return self.turn.host = Some(true),
+            (Purpose::Host(_), _) => return self.turn.host = Some(true),
+            (Purpose::Other(place, _), _) => return self.addresses.answered(place),
             (Purpose::Search(probe), Some(search)) => search.answered(probe, time),
             (Purpose::Small(probe), _) if !is_late => self.turn.sample.answered |= 1 << probe.flow,
             (Purpose::Check(_), _) if !is_late => self.turn.check = Some(true),
@@ -200,6 +229,10 @@ impl Watch {
     pub fn end_turn(&mut self, now: Duration) {
         let turn = std::mem::take(&mut self.turn);
         let (sample, was_retry) = (turn.sample, std::mem::take(&mut self.wants_burst));
+        let is_dead = !turn.has_answer && (sample.is_burst() || self.is_down());
+        if self.addresses.end_turn(is_dead) {
+            return self.restart_at_other_address(now);
+        }
         self.host_credit = match turn.host {
             Some(true) => HOST_ATTEMPTS,
             Some(false) if was_retry => 0,
@@ -229,12 +262,27 @@ impl Watch {
             self.losses.add(sample, self.is_down());
         }
         self.has_answered |= turn.has_answer;
-        if let (Some(has_passed), Some((largest, _))) = (turn.check, self.largest)
-            && has_passed != (largest >= MIN_PACKET)
-            && sample.lost() == 0
-        {
+        if turn.check == Some(self.is_too_small()) && self.largest.is_some() && sample.lost() == 0 {
             self.search_due = self.search_due.min(now);
         }
+    }
+
+    /// Forgets what was measured at the former address.
+    fn restart_at_other_address(&mut self, now: Duration) {
+        self.has_answered = true;
+        self.down_since = None;
+        self.fault = None;
+        self.lossy_burst = None;
+        self.losses = Losses::default();
+        self.search = None;
+        self.search_due = now;
+        self.largest = None;
+    }
+
+    /// Returns whether the largest packet is known to be smaller than those that the path must carry.
+    pub fn is_too_small(&self) -> bool {
+        let needed = self.needed.min(self.path().max_packet());
+        self.largest.is_some_and(|(largest, _)| largest < needed)
     }
 
     pub fn is_down(&self) -> bool {

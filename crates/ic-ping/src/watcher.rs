@@ -5,16 +5,19 @@ use std::net::IpAddr;
 use std::ops::Range;
 use std::time::Duration;
 
-use ic_tunnels::causes::{Bypass, Cause};
+use ic_tunnels::causes::Cause;
+use ic_tunnels::port_mtus::PortMtus;
 use ic_tunnels::publication::{PathResult, Publication};
 use ic_view::view::{MIN_PACKET, PathState};
 
+use crate::addresses::Addresses;
 use crate::echoes::Round;
 use crate::packet::{OuterHeaders, Tunnel};
 use crate::path::Obstacle;
 use crate::plan::Plan;
 use crate::replies::{EchoState, ReplyCheck};
 use crate::search::{Probe, TIMEOUT};
+use crate::vswitch::Setup;
 use crate::watch::{Purpose, Watch};
 
 /// Minimum length of a round.
@@ -53,7 +56,9 @@ pub struct Watcher {
     zone: String,
     gateway: String,
     zones: usize,
-    bypass: Option<Bypass>,
+    /// As Open vSwitch was last read, so that its restart changes no result. `None` if it never was.
+    setup: Option<Setup>,
+    far_mtus: PortMtus,
     check: ReplyCheck,
     targets: Vec<Target>,
     /// The target whose turn is next.
@@ -68,9 +73,8 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// Takes new targets, between two rounds. What is known of a tunnel that has not changed stays. `bypass` is what may
-    /// hide answers on this host.
-    pub fn follow(&mut self, plan: &Plan, bypass: Option<Bypass>) {
+    /// Takes new targets, between two rounds. What is known of a tunnel that has not changed stays.
+    pub fn follow(&mut self, plan: &Plan) {
         let former = std::mem::take(&mut self.targets).into_iter();
         let mut former: HashMap<_, _> = former
             .map(|it| ((it.from.clone(), it.to.clone()), it))
@@ -79,14 +83,15 @@ impl Watcher {
             let (from, to) = (target.own.name.clone(), target.port.name.clone());
             let former = former.remove(&(from.clone(), to.clone()));
             let has_answered = former.as_ref().is_some_and(Target::has_answered);
-            let watch = match (&target.path, former.and_then(|it| it.watch.ok())) {
-                (Ok(path), Some(mut watch)) if watch.path.tunnel == path.tunnel => {
-                    watch.path = path.clone();
-                    Ok(watch)
+            let watch = match &target.path {
+                Ok(path) => {
+                    let addresses = Addresses::new(path, &target.other_paths);
+                    let former = former.and_then(|it| it.watch.ok());
+                    let kept = former.and_then(|mut it| it.addresses.update(&addresses).then_some(it));
+                    Ok(kept.unwrap_or_else(|| Watch::new(addresses, place)))
                 }
-                (Ok(path), _) => Ok(Watch::new(path.clone(), place)),
-                (Err(Obstacle::Local(cause)), _) => Err(Some(*cause)),
-                (Err(_), _) => Err(None),
+                Err(Obstacle::Local(cause)) => Err(Some(*cause)),
+                Err(_) => Err(None),
             };
             let gateway = plan.all.gateway(target.port).map(|it| it.chassis.clone());
             self.targets.push(Target {
@@ -98,9 +103,38 @@ impl Watcher {
             });
         }
         (self.zone, self.gateway) = (plan.gateway.zone.clone(), plan.gateway.chassis.clone());
-        (self.zones, self.bypass, self.check) =
-            (plan.all.zones.len(), bypass, ReplyCheck::new(plan));
+        self.zones = plan.all.zones.len();
+        self.setup = plan.setup.or(self.setup);
+        self.check = ReplyCheck::new(plan);
         self.forget_echoes(self.echoes.len());
+        let gateways = HashSet::<&String>::from_iter(plan.all.gateways.iter().map(|it| &it.chassis));
+        self.far_mtus.0.retain(|it, _| gateways.contains(it));
+        self.set_needed_sizes();
+    }
+
+    /// Takes the MTUs that a server knows. Those that it lacks stay, as it may just have started.
+    pub fn learn(&mut self, far_mtus: PortMtus) {
+        self.far_mtus.0.extend(far_mtus.0);
+        self.set_needed_sizes();
+    }
+
+    fn port_mtu(&self) -> u16 {
+        self.setup.map_or(MIN_PACKET, |it| it.port_mtu)
+    }
+
+    fn set_needed_sizes(&mut self) {
+        let own = self.port_mtu();
+        for target in &mut self.targets {
+            if let Ok(watch) = &mut target.watch {
+                watch.needed = self.far_mtus.needed(own, &target.gateway);
+            }
+        }
+    }
+
+    /// Returns the number of paths whose state depends on the MTU at the far gateway.
+    pub fn narrow(&self) -> usize {
+        let sizes = self.watches().filter_map(|it| it.1.figures().largest_packet);
+        sizes.filter(|it| *it < self.port_mtu()).count()
     }
 
     fn forget_echoes(&mut self, count: usize) {
@@ -184,7 +218,7 @@ impl Watcher {
             self.echoes
                 .extend(purposes(watch).into_iter().map(|purpose| Echo {
                     target,
-                    tunnel: watch.path.tunnel.clone(),
+                    tunnel: watch.tunnel(purpose).clone(),
                     purpose,
                     sent_at: Duration::ZERO,
                     state: EchoState::Unsent,
@@ -207,7 +241,7 @@ impl Watcher {
             .watches()
             .map(|it| it.1)
             .filter(|it| it.has_answered && !it.is_down());
-        let answering: HashSet<IpAddr> = answering.map(|it| it.path.tunnel.outer.1).collect();
+        let answering: HashSet<IpAddr> = answering.map(|it| it.path().tunnel.outer.1).collect();
         let paths = self.targets.iter().map(|target| {
             let (state, cause) = match &target.watch {
                 Ok(watch) => self.judge(watch, &answering),
@@ -229,19 +263,22 @@ impl Watcher {
                 has_answered: target.has_answered(),
                 is_host_silent: watch.is_some_and(|it| it.is_down() && !it.host_answers()),
                 is_lossy: watch.is_some_and(Watch::is_lossy),
+                silent_addresses: watch
+                    .map(|it| it.addresses.silent(it.is_down()))
+                    .unwrap_or_default(),
             }
         });
-        Publication::new(
-            self.zone.clone(),
-            self.gateway.clone(),
-            paths.collect(),
-            self.zones,
-        )
+        let (zone, gateway) = (self.zone.clone(), self.gateway.clone());
+        Publication {
+            port_mtu: self.setup.map(|it| it.port_mtu),
+            ..Publication::new(zone, gateway, paths.collect(), self.zones)
+        }
     }
 
     fn judge(&self, watch: &Watch, answering: &HashSet<IpAddr>) -> (PathState, Option<Cause>) {
-        let (path, is_down) = (&watch.path, watch.is_down());
-        match (watch.fault, self.bypass, path.doubt()) {
+        let (path, is_down) = (watch.path(), watch.is_down());
+        let bypass = self.setup.and_then(|it| it.bypass);
+        match (watch.fault, bypass, path.doubt()) {
             (Some(fault), ..) if is_down => (PathState::Down, Some(fault)),
             // A card can begin to take the answers of any flow at any time.
             (_, Some(by), _) if is_down || watch.is_lossy() => {
@@ -253,13 +290,7 @@ impl Watcher {
             _ if is_down => (PathState::Down, Some(path.silence(watch.host_answers()))),
             _ if !watch.has_answered => (PathState::NotTested, None),
             _ if watch.is_lossy() => (PathState::Loss, None),
-            _ if watch
-                .figures()
-                .largest_packet
-                .is_some_and(|it| it < MIN_PACKET) =>
-            {
-                (PathState::SmallPackets, None)
-            }
+            _ if watch.is_too_small() => (PathState::SmallPackets, None),
             (.., Some(doubt)) => (PathState::Inconclusive, Some(doubt)),
             _ => (PathState::Up, None),
         }
@@ -276,10 +307,11 @@ impl Round for Watcher {
     fn request(&self, number: usize) -> (&Tunnel, Option<Probe>) {
         let echo = &self.echoes[number - self.first];
         match echo.purpose {
-            Purpose::Small(probe) | Purpose::Search(probe) | Purpose::Check(probe) => {
-                (&echo.tunnel, Some(probe))
-            }
-            Purpose::Host => (&echo.tunnel, None),
+            Purpose::Small(probe)
+            | Purpose::Search(probe)
+            | Purpose::Check(probe)
+            | Purpose::Other(_, probe) => (&echo.tunnel, Some(probe)),
+            Purpose::Host(_) => (&echo.tunnel, None),
         }
     }
 
@@ -288,7 +320,7 @@ impl Round for Watcher {
         match (error, echo.purpose, &mut self.targets[echo.target].watch) {
             (None, ..) => (echo.sent_at, echo.state) = (now, EchoState::Waiting),
             // A larger packet may just exceed the MTU of the device.
-            (_, Purpose::Small(_), Ok(watch)) => watch.note_fault(watch.path.not_sent()),
+            (_, Purpose::Small(_), Ok(watch)) => watch.note_fault(watch.path().not_sent()),
             _ => {}
         }
     }

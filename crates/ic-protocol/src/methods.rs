@@ -23,6 +23,8 @@ pub const PUBLISH: &str = "ovn_ic_db.publish";
 pub const PUBLICATIONS: &str = "ovn_ic_db.publications";
 /// Returns the `TunnelMemory`, for a member that has been away.
 pub const TUNNEL_MEMORY: &str = "ovn_ic_db.tunnel_memory";
+/// Returns the `PortMtus`, which tell a gateway how large the packets to each other one can be.
+pub const PORT_MTUS: &str = "ovn_ic_db.port_mtus";
 
 /// Returns the `GuardClients`.
 pub const GUARD: &str = "ovn_ic_db.guard";

@@ -11,6 +11,8 @@ pub enum Advice {
     Source,
     Nat,
     UdpPort,
+    Checksum,
+    SeveralAddresses,
     Loss,
     SilentHost,
     /// With the UDP port.
@@ -42,6 +44,12 @@ impl Advice {
             ),
             Advice::UdpPort => text!(
                 "Both ends of a tunnel need the same UDP port. Compare `options:dst_port` in `ovn-sbctl list Encap` of both zones, and check that NAT keeps the port."
+            ),
+            Advice::Checksum => text!(
+                "A wrong checksum usually comes from the tunnel offload of the sending gateway's network card, and otherwise from NAT on the way. To rule out the card, turn off its checksum offload on that gateway: `ethtool -K DEVICE tx off`"
+            ),
+            Advice::SeveralAddresses => text!(
+                "OVN sends to any one of a gateway's tunnel addresses. To see whether it has taken a silent one, run ping on that gateway, whose answers follow the real flows. Route all addresses between the sites, or remove the silent ones from `ovn-encap-ip`."
             ),
             Advice::Loss => text!(
                 "Possible causes of loss: a faulty link of a bond or an ECMP route, which loses the same source ports each time; congestion or a rate limit; or a port that moves between gateways. The largest packet is not measured while echoes are lost."

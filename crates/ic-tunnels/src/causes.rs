@@ -24,6 +24,8 @@ pub enum Cause {
         seen: (u32, u16),
         expected: (u32, u16),
     },
+    /// The same for their UDP checksum.
+    WrongChecksum,
     /// The kernel refuses to send the echo.
     NotSent { source: IpAddr, is_behind_nat: bool },
     /// The far gateway answers for another port.
@@ -54,8 +56,19 @@ pub enum Cause {
 #[serde(rename_all = "snake_case")]
 pub enum Bypass {
     Dpdk,
+    Xdp,
     #[serde(other)]
     Offload,
+}
+
+impl Bypass {
+    pub(crate) fn words(self) -> &'static str {
+        match self {
+            Bypass::Dpdk => "DPDK",
+            Bypass::Xdp => "AF_XDP",
+            Bypass::Offload => "hardware offload",
+        }
+    }
 }
 
 impl Cause {
@@ -67,6 +80,7 @@ impl Cause {
                 | Cause::ReplySource { .. }
                 | Cause::ReplyPort { .. }
                 | Cause::ReplyKeys { .. }
+                | Cause::WrongChecksum
         )
     }
 
@@ -103,6 +117,10 @@ impl Cause {
                 expected.0,
                 expected.1
             ),
+            Cause::WrongChecksum => text!(
+                "answers of {:name} have a wrong UDP checksum, as with faulty offload",
+                host
+            ),
             Cause::NotSent { source, .. } => text!("not sent from {:address}", source),
             Cause::SilentPort => text!("no answer, but {:name} answers for another port", host),
             Cause::PortsDiffer { near, far } => text!(
@@ -122,13 +140,7 @@ impl Cause {
             Cause::SilentHost { .. } => {
                 text!("no answer, nor does {:name} answer a plain ping", host)
             }
-            Cause::Hidden { by } => {
-                let what = match by {
-                    Bypass::Dpdk => "DPDK",
-                    Bypass::Offload => "hardware offload",
-                };
-                text!("no answer was seen, but {} may hide it", what)
-            }
+            Cause::Hidden { by } => text!("no answer was seen, but {} may hide it", by.words()),
             Cause::UnknownSource { own, possible } => text!(
                 "echoes from {:address} pass, but Open vSwitch may send from {:address}",
                 own,
@@ -156,6 +168,7 @@ impl Cause {
                 is_behind_nat: true,
                 ..
             } => vec![Advice::Nat],
+            Cause::WrongChecksum => vec![Advice::Checksum],
             Cause::SilentPort => vec![Advice::SilentPort, Advice::StaleFlows],
             Cause::SilentTunnel { udp_port } => {
                 vec![Advice::SilentTunnel(udp_port), Advice::StaleFlows]

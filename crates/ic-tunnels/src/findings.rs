@@ -251,6 +251,7 @@ impl<'a> Survey<'a> {
         };
         path.result.has_answered
             || path.result.cause.is_some_and(|it| it.is_proven_fault())
+            || !self.dead_return_addresses(path).is_empty()
             || (path.result.is_host_silent && is_host_dead())
     }
 

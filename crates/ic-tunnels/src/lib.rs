@@ -4,6 +4,7 @@
 //! keeps the latest one of each gateway. A [`survey`] compares them with the rows, and gives the view and the findings.
 //! A lasting fault stays until its path answers, and is [`saved`] across restarts.
 
+pub mod addresses;
 pub mod advice;
 mod blame;
 pub mod causes;
@@ -12,6 +13,7 @@ mod entry;
 mod findings;
 pub mod layout;
 pub mod memory;
+pub mod port_mtus;
 pub mod publication;
 pub mod saved;
 mod silence;

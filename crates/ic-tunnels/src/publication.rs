@@ -1,5 +1,6 @@
 //! What a gateway sends to a server, and what the members pass on. `docs/dev/methods.md` describes the JSON.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ use crate::causes::Cause;
 pub const INTERVAL: Duration = Duration::from_secs(3);
 /// Maximum number of paths that a gateway lists. The others are counted.
 pub const MAX_LISTED: usize = 100;
+/// Maximum number of a far gateway's tunnel addresses that are tried.
+pub const MAX_ADDRESSES: usize = 8;
 /// Maximum length of the listed paths as JSON, in bytes. A server takes parameters of 64 KiB.
 const MAX_LENGTH: usize = 48 << 10;
 /// Number of paths that are listed although they have never answered, or have no result. Spokes can have many.
@@ -34,6 +37,9 @@ pub struct Publication {
     /// The worst figures of the paths that are not listed.
     #[serde(default)]
     pub unlisted_figures: Figures,
+    /// The smallest MTU of the gateway's OVN ports. `None` if its Open vSwitch was never read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port_mtu: Option<u16>,
 }
 
 /// The result of one path.
@@ -54,6 +60,9 @@ pub struct PathResult {
     pub is_host_silent: bool,
     /// Whether echoes keep being lost. A path that keeps failing and returning has this while it is down too.
     pub is_lossy: bool,
+    /// The tunnel addresses of the far gateway that do not answer. Empty if it has only one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub silent_addresses: Vec<IpAddr>,
 }
 
 impl Publication {
@@ -66,7 +75,7 @@ impl Publication {
     ) -> Publication {
         // A path that has stopped answering must not be pushed out by those that are isolated on purpose.
         let is_urgent = |it: &PathResult| it.state.is_failing() && it.has_answered;
-        paths.sort_by_key(|it| (!is_urgent(it), it.state.rank()));
+        paths.sort_by_key(|it| (!is_urgent(it), it.state.rank(), it.silent_addresses.is_empty()));
         let urgent = paths.iter().filter(|it| is_urgent(it)).count();
         let others = paths.iter().filter(|it| it.state != PathState::Up).count() - urgent;
         let wanted = (urgent + others.min(MAX_DOUBTFUL))
@@ -85,6 +94,7 @@ impl Publication {
             paths,
             unlisted_figures: figures.fold(Figures::default(), Figures::worst),
             unlisted: unlisted.iter().map(|it| it.state).collect(),
+            ..Publication::default()
         }
     }
 

@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use crate::entry::{Entry, LIFETIME, Record, find};
 use crate::layout::{Layout, PathKey};
 use crate::memory::Memory;
-use crate::publication::{Batch, MAX_LISTED, PathResult, Publication};
+use crate::publication::{Batch, MAX_ADDRESSES, MAX_LISTED, PathResult, Publication};
 
 /// Time after which a gateway that no longer publishes has a finding, in milliseconds.
 const MAX_SILENCE: u64 = 120_000;
@@ -225,6 +225,8 @@ pub(crate) fn record(
 ) -> Option<Record> {
     let (from, to) = layout.find_path(gateway, &result)?;
     drop_impossible(&mut result.figures);
+    result.silent_addresses.truncate(MAX_ADDRESSES);
+    result.silent_addresses.shrink_to_fit();
     // Nothing is sent to a port without a gateway.
     if result.gateway.is_empty() {
         result.state = PathState::NotTested;

@@ -242,10 +242,8 @@ impl<'a> Survey<'a> {
     /// Returns what was seen of a path. Empty if its state says it all.
     pub(crate) fn note(&self, path: &Listed) -> Text {
         let (host, port) = (self.layout.host(path.to), &self.layout.port(path.to).name);
-        path.result
-            .cause
-            .map(|it| it.note(host, port))
-            .unwrap_or_default()
+        let note = path.result.cause.map(|it| it.note(host, port));
+        self.with_addresses(path, note.unwrap_or_default())
     }
 
     /// Returns whether a gateway with a silent host is known to have a tunnel that answers.

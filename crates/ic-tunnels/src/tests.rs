@@ -32,6 +32,11 @@ struct Scene {
     now: Timestamp,
 }
 
+/// Returns the tunnel address of a zone's gateways in the first or the second network.
+fn address(network: u64, zone: u64) -> std::net::IpAddr {
+    [10, network as u8, (zone >> 8) as u8, zone as u8].into()
+}
+
 impl Scene {
     fn gateway(&self, zone: u64, switch: u64) -> String {
         let is_second = self.moved.contains(&zone) || (self.is_rotated && switch % 2 == 1);
@@ -53,12 +58,18 @@ impl Scene {
             rows.push(Row::Zone {
                 name: format!("az{n}"),
             });
+            let tunnels = vec![rows.len() as u128, rows.len() as u128 + 1];
+            rows.extend([1, 2].map(|network| Row::Tunnel {
+                kind: "geneve".to_owned(),
+                address: address(network, n).to_string(),
+                udp_port: None,
+            }));
             rows.extend(
                 [format!("gw{n}"), format!("gw{n}b")].map(|host| Row::Gateway {
                     zone,
                     chassis: host.clone(),
                     host,
-                    tunnels: Vec::new(),
+                    tunnels: tunnels.clone(),
                 }),
             );
             rows.extend((0..self.switches).map(|switch| Row::Port {
@@ -101,6 +112,7 @@ impl Scene {
                     expected: udp_port,
                 }),
             ),
+            "checksum" => (PathState::Down, Some(Cause::WrongChecksum)),
             "hidden" => (
                 PathState::Inconclusive,
                 Some(Cause::Hidden {
@@ -130,6 +142,9 @@ impl Scene {
             has_answered: state.answers() || rule.has("answered"),
             is_host_silent: rule.word(0) == "dead",
             is_lossy: state == PathState::Loss,
+            silent_addresses: Vec::from_iter(
+                rule.list("silent").into_iter().flatten().map(|it| address(it, to)),
+            ),
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use ic_protocol::methods::{INTERCONNECTION, MAX_TEXT, RECORD, VIEW_STOPPED_PREFIX};
+use ic_protocol::methods::{INTERCONNECTION, MAX_TEXT, PORT_MTUS, RECORD, VIEW_STOPPED_PREFIX};
 use ic_schemas::IcDatabase;
 use ic_settings::Environment;
 use ic_view::view::{View, is_starting};
@@ -171,6 +171,19 @@ impl ViewQuery {
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns the first reply to [`PORT_MTUS`], or `None` if no server gives one.
+    pub async fn port_mtus(&self) -> Option<Vec<u8>> {
+        let servers = self.servers.of(IcDatabase::Southbound);
+        let calls = call_all(servers, PORT_MTUS, &json!([]), self.limit);
+        let mut replies = FuturesUnordered::from_iter(calls.into_iter().map(|(_, call)| call));
+        while let Some(reply) = replies.next().await {
+            if let Ok(Ok(Some(reply))) = reply {
+                return Some(reply);
+            }
+        }
+        None
     }
 
     /// Checks that a northbound server replies. Views come from the southbound addresses alone.

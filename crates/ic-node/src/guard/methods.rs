@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ic_guard::rules::Mode;
-use ic_protocol::methods::{ACCESS, AccessReport, Caller, PUBLISH, RECORD};
+use ic_protocol::methods::{ACCESS, AccessReport, Caller, PORT_MTUS, PUBLISH, RECORD};
 use ovsdb_server::program_methods::{MethodCall, MethodHandler};
 use serde::Deserialize;
 
@@ -30,6 +30,10 @@ impl Guard {
                 && let Some(peer) = &call.peer
             {
                 guard.report_publisher(peer);
+            }
+            // Gateways ask for these, and the rows show them the other gateways anyway.
+            if call.method == PORT_MTUS && !caller.zones.is_empty() {
+                return handler(call);
             }
             match (caller.filtered, caller.member) {
                 (false, false) if caller.reader && guard.rules().mode() == Mode::Enforce => {

@@ -9,7 +9,7 @@ use ic_observer::reports::clients::ClientReport;
 use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::{
-    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PUBLICATIONS, PUBLISH, RECORD,
+    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PORT_MTUS, PUBLICATIONS, PUBLISH, RECORD,
     REPORT, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply,
 };
 use ic_settings::startup::StartupSettings;
@@ -38,6 +38,7 @@ pub const NAMES: &[&str] = &[
     PUBLISH,
     PUBLICATIONS,
     TUNNEL_MEMORY,
+    PORT_MTUS,
 ];
 
 /// Maximum burst of events that clients can record. Further ones are rejected.
@@ -123,6 +124,10 @@ fn answer(
         TUNNEL_MEMORY => {
             let memory = interconnection.observer().tunnel_memory(timestamp());
             json(&memory)
+        }
+        PORT_MTUS => {
+            let mtus = interconnection.observer().port_mtus();
+            json(&mtus)
         }
         RECORD => {
             let text = parameter::<String>(call, "a text")?;
@@ -287,6 +292,7 @@ mod tests {
                 r#"[{"after":7}]"#,
                 r#"{"last":0,"publications":[]}"#,
             ),
+            (PORT_MTUS, "[]", "{}"),
             (RECORD, "[]", "error: ovn_ic_db.record needs a text"),
             (RECORD, r#"[" "]"#, "error: ovn_ic_db.record needs a text"),
             (

@@ -7,6 +7,7 @@ use ic_rows::contents::Contents;
 use ic_rows::row::{Row, RowChange};
 use ic_tunnels::Judgement;
 use ic_tunnels::layout::Layout;
+use ic_tunnels::port_mtus::PortMtus;
 use ic_tunnels::publication::{Batch, Publication};
 use ic_tunnels::saved::SavedTunnels;
 use ic_tunnels::store::Store;
@@ -128,6 +129,11 @@ impl Observer {
             layout.get_or_insert_with(|| layout_of(&self.contents)),
             batch,
         );
+    }
+
+    /// Returns the MTUs that the gateways have published.
+    pub fn port_mtus(&self) -> PortMtus {
+        self.tunnels.store.port_mtus()
     }
 
     /// Returns the publications for another member. See [`Store::batch`].

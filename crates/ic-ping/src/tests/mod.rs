@@ -2,7 +2,7 @@
 //! the faults to inject.
 //!
 //! Zone N has the gateways azNa, azNb and azNc at 192.168.N.1 to .3. The second is active for `ts1`, and the first for
-//! `ts0` and `ts2`.
+//! `ts0` and `ts2`. With `storage`, those of az2 also have 10.99.2.1 to .3, which only answer with `routed`.
 
 mod watching;
 
@@ -10,17 +10,18 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ic_rows::row::Row;
-use ic_tunnels::causes::Bypass;
+use ic_tunnels::port_mtus::PortMtus;
 use ic_zones::interconnection::Interconnection;
 use ovsdb_testkit::{Line, check_directory};
 use serde_json::json;
 
 use crate::echoes::{Echoes, Round};
-use crate::host::{Host, Vswitch};
+use crate::host::Host;
 use crate::packet::{OuterHeaders, Tunnel};
 use crate::plan::plan;
-use crate::report::Report;
+use crate::report::{Report, needs_far_mtus};
 use crate::search::Probe;
+use crate::vswitch::Vswitch;
 
 fn number(line: Line, name: &str) -> Option<u16> {
     line.value(name).map(|it| it as u16)
@@ -39,16 +40,21 @@ fn rows(line: Line) -> Interconnection {
         }));
         let hosts = ["a", "b", "c"].map(|it| format!("az{n}{it}"));
         for (last, host) in (1..).zip(&hosts) {
-            let tunnel = add(Row::Tunnel {
-                kind: "geneve".into(),
-                address: format!("192.168.{n}.{last}"),
-                udp_port: number(line, &format!("port{n}")),
+            let mut addresses = vec![format!("192.168.{n}.{last}")];
+            addresses.extend((n == 2 && line.has("storage")).then(|| format!("10.99.2.{last}")));
+            let tunnels = addresses.into_iter().map(|address| {
+                add(Row::Tunnel {
+                    kind: "geneve".into(),
+                    address,
+                    udp_port: number(line, &format!("port{n}")),
+                })
             });
+            let tunnels = tunnels.collect();
             add(Row::Gateway {
                 zone,
                 chassis: host.clone(),
                 host: host.clone(),
-                tunnels: vec![tunnel],
+                tunnels,
             });
         }
         for s in 0..number(line, "switches").unwrap_or(1) {
@@ -90,7 +96,7 @@ fn vswitch(line: Line, own: IpAddr) -> Result<Vswitch, String> {
     let remotes = if line.has("flow-based") {
         vec!["flow"]
     } else {
-        vec!["192.168.2.1", "192.168.2.2"]
+        vec!["192.168.2.1", "192.168.2.2", "10.99.2.1", "10.99.2.2"]
     };
     let tunnels = remotes
         .iter()
@@ -101,14 +107,32 @@ fn vswitch(line: Line, own: IpAddr) -> Result<Vswitch, String> {
             options.extend(number(line, "port2").map(|it| ("dst_port", it.to_string())));
             json!({"options": ["map", options]})
         });
-    let settings = json!({"external_ids": ["map", [["system-id", "az1a"], ["ovn-encap-ip", own]]]});
-    let reply = json!([{"rows": [settings]}, {"rows": Vec::from_iter(tunnels)}, {"rows": []}]);
+    let settings = json!({
+        "external_ids": ["map", [["system-id", "az1a"], ["ovn-encap-ip", own]]],
+        "other_config": ["map", [["hw-offload", line.has("offload").to_string()]]],
+        "dpdk_initialized": line.has("dpdk"),
+    });
+    let port = json!({"external_ids": ["map", [["iface-id", "node"]]], "mtu": number(line, "pods")});
+    let datapath = if line.has("kernel") { "" } else { "netdev" };
+    let bridge = json!({"name": "br-int", "datapath_type": datapath});
+    let rows = [vec![settings], tunnels.collect(), Vec::new(), vec![port], vec![bridge]];
+    let reply = json!(rows.map(|it| json!({"rows": it})));
     Vswitch::from_reply(reply.to_string().as_bytes())
+}
+
+/// Returns what a server knows of the pods of az2.
+fn far_mtus(line: Line) -> PortMtus {
+    PortMtus(number(line, "far-pods").map(|it| ("az2a".to_owned(), it)).into_iter().collect())
+}
+
+fn is_routed(line: Line, tunnel: &Tunnel) -> bool {
+    line.has("routed") || !tunnel.outer.1.to_string().starts_with("10.99.")
 }
 
 /// Returns the headers of the reply to an echo, or `None` if it is lost.
 fn reply(line: Line, own: IpAddr, tunnel: &Tunnel, probe: Probe) -> Option<OuterHeaders> {
     let is_lost = line.has("filtered")
+        || !is_routed(line, tunnel)
         || (tunnel.outer.0 != own && !line.has("nat"))
         || tunnel.udp_port != number(line, "port1").unwrap_or(6081)
         || probe.size > tunnel.largest_within(number(line, "mtu").unwrap_or(1500))
@@ -124,6 +148,7 @@ fn reply(line: Line, own: IpAddr, tunnel: &Tunnel, probe: Probe) -> Option<Outer
             tunnel.switch_key,
             number(line, "reply-key").unwrap_or(tunnel.port_keys.0),
         ),
+        has_wrong_checksum: line.has("checksum") && probe.size < 200,
     })
 }
 
@@ -157,8 +182,10 @@ fn ping(line: Line) -> String {
             let (tunnel, probe) = echoes.request(number);
             let error = (!(host.has_address)(tunnel.outer.0)).then(|| "no such address".into());
             let outer = probe.and_then(|it| reply(line, own, tunnel, it));
+            let is_reached = is_routed(line, tunnel);
             echoes.sent(number, Duration::ZERO, error);
             if line.has("down")
+                || !is_reached
                 || lost.contains(&(number as u64))
                 || (probe.is_some() && outer.is_none())
             {
@@ -166,15 +193,16 @@ fn ping(line: Line) -> String {
             }
             echoes.received(number, outer.filter(|_| !line.has("ipsec")), later);
             // This is the copy at the kernel's tunnel device.
-            echoes.received(number, None, later);
+            if !line.has("checksum") || line.has("vouched") {
+                echoes.received(number, None, later);
+            }
         }
     }
-    let report = Report::new(
-        &plan,
-        &echoes.observations,
-        size,
-        line.has("dpdk").then_some(Bypass::Dpdk),
-    );
+    let mut mtus = PortMtus::default();
+    if needs_far_mtus(&plan, &echoes.observations) {
+        mtus = far_mtus(line);
+    }
+    let report = Report::new(&plan, &echoes.observations, size, &mtus);
     let output = if line.has("json") {
         format!("{:#}", json!(report)["results"])
     } else {

@@ -5,11 +5,10 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ic_tunnels::causes::Bypass;
 use ic_view::view::PathState;
 use ovsdb_testkit::{Line, check_directory};
 
-use super::{reply, rows, vswitch};
+use super::{far_mtus, is_routed, reply, rows, vswitch};
 use crate::echoes::Round;
 use crate::host::Host;
 use crate::packet::MIN_SIZE;
@@ -46,8 +45,8 @@ impl Scene {
             output_ports: Default::default(),
         };
         let plan = plan_own_ports(&all, &host).expect("a gateway");
-        self.watcher
-            .follow(&plan, line.has("offload").then_some(Bypass::Offload));
+        self.watcher.follow(&plan);
+        self.watcher.learn(far_mtus(line));
     }
 
     /// Plays a round. Returns the numbers of small and of large echoes.
@@ -71,6 +70,7 @@ impl Scene {
                 % 100;
             let outer = probe.and_then(|it| reply(line, OWN, tunnel, it));
             let is_lost = line.has("down")
+                || !is_routed(line, tunnel)
                 || flaps
                 || chance < line.value("loss").unwrap_or(0)
                 || probe.is_some_and(|it| {
@@ -101,14 +101,16 @@ impl Scene {
                 (path.is_lossy && path.state != PathState::Loss, ", lossy"),
                 (!path.has_answered, ", never answered"),
             ];
+            let silent = path.silent_addresses.iter();
             let shown = format!(
-                "{}{}{}{}",
+                "{}{}{}{}{}",
                 path.state.words(),
                 path.figures
                     .largest_packet
                     .map(|it| format!(", {it} bytes"))
                     .unwrap_or_default(),
                 String::from_iter(flags.iter().filter(|it| it.0).map(|it| it.1)),
+                String::from_iter(silent.map(|it| format!(", not at {it}"))),
                 path.cause
                     .map(|it| format!(": {}", it.note("az2a", &path.to)))
                     .unwrap_or_default(),
@@ -196,7 +198,7 @@ fn many_targets_take_turns_and_still_retry_at_once() {
     let mut plan = plan_own_ports(&all, &host).expect("a gateway");
     plan.targets = plan.targets.iter().cycle().take(1000).cloned().collect();
     scene.watcher = Watcher::default();
-    scene.watcher.follow(&plan, None);
+    scene.watcher.follow(&plan);
     let rounds: Vec<_> = (0..290).map(|_| scene.round(Line(""))).collect();
     assert!(rounds.iter().all(|(small, large)| small + large < 1000));
     assert_eq!(scene.watcher.publication().counts().up, 1000);

@@ -353,7 +353,7 @@ finding_kinds! {
     ///
     /// Fix: Look for a faulty link of a bond or an ECMP route, for congestion and for rate limits.
     TunnelLoss,
-    /// Paths: A tunnel does not carry packets of 1400 bytes.
+    /// Paths: A tunnel does not carry packets of [the pods' MTU](commands.md#ping).
     ///
     /// Fix: Raise the MTU between the gateways. If the pods' MTU is already low enough, accept the finding.
     TunnelMtu,

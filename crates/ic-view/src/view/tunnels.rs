@@ -118,7 +118,7 @@ pub enum PathState {
     Down,
     /// Echoes keep being lost.
     Loss,
-    /// Packets of [`MIN_PACKET`] bytes do not pass.
+    /// Packets of the size that the pods at both ends can send do not pass.
     SmallPackets,
     /// Echoes were sent, but they do not tell whether real packets pass.
     Inconclusive,
@@ -129,7 +129,7 @@ pub enum PathState {
     NotTested,
 }
 
-/// The MTU of Kube-OVN's pods with Geneve over IPv4, in bytes. A smaller largest packet is a warning.
+/// The MTU of Kube-OVN's pods with Geneve over IPv4, in bytes. It is assumed where a gateway's own is not known.
 pub const MIN_PACKET: u16 = 1400;
 
 impl PathState {

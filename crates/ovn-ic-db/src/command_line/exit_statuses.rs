@@ -28,7 +28,7 @@ pub const SPECIAL: &[(&str, &str)] = &[
     (
         "ping",
         "0 if all targets reply, 1 if one does not or packets are lost, 2 if the test could not run or was \
-         inconclusive, 3 if the maximum packet size is below 1400 bytes",
+         inconclusive, 3 if the maximum packet size is below the pods' MTU",
     ),
     (
         "report",

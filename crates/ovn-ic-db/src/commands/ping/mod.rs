@@ -12,8 +12,9 @@ use std::time::Duration;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::ViewQuery;
 use ic_ping::plan::plan;
-use ic_ping::report::Report;
+use ic_ping::report::{Report, needs_far_mtus};
 use ic_terminal::names::sentence;
+use ic_tunnels::port_mtus::PortMtus;
 use ovsdb_daemon::program;
 
 use crate::command_line::PingFlags;
@@ -82,10 +83,12 @@ async fn ping(query: &ViewQuery, flags: &PingFlags) -> Result<Report, String> {
     let plan = plan(&all, &host, flags.target.as_deref()).map_err(|why| sentence(&why, &[]))?;
     let observations = rounds::run(&plan, flags.size).await;
     let observations = observations.map_err(|error| rounds::explain(&error))?;
-    Ok(Report::new(
-        &plan,
-        &observations,
-        flags.size,
-        host::bypass(),
-    ))
+    let mut far_mtus = PortMtus::default();
+    if flags.size.is_none()
+        && needs_far_mtus(&plan, &observations)
+        && let Some(reply) = query.port_mtus().await
+    {
+        far_mtus = serde_json::from_slice(&reply).unwrap_or_default();
+    }
+    Ok(Report::new(&plan, &observations, flags.size, &far_mtus))
 }

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use ic_ping::flows::{self, OutputPorts};
-use ic_ping::host::{Host, Vswitch};
+use ic_ping::host::Host;
+use ic_ping::vswitch::Vswitch;
 use ic_zones::interconnection::Interconnection;
 use nix::net::if_::if_nametoindex;
 use ovsdb_net::address::Address;

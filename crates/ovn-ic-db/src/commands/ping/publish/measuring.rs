@@ -8,6 +8,7 @@ use ic_ping::plan::plan_own_ports;
 use ic_ping::replanning::{Reading, Replanning};
 use ic_ping::watcher::{ROUND, Watcher};
 use ic_terminal::names::sentence;
+use ic_tunnels::port_mtus::PortMtus;
 use ic_tunnels::publication::Publication;
 use ic_view::format::counted;
 use ic_view::text::text;
@@ -15,7 +16,7 @@ use ic_zones::interconnection::Interconnection;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Rows, StateLog};
+use super::{Results, Rows, StateLog};
 use crate::commands::ping::rounds::{self, Wire};
 use crate::commands::ping::{host, vswitch};
 
@@ -34,7 +35,8 @@ struct Measurer {
 /// Measures for ever. A change of `results` is announced only if it is worth sending at once.
 pub async fn run(
     mut rows: watch::Receiver<Rows>,
-    results: watch::Sender<Option<Publication>>,
+    mut mtus: watch::Receiver<PortMtus>,
+    results: watch::Sender<Results>,
     limit: Duration,
 ) -> Infallible {
     let _ = rows.wait_for(Option::is_some).await;
@@ -63,13 +65,19 @@ pub async fn run(
                 replanning.rows_changed();
             }
         }
+        if let Some(watcher) = &mut measurer.watcher
+            && mtus.has_changed().unwrap_or(false)
+        {
+            watcher.learn(mtus.borrow_and_update().clone());
+        }
         let end = Instant::now() + ROUND;
         let publication = measurer.round().await;
         replanning.set_down(measurer.watcher.as_ref().map_or(0, Watcher::broken));
+        let narrow = measurer.watcher.as_ref().map_or(0, Watcher::narrow);
         results.send_if_modified(|former| {
             let counts = |it: &Option<Publication>| it.as_ref().map(Publication::counts);
-            let is_news = counts(former) != counts(&publication);
-            *former = publication;
+            let is_news = counts(&former.publication) != counts(&publication) || narrow > former.narrow;
+            *former = Results { publication, narrow };
             is_news
         });
         sleep_until(end).await;
@@ -87,7 +95,7 @@ impl Measurer {
             Ok(plan) => {
                 self.watcher
                     .get_or_insert_default()
-                    .follow(&plan, host::bypass());
+                    .follow(&plan);
                 let task = match plan.targets.len() {
                     0 => "is a standby, or has no path to test".to_owned(),
                     paths => format!("tests {}", counted(paths, "path")),

@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 use ic_client::view_query::ViewQuery;
 use ic_rows::row::{Row, RowId};
+use ic_tunnels::port_mtus::PortMtus;
+use ic_tunnels::publication::Publication;
 use ovsdb_daemon::program;
 use tokio::sync::watch;
 
@@ -19,6 +21,15 @@ use super::{rounds, sockets};
 /// The zones, gateways and ports. `None` until a server has sent them.
 type Rows = Option<Arc<[(RowId, Row)]>>;
 
+/// What the last round has left for the servers.
+#[derive(Debug, Default)]
+struct Results {
+    /// `None` if there is nothing to say, so that the last results expire.
+    publication: Option<Publication>,
+    /// The number of paths whose state depends on the MTU at the far gateway.
+    narrow: usize,
+}
+
 /// Runs until the process is stopped. Returns only why it cannot run at all, or must be started again.
 pub async fn run(query: &ViewQuery) -> String {
     // A standby would otherwise learn this only when it is needed.
@@ -26,10 +37,11 @@ pub async fn run(query: &ViewQuery) -> String {
         return rounds::explain(&error);
     }
     let (new_rows, rows) = watch::channel(None);
-    let (new_results, results) = watch::channel(None);
+    let (new_results, results) = watch::channel(Results::default());
+    let (new_mtus, mtus) = watch::channel(PortMtus::default());
     tokio::select! {
-        never = measuring::run(rows, new_results, query.limit) => match never {},
-        never = sending::run(query, new_rows, results) => match never {},
+        never = measuring::run(rows, mtus, new_results, query.limit) => match never {},
+        never = sending::run(query, new_rows, new_mtus, results) => match never {},
         path = resolver_files::replaced() => {
             format!("{path} was replaced; exiting, so that systemd starts the publisher with the new file")
         }

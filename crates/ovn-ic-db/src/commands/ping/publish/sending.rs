@@ -7,15 +7,17 @@ use std::time::Duration;
 use anyhow::anyhow;
 use ic_client::PortMonitor;
 use ic_client::view_query::{NoReply, ServerFailure, ViewQuery};
-use ic_protocol::methods::PUBLISH;
+use ic_ping::replanning::MtuQueries;
+use ic_protocol::methods::{PORT_MTUS, PUBLISH};
 use ic_schemas::IcDatabase;
-use ic_tunnels::publication::{INTERVAL, Publication, Receipt};
+use ic_tunnels::port_mtus::PortMtus;
+use ic_tunnels::publication::{INTERVAL, Receipt};
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client, keys};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Rows, StateLog};
+use super::{Results, Rows, StateLog};
 use crate::commands::ping::LOCKED_OUT;
 
 /// Pause after all servers have failed.
@@ -30,7 +32,8 @@ const DOWNLOAD_FACTOR: u32 = 6;
 struct Sender<'a> {
     query: &'a ViewQuery,
     rows: watch::Sender<Rows>,
-    results: watch::Receiver<Option<Publication>>,
+    mtus: watch::Sender<PortMtus>,
+    results: watch::Receiver<Results>,
     patience: Duration,
 }
 
@@ -38,7 +41,8 @@ struct Sender<'a> {
 pub async fn run(
     query: &ViewQuery,
     rows: watch::Sender<Rows>,
-    results: watch::Receiver<Option<Publication>>,
+    mtus: watch::Sender<PortMtus>,
+    results: watch::Receiver<Results>,
 ) -> Infallible {
     let mut servers: Vec<_> = query
         .servers
@@ -56,6 +60,7 @@ pub async fn run(
     let mut sender = Sender {
         query,
         rows,
+        mtus,
         results,
         patience: PATIENCE,
     };
@@ -78,9 +83,14 @@ impl Sender<'_> {
         let mut monitor = within(limit * DOWNLOAD_FACTOR, PortMonitor::start(&mut client)).await?;
         let (mut has_new_rows, mut was_useful) = (true, Instant::now());
         let has_others = self.query.servers.of(IcDatabase::Southbound).len() > 1;
+        let (connected, mut mtu_queries) = (Instant::now(), MtuQueries::default());
         loop {
-            let params = serde_json::to_string(self.results.borrow_and_update().as_slice())?;
-            let has_results = self.results.borrow().is_some();
+            let params = serde_json::to_string(self.results.borrow_and_update().publication.as_slice())?;
+            let has_results = self.results.borrow().publication.is_some();
+            let narrow = self.results.borrow().narrow;
+            if mtu_queries.is_due(connected.elapsed(), narrow) {
+                within(limit, self.fetch_mtus(&mut client)).await?;
+            }
             let reply = within(limit, async {
                 anyhow::Ok(client.call(PUBLISH, &params).await)
             })
@@ -120,6 +130,16 @@ impl Sender<'_> {
             }
             let _ = timeout(INTERVAL, self.results.changed()).await;
         }
+    }
+
+    async fn fetch_mtus(&self, client: &mut Client) -> anyhow::Result<()> {
+        match client.call(PORT_MTUS, "[]").await {
+            Ok(reply) => drop(self.mtus.send_replace(serde_json::from_slice(&reply)?)),
+            // Such a server may still take the results.
+            Err(CallError::UnknownMethod | CallError::Rejected(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
     }
 }
 
