@@ -3,15 +3,20 @@
 
 As root, with an optimized program: unshare -mn benches/publisher-figures.py target/release/ovn-ic-db
 
-One real publisher tests all other zones. A single process plays their routers, and another one their publishers. Times
+One real publisher tests all other zones. A single process plays their routers, and another one their publishers. Each
+size is measured with one gateway in each zone, and with two (GATEWAYS="1 2"). The first zone's standby then has a real
+publisher too, and the far gateways return each marked packet. An ovsdb-server has the rows of Open vSwitch. Times
 are those of the measured process alone. The kernel forwards between veth devices, which are so fast that the publisher's
 filter weighs more than on a real card.
 """
 
 import asyncio
+import hashlib
+import itertools
 import json
 import multiprocessing
 import os
+import resource
 import socket
 import statistics
 import struct
@@ -23,29 +28,38 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 ZONES = [int(it) for it in os.environ.get("ZONES", "3 100 1000").split()]
+GATEWAYS = [int(it) for it in os.environ.get("GATEWAYS", "1 2").split()]
 SECONDS = int(os.environ.get("SECONDS_EACH", "30"))
 ROUNDS = int(os.environ.get("ROUNDS", "15"))
 PACKETS = 200_000
 INTERVAL = 3
 IP_PKTINFO = 8
+MAX_PEERS = 200
+VSWITCH_SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 PROGRAM = os.path.realpath(sys.argv[1])
 
 NETWORK = """
 mount -t tmpfs none /run; ip link set lo up
-for name in far pod; do ip netns add $name; ip -n $name link set lo up; done
+for name in far pod standby; do ip netns add $name; ip -n $name link set lo up; done
 ip link add wan up type veth peer name wan netns far; ip link add lan up type veth peer name lan netns pod
 ip -n far link set wan up; ip -n pod link set lan up
 ip address add 198.18.0.1/32 dev wan; ip address add 192.0.2.1/24 dev wan; ip address add 203.0.113.1/24 dev lan
-ip route add 198.18.0.0/16 via 192.0.2.2 src 198.18.0.1; sysctl -q net.ipv4.ip_forward=1
+ip link add br-int type bridge; ip route add 198.18.0.0/15 via 192.0.2.2 src 198.18.0.1; sysctl -q net.ipv4.ip_forward=1
 ip -n far address add 192.0.2.2/24 dev wan; ip -n far route add default via 192.0.2.1
-for n in $(seq 2 1000); do echo "route add local 198.18.$((n >> 8)).$((n & 255)) dev lo"; done | ip -n far -batch -
+for n in $(seq 2 1000); do printf 'route add local %s dev lo\\n' 198.{18,19}.$((n >> 8)).$((n & 255)); done | ip -n far -batch -
+ip -n standby link add wan up type veth peer name standby netns far; ip -n standby link add br-int type bridge
+ip -n far link set standby up; ip -n far address add 192.0.2.3/32 dev standby; ip -n far route add 198.19.0.1 dev standby
+ip -n standby address add 198.19.0.1/32 dev wan; ip -n standby route add default via 192.0.2.3 dev wan onlink
 ip neighbour add 192.0.2.9 lladdr 02:00:00:00:00:09 dev wan
 ip -n pod address add 203.0.113.2/24 dev lan; ip -n pod route add default via 203.0.113.1
 """
 
 
 def answer_echoes() -> None:
-    """Plays the routers: returns each Geneve packet with its addresses and keys exchanged, as an echo reply."""
+    """Plays the routers: returns each Geneve packet with its addresses and keys exchanged, as an echo reply.
+
+    A marked packet, which has no Geneve option, is returned with the ids of its gateways exchanged.
+    """
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     server.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
     server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4 << 20)
@@ -53,7 +67,8 @@ def answer_echoes() -> None:
     while True:
         data, [(_, _, info)], _, (source, _) = server.recvmsg(10000, 64)
         packet = bytearray(data)
-        for start, length in ((12, 2), (16, 6), (42, 4)):
+        is_marked = packet[0] == 0
+        for start, length in ((26, 8),) if is_marked else ((12, 2), (16, 6), (42, 4)):
             middle, end = start + length, start + 2 * length
             packet[start:end] = packet[middle:end] + packet[start:middle]
         packet[50] = 0
@@ -74,7 +89,44 @@ def call(method: str, *params: object) -> bytes:
         return reply
 
 
-def add_zones(zones: int) -> None:
+def chassis(zone: int, is_standby: bool) -> str:
+    return f"gw{zone}" + "b" * is_standby
+
+
+def tunnel_address(zone: int, is_standby: bool) -> str:
+    return f"198.{18 + is_standby}.{zone >> 8}.{zone & 255}"
+
+
+def all_gateways(zones: int, gateways: int) -> list[tuple[int, bool]]:
+    """Returns the zone of each gateway and whether it is a standby, in the order of the chassis names."""
+    return sorted(itertools.product(range(1, zones + 1), (False, True)[:gateways]), key=lambda it: chassis(*it))
+
+
+def peer_report(ring: list[tuple[int, bool]], place: int) -> dict[str, object]:
+    """Returns the report of a gateway that hears all its peers, which it chooses as ic-tunnels/src/pairs.rs does."""
+    zone, is_standby = ring[place]
+    near = ((place + (step + 1) // 2 * (1 if step % 2 else -1)) % len(ring) for step in range(1, len(ring)))
+    peers = [ring[it] for it in sorted(itertools.islice((it for it in near if ring[it][0] != zone), MAX_PEERS))]
+    digest = 0x811C9DC5
+    for peer in peers:
+        names = b"".join(len(it).to_bytes(8, "big") + it.encode() for it in (f"az{peer[0]}", chassis(*peer)))
+        for byte in hashlib.sha256(names).digest()[8:16]:
+            digest = (digest ^ byte) * 0x01000193 & 0xFFFFFFFF
+    return {"digest": digest, "heard": "".join("h" if is_standby or it[1] else "-" for it in peers)}
+
+
+def serve_vswitch(stack: ExitStack, work: str, zones: int) -> None:
+    """Starts the database of an Open vSwitch that has a tunnel to both gateways of each other zone."""
+    subprocess.run(["ovsdb-tool", "create", f"{work}/conf.db", VSWITCH_SCHEMA], check=True)
+    stack.enter_context(started("ovsdb-server", f"--remote=punix:{work}/db.sock", f"{work}/conf.db"))
+    words = ["init", "--", "add-br", "br-int", "--", "set", "Bridge", "br-int", "datapath_type=netdev"]
+    for far in (it for it in all_gateways(zones, 2) if it[0] != 1):
+        words += ["--", "add-port", "br-int", chassis(*far), "--", "set", "Interface", chassis(*far), "type=geneve",
+                  "ofport=1", f"options:remote_ip={tunnel_address(*far)}"]
+    subprocess.run(["ovs-vsctl", "--retry", "--timeout=120", "--no-wait", *words], check=True)
+
+
+def add_zones(zones: int, gateways: int) -> None:
     rows: list[tuple[str, str, dict[str, object]]] = [("Datapath_Binding", "ts", {"transit_switch": "ts", "tunnel_key": 7})]
     for n in range(1, zones + 1):
         zone, host = ["named-uuid", f"z{n}"], f"{n >> 8}.{n & 255}"
@@ -88,12 +140,17 @@ def add_zones(zones: int) -> None:
             ("Route", f"r{n}", {"transit_switch": "ts", "availability_zone": zone, "origin": "connected",
                                 "ip_prefix": f"10.{host}.0/24", "nexthop": f"169.254.{host}"}),
         ]
+        if gateways == 2:
+            rows += [
+                ("Encap", f"f{n}", {"type": "geneve", "ip": tunnel_address(n, True), "gateway_name": chassis(n, True)}),
+                ("Gateway", f"h{n}", {"name": chassis(n, True), "availability_zone": zone, "encaps": ["named-uuid", f"f{n}"]}),
+            ]
     operations = [{"op": "insert", "table": table, "uuid-name": key, "row": row} for table, key, row in rows]
     reply = call("transact", "OVN_IC_Southbound", *operations)
     assert b'"details"' not in reply, reply[-300:]
 
 
-async def publish_as(zone: int, zones: int) -> None:
+async def publish_as(zone: int, is_standby: bool, zones: int, peers: dict[str, object] | None) -> None:
     """Plays a publisher whose paths are all up, with its monitor and as many listed paths as a real one."""
     await asyncio.sleep(INTERVAL * zone / zones)
     reader, writer = await asyncio.open_connection("127.0.0.1", 6646, limit=1 << 24)
@@ -103,8 +160,10 @@ async def publish_as(zone: int, zones: int) -> None:
     listed = [n for n in range(1, zones + 1) if n != zone][: min(100, 2000 // zones)]
     paths = [{"from": f"ts-az{zone}", "to": f"ts-az{n}", "gateway": f"gw{n}", "state": "up", "figures": figures,
               "cause": None, "has_answered": True, "is_host_silent": False, "is_lossy": False} for n in listed]
-    publication = request("ovn_ic_db.publish", {"zone": f"az{zone}", "gateway": f"gw{zone}", "paths": paths,
-                                                "unlisted": {"up": zones - 1 - len(listed)}, "unlisted_figures": figures})
+    results = {"zone": f"az{zone}", "gateway": chassis(zone, is_standby), "port_mtu": 1400, "peers": peers}
+    if not is_standby:
+        results |= {"paths": paths, "unlisted": {"up": zones - 1 - len(listed)}, "unlisted_figures": figures}
+    publication = request("ovn_ic_db.publish", results)
     while True:
         writer.write(publication)
         while b'"served"' not in await reader.read(1 << 24):
@@ -112,9 +171,12 @@ async def publish_as(zone: int, zones: int) -> None:
         await asyncio.sleep(INTERVAL)
 
 
-def publish_as_others(zones: int) -> None:
+def publish_as_others(zones: int, gateways: int) -> None:
+    ring = all_gateways(zones, gateways)
+    reports = {it: peer_report(ring, place) if gateways == 2 else None for place, it in enumerate(ring) if it[0] != 1}
+
     async def play() -> None:
-        await asyncio.gather(*(publish_as(zone, zones) for zone in range(2, zones + 1)))
+        await asyncio.gather(*(publish_as(zone, is_standby, zones, peers) for (zone, is_standby), peers in reports.items()))
 
     asyncio.run(play())
 
@@ -139,9 +201,11 @@ def wait_until(is_done: Callable[[], object]) -> None:
         time.sleep(0.5)
 
 
-def paths_up() -> int:
-    view = json.loads(call("ovn_ic_db.interconnection"))["result"]
-    return view.get("tunnels", {}).get("counts", {}).get("up", 0)
+def is_sound(zones: int, gateways: int) -> bool:
+    """Returns whether all paths are up, and all standbys reachable."""
+    tunnels = json.loads(call("ovn_ic_db.interconnection"))["result"].get("tunnels", {})
+    states = [it["state"] for zone in tunnels.get("zones", []) for it in zone["other_gateways"]]
+    return tunnels.get("counts", {}).get("up") == zones * (zones - 1) and states == ["reachable"] * zones * (gateways - 1)
 
 
 def cpu_seconds(pid: int) -> float:
@@ -191,25 +255,32 @@ def compare_forwarding(publisher: tuple[str, ...]) -> None:
         print(f"  forwarding {name} a publisher: {statistics.median(values):.0f} kpps ({min(values):.0f} to {max(values):.0f})")
 
 
-def measure(zones: int) -> None:
+def measure(zones: int, gateways: int) -> None:
     publisher = (PROGRAM, "ping", "--publish", "--host", "127.0.0.1")
     with ExitStack() as stack:
         work = stack.enter_context(tempfile.TemporaryDirectory())
         os.environ.update(OVN_DBDIR=work, OVN_RUNDIR=work, OVN_LOGDIR=work, OVS_RUNDIR=work, TS_NAME="ts")
         server = stack.enter_context(started(PROGRAM, "run", "--quiet"))
         wait_until(lambda: subprocess.run([PROGRAM, "health"], capture_output=True, check=False).returncode == 0)
-        add_zones(zones)
+        add_zones(zones, gateways)
+        if gateways == 2:
+            serve_vswitch(stack, work, zones)
         time.sleep(5)
-        print(f"{zones} zones\n  server without publishers: {costs(server)[0]}")
-        others = multiprocessing.Process(target=publish_as_others, args=(zones,))
+        print(f"{zones} zones of {gateways} gateway{'s' * (gateways - 1)}\n  server without publishers: {costs(server)[0]}")
+        others = multiprocessing.Process(target=publish_as_others, args=(zones, gateways))
         others.start()
         stack.callback(others.terminate)
         with started(*publisher) as gateway:
-            wait_until(lambda: paths_up() == zones * (zones - 1))
-            print("  server with publishers: {}\n  gateway: {}".format(*costs(server, gateway)), flush=True)
-            assert paths_up() == zones * (zones - 1)
+            pids = {"server with publishers": server, "gateway": gateway}
+            if gateways == 2:
+                sockets = [f"--{it}=unix:{work}/ovn_ic_{it}_db.sock" for it in ("nb", "sb")]
+                pids["standby"] = stack.enter_context(started("ip", "netns", "exec", "standby", *publisher[:3], *sockets))
+            wait_until(lambda: is_sound(zones, gateways))
+            for name, cost in zip(pids, costs(*pids.values())):
+                print(f"  {name}: {cost}", flush=True)
+            assert is_sound(zones, gateways)
         others.terminate()
-        if zones == 100 and ROUNDS:
+        if zones == 100 and gateways == 1 and ROUNDS:
             compare_forwarding(publisher)
 
 
@@ -220,7 +291,8 @@ if __name__ == "__main__":
         sys.exit(send_traffic())
     if any(os.path.samefile(f"/proc/self/ns/{it}", f"/proc/{os.getppid()}/ns/{it}") for it in ("mnt", "net")):
         sys.exit("run it with unshare -mn")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     subprocess.run(["bash", "-ec", NETWORK], check=True)
     with started("taskset", "-c", "0", "ip", "netns", "exec", "far", sys.executable, __file__, PROGRAM, "routers"):
-        for count in ZONES:
-            measure(count)
+        for size in itertools.product(ZONES, GATEWAYS):
+            measure(*size)

@@ -149,7 +149,7 @@ groups:
       - alert: OvnIcDbTunnelWarning
         expr: >-
           max by (job, kind, zone) (ovn_ic_db_zone_tunnel_findings{severity="warning"}) > 0
-          or on (job, kind) max by (job, kind) (ovn_ic_db_findings{kind=~"tunnel_loss|tunnel_mtu|tunnel_silent|gateway_silent", severity="warning"}) > 0
+          or on (job, kind) max by (job, kind) (ovn_ic_db_findings{kind=~"tunnel_loss|tunnel_mtu|tunnel_silent|gateway_silent|gateway_cut_off", severity="warning"}) > 0
         for: 5m
         labels:
           severity: warning

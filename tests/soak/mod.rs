@@ -12,6 +12,8 @@ mod package;
 mod packets;
 mod publisher;
 mod rollback;
+mod standbys;
 mod takeover;
+mod tunnel_results;
 mod tunnels;
 mod upgrade;

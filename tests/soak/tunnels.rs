@@ -130,8 +130,10 @@ fn rotated_gateways(nodes: u8) -> Result<()> {
         all_answer()?;
         ensure!(world.run("az2b", sockets)? == "1\n");
         world.run("az2", "demote_second_gateway")?;
-        world.run_until_ok("az2b", &format!("[ $({sockets}) = 0 ]"))?;
+        world.run_until_ok("az2b", "tail -n1 publisher.log | grep 'is a standby'")?;
         all_answer()?;
+        // The marked packets need no socket of their own.
+        ensure!(world.run("az2", sockets)? == "1\n");
         world.run(
             "az2",
             "stop publisher KILL; crash_gateway; await_active az2b ts ts1 ts2",

@@ -532,6 +532,20 @@ fn pairs_are_listed_with_the_worst_first() {
 }
 
 #[test]
+fn other_gateways_are_listed_with_the_worst_first_and_never_called_ready() {
+    let seen = tunnels_seen(&examples::standbys());
+    let places = ["| cut off |", "| not tested |", "| reachable |"].map(|it| seen.find(it));
+    assert!(places[0].is_some() && places.is_sorted(), "{seen}");
+    assert!(!seen.contains("ready"), "{seen}");
+    let many = tunnels_seen(&examples::standbys_many());
+    assert!(
+        many.contains("24 gateways not shown: 24 reachable."),
+        "{many}"
+    );
+    assert!(!tunnels_seen(&examples::tunnels_up()).contains("Other gateways"));
+}
+
+#[test]
 fn path_without_a_result_is_neither_up_nor_down() {
     let html = check(&examples::tunnels_impaired());
     for state in ["inconclusive", "not tested"] {

@@ -1,7 +1,7 @@
 //! What the gateways have measured: a table of the tunnels between all zones, and who publishes.
 
 use ic_view::tunnel_wording::{self, directions};
-use ic_view::view::{PathEnd, PathPair, PathState, Tunnels, View};
+use ic_view::view::{PathEnd, PathPair, PathState, Reach, Tunnels, View};
 use maud::{Markup, html};
 
 use crate::commands::code;
@@ -12,6 +12,8 @@ use crate::zone_words::is_about_tunnel;
 
 /// Maximum number of rows. All pairs of eight zones on one switch fit.
 const MAX_PAIRS: usize = 28;
+/// Maximum number of rows of other gateways.
+const MAX_GATEWAYS: usize = 16;
 /// The headings of [`tunnel_wording::figures`].
 const FIGURES: [&str; 3] = ["Loss", "Round trip", "Largest packet"];
 
@@ -43,6 +45,39 @@ pub fn tunnels(view: &View) -> Markup {
                 }
             }
             @for sentence in tunnel_wording::publishers(&tunnels.zones) { p.soft { (text(&sentence)) } }
+            (other_gateways(tunnels))
+        }
+    }
+}
+
+/// Returns the table of the gateways that a failover may need, the worst first.
+fn other_gateways(tunnels: &Tunnels) -> Markup {
+    let mut gateways = Vec::from_iter(tunnels.other_gateways());
+    gateways.sort_by_key(|(_, it)| it.state.rank());
+    let rest = gateways.iter().skip(MAX_GATEWAYS);
+    let left_out = tunnel_wording::gateways_left_out(rest.map(|(_, it)| it.state));
+    let class = |state| match state {
+        Reach::CutOff => "warn",
+        Reach::NotTested => "soft",
+        Reach::Reachable => "ok",
+    };
+    html! {
+        @if !gateways.is_empty() {
+            h3 { "Other gateways" }
+            p.soft { (tunnel_wording::OTHER_GATEWAYS) }
+            table.gateways {
+                thead { tr { @for heading in ["Gateway", "State", "Details"] { th scope="col" { (heading) } } } }
+                @for (zone, it) in gateways.iter().take(MAX_GATEWAYS) {
+                    tbody { tr {
+                        th scope="row" { b { (name(zone)) } " " span.soft.host { (name(&it.gateway)) } }
+                        td.health.state { span.(class(it.state)) { (it.state.words()) } }
+                        td.seen { (text(&it.note)) }
+                    } }
+                }
+            }
+            @if let Some(left_out) = left_out {
+                p.soft { span.health { (left_out) } " For one zone: " (code("ovn-ic-db zone show NAME")) }
+            }
         }
     }
 }

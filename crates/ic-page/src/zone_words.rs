@@ -38,6 +38,7 @@ pub fn words(view: &View, zone: &Zone, finding: &Finding) -> Option<Markup> {
         FindingKind::TunnelLoss => "packet loss",
         FindingKind::TunnelMtu => "small packets",
         FindingKind::GatewaySilent => "gateway silent",
+        FindingKind::GatewayCutOff => "gateway cut off",
         FindingKind::InvalidRow => "invalid row",
         FindingKind::OvnIcTooOld => "old ovn-ic",
         FindingKind::UnknownNextHop => "unknown next hop",

@@ -56,7 +56,11 @@ pub(crate) fn ends(
 }
 
 /// Returns the UDP port that the rows have for a tunnel address.
-pub(crate) fn udp_port(all: &Interconnection, encapsulation: Encapsulation, address: IpAddr) -> u16 {
+pub(crate) fn udp_port(
+    all: &Interconnection,
+    encapsulation: Encapsulation,
+    address: IpAddr,
+) -> u16 {
     let key = (encapsulation.name().to_owned(), address);
     let port = all.udp_ports.get(&key).copied();
     port.unwrap_or(encapsulation.default_port())
@@ -105,5 +109,8 @@ fn address_pairs(host: &Host, near: &Gateway, far: &Gateway, kind: &str) -> Vec<
     }
     ranked.sort_unstable();
     ranked.dedup();
-    ranked.into_iter().map(|(.., from, to)| (from, to)).collect()
+    ranked
+        .into_iter()
+        .map(|(.., from, to)| (from, to))
+        .collect()
 }

@@ -3,7 +3,8 @@
 //!
 //! [`plan`] finds the targets in the rows, and [`path`] the tunnel from this [`host`] to each. [`search`] decides what is
 //! sent to one target, [`packet`] builds and reads the packets, and [`echoes`] matches the replies. [`report`] has the
-//! result. For `--publish`, the [`watcher`] takes the place of the last two, and never ends.
+//! result. For `--publish`, the [`watcher`] takes the place of the last two, and never ends. Beside it,
+//! [`peers`] exchanges [`marked`] packets with the gateways that only a failover needs.
 
 mod addresses;
 pub mod echoes;
@@ -11,8 +12,10 @@ pub mod ends;
 pub mod flows;
 pub mod host;
 mod losses;
+pub mod marked;
 pub mod packet;
 pub mod path;
+pub mod peers;
 pub mod plan;
 pub mod replanning;
 mod replies;

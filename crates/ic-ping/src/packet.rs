@@ -204,8 +204,14 @@ pub struct OuterHeaders {
 /// Returns the source and the destination of an IP packet.
 pub(crate) fn addresses(header: &LaxNetSlice) -> Option<(IpAddr, IpAddr)> {
     match header {
-        LaxNetSlice::Ipv4(ip) => Some((ip.header().source().into(), ip.header().destination().into())),
-        LaxNetSlice::Ipv6(ip) => Some((ip.header().source().into(), ip.header().destination().into())),
+        LaxNetSlice::Ipv4(ip) => Some((
+            ip.header().source().into(),
+            ip.header().destination().into(),
+        )),
+        LaxNetSlice::Ipv6(ip) => Some((
+            ip.header().source().into(),
+            ip.header().destination().into(),
+        )),
         LaxNetSlice::Arp(_) => None,
     }
 }
@@ -226,7 +232,8 @@ pub(crate) fn has_wrong_checksum((source, destination): (IpAddr, IpAddr), udp: &
     }
     // Between virtual cards, the checksum is never completed, and has only the sum of the pseudo header.
     let partial = (!pseudo_header.ones_complement()).to_ne_bytes();
-    partial != udp.checksum().to_be_bytes() && pseudo_header.add_slice(udp.slice()).ones_complement() != 0
+    partial != udp.checksum().to_be_bytes()
+        && pseudo_header.add_slice(udp.slice()).ones_complement() != 0
 }
 
 /// Returns the keys of the switch and of the destination port in a UDP payload, and the inner frame.
@@ -293,18 +300,32 @@ mod tests {
             (PacketBuilder::ipv6([1; 16], [2; 16], TTL), 0x1836),
         ] {
             let mut packet = Vec::new();
-            builder.udp(1, 6081).write(&mut packet, b"hello").expect("a packet");
+            builder
+                .udp(1, 6081)
+                .write(&mut packet, b"hello")
+                .expect("a packet");
             let place = packet.len() - 7;
             let right = u16::from_be_bytes([packet[place], packet[place + 1]]);
-            for (checksum, is_wrong) in [(right, false), (0, false), (partial, false), (right ^ 1, true), (0x1234, true)] {
+            for (checksum, is_wrong) in [
+                (right, false),
+                (0, false),
+                (partial, false),
+                (right ^ 1, true),
+                (0x1234, true),
+            ] {
                 packet[place..place + 2].copy_from_slice(&checksum.to_be_bytes());
                 for (length, expected) in [(packet.len(), is_wrong), (packet.len() - 1, false)] {
                     let read = LaxSlicedPacket::from_ip(&packet[..length]).expect("IP");
-                    let (Some(ip), Some(TransportSlice::Udp(udp))) = (read.net, read.transport) else {
+                    let (Some(ip), Some(TransportSlice::Udp(udp))) = (read.net, read.transport)
+                    else {
                         panic!("no UDP");
                     };
                     let addresses = addresses(&ip).expect("addresses");
-                    assert_eq!(has_wrong_checksum(addresses, &udp), expected, "{checksum:x}");
+                    assert_eq!(
+                        has_wrong_checksum(addresses, &udp),
+                        expected,
+                        "{checksum:x}"
+                    );
                 }
             }
         }

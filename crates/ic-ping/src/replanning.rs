@@ -60,6 +60,7 @@ impl Replanning {
 /// Decides when a publisher asks a server for the MTUs at the other gateways, which only narrow paths depend on.
 #[derive(Debug, Default)]
 pub struct MtuQueries {
+    has_asked: bool,
     narrow: usize,
     due: Duration,
     pause: Duration,
@@ -72,7 +73,9 @@ impl MtuQueries {
             self.due = now;
             self.pause = FIRST_PAUSE;
         }
-        if narrow == 0 || now < self.due {
+        // The first query precedes the first search, whose result would otherwise look sound for a moment.
+        let is_first = !std::mem::replace(&mut self.has_asked, true);
+        if !is_first && (narrow == 0 || now < self.due) {
             return false;
         }
         // The far gateway may not have published yet.
@@ -87,11 +90,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mtus_are_asked_for_only_while_a_path_is_narrow() {
+    fn mtus_are_asked_for_at_first_and_while_a_path_is_narrow() {
         let mut queries = MtuQueries::default();
         let narrow = |second| usize::from((10..200).contains(&second));
         let due = (0..400).filter(|it| queries.is_due(Duration::from_secs(*it), narrow(*it)));
-        assert_eq!(Vec::from_iter(due), [10, 12, 16, 24, 40, 72, 132, 192]);
+        assert_eq!(Vec::from_iter(due), [0, 10, 12, 16, 24, 40, 72, 132, 192]);
     }
 
     #[test]

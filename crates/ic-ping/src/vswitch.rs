@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use ic_tunnels::causes::Bypass;
 use ic_view::view::MIN_PACKET;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use crate::packet::Encapsulation;
@@ -21,9 +22,9 @@ pub(crate) enum Source {
     Routed,
 }
 
-/// A column that maps strings to strings.
+/// A column that maps strings to strings: the word `map`, and the pairs.
 #[derive(Debug, Default, Deserialize)]
-struct Map(String, Vec<(String, String)>);
+struct Map(IgnoredAny, Vec<(String, String)>);
 
 impl Map {
     fn get(&self, key: &str) -> Option<&str> {
@@ -229,7 +230,11 @@ mod tests {
         for (settings, interface, expected) in [
             (&offload("false"), &json!({"type": "internal"}), None),
             (&offload("True"), &plain, Some(Bypass::Offload)),
-            (&json!({"dpdk_initialized": true}), &plain, Some(Bypass::Dpdk)),
+            (
+                &json!({"dpdk_initialized": true}),
+                &plain,
+                Some(Bypass::Dpdk),
+            ),
             (&plain, &json!({"type": "dpdk"}), Some(Bypass::Dpdk)),
             (&plain, &xdp, Some(Bypass::Xdp)),
             (&plain, &port(xdp.clone()), None),
@@ -249,6 +254,9 @@ mod tests {
         assert_eq!(mtu(&[with(8900), with(1300), with(0), with(65_536)]), 1300);
         assert_eq!(mtu(&[with(1500), with(1500)]), MIN_PACKET);
         assert_eq!(mtu(&[with(1500), with(8900)]), 1500);
-        assert_eq!(mtu(&[port(json!({"mtu": 1500, "mtu_request": 1500}))]), 1500);
+        assert_eq!(
+            mtu(&[port(json!({"mtu": 1500, "mtu_request": 1500}))]),
+            1500
+        );
     }
 }

@@ -87,7 +87,8 @@ impl Watcher {
                 Ok(path) => {
                     let addresses = Addresses::new(path, &target.other_paths);
                     let former = former.and_then(|it| it.watch.ok());
-                    let kept = former.and_then(|mut it| it.addresses.update(&addresses).then_some(it));
+                    let kept =
+                        former.and_then(|mut it| it.addresses.update(&addresses).then_some(it));
                     Ok(kept.unwrap_or_else(|| Watch::new(addresses, place)))
                 }
                 Err(Obstacle::Local(cause)) => Err(Some(*cause)),
@@ -107,7 +108,8 @@ impl Watcher {
         self.setup = plan.setup.or(self.setup);
         self.check = ReplyCheck::new(plan);
         self.forget_echoes(self.echoes.len());
-        let gateways = HashSet::<&String>::from_iter(plan.all.gateways.iter().map(|it| &it.chassis));
+        let gateways =
+            HashSet::<&String>::from_iter(plan.all.gateways.iter().map(|it| &it.chassis));
         self.far_mtus.0.retain(|it, _| gateways.contains(it));
         self.set_needed_sizes();
     }
@@ -133,7 +135,9 @@ impl Watcher {
 
     /// Returns the number of paths whose state depends on the MTU at the far gateway.
     pub fn narrow(&self) -> usize {
-        let sizes = self.watches().filter_map(|it| it.1.figures().largest_packet);
+        let sizes = self
+            .watches()
+            .filter_map(|it| it.1.figures().largest_packet);
         sizes.filter(|it| *it < self.port_mtu()).count()
     }
 
@@ -271,6 +275,7 @@ impl Watcher {
         let (zone, gateway) = (self.zone.clone(), self.gateway.clone());
         Publication {
             port_mtu: self.setup.map(|it| it.port_mtu),
+            bypass: self.setup.and_then(|it| it.bypass),
             ..Publication::new(zone, gateway, paths.collect(), self.zones)
         }
     }

@@ -172,6 +172,11 @@ fn screens() -> Vec<(&'static str, String)> {
             "doctor-tunnels-one-sided",
             doctor(&examples::tunnels_one_sided()),
         ),
+        ("status-standbys", status(&examples::standbys())),
+        (
+            "zone-show-standbys",
+            zone_show(&examples::standbys(), &examples::standbys().zones[0].name),
+        ),
         ("status-tunnels-names", status(&examples::tunnels_names())),
         (
             "status-tunnels-large",
@@ -252,6 +257,8 @@ fn screens_of_a_received_view_are_the_same() {
         examples::many(),
         large(),
         examples::tunnels_one_sided(),
+        examples::standbys(),
+        examples::standbys_many(),
         examples::tunnels_down(),
         examples::tunnels_names(),
     ] {

@@ -3,7 +3,9 @@
 use ic_view::format::age;
 use ic_view::text::Text;
 use ic_view::tunnel_wording::{self, directions};
-use ic_view::view::{PathCounts, PathPair, PathState, Subject, Timestamp, Tunnels};
+use ic_view::view::{
+    PathCounts, PathPair, PathState, Reach, Subject, Timestamp, Tunnels, ZoneTunnels,
+};
 
 use crate::names::sentence;
 use crate::style::{DIM, PLAIN, RED, YELLOW};
@@ -12,7 +14,7 @@ use crate::wrap::{write_item, write_paragraph};
 
 /// Maximum number of failing pairs in `status`.
 const MAX_FAILING: usize = 5;
-/// Maximum number of pairs in `zone show`.
+/// Maximum number of pairs, and of other gateways, in `zone show`.
 const MAX_OF_ZONE: usize = 20;
 const HEADINGS: [&str; 8] = [
     "BETWEEN", "AND", "SWITCH", "STATE", "LOSS", "TIME", "LARGEST", "AGE",
@@ -29,7 +31,7 @@ const FLEXIBLE: [(usize, usize); 8] = [
     (1, 7),
 ];
 
-/// Appends the sentence, the failing pairs, and the publishers that went silent.
+/// Appends the sentence, the failing pairs, the other gateways, and the publishers that went silent.
 pub fn write_failing(out: &mut String, tunnels: &Tunnels, now: Timestamp) {
     let names = names(tunnels);
     write_paragraph(out, &sentence(&tunnels.text, &names), PLAIN);
@@ -43,7 +45,13 @@ pub fn write_failing(out: &mut String, tunnels: &Tunnels, now: Timestamp) {
     }
     let left_out = tunnel_wording::left_out(failing, pairs.iter().flat_map(directions));
     let silent = tunnel_wording::silent_publishers(&tunnels.zones);
-    for text in left_out.map(Text::from).into_iter().chain(silent) {
+    let others = tunnel_wording::other_gateways(tunnels);
+    for text in left_out
+        .map(Text::from)
+        .into_iter()
+        .chain(others)
+        .chain(silent)
+    {
         write_paragraph(out, &sentence(&text, &names), PLAIN);
     }
 }
@@ -69,6 +77,33 @@ pub fn write_of_zone(out: &mut String, tunnels: &Tunnels, name: &str, now: Times
     let names = names(tunnels);
     for text in tunnel_wording::publishers(std::slice::from_ref(zone)) {
         write_paragraph(out, &sentence(&text, &names), PLAIN);
+    }
+    write_other_gateways(out, zone, &names);
+}
+
+fn write_other_gateways(out: &mut String, zone: &ZoneTunnels, names: &[Subject]) {
+    if zone.other_gateways.is_empty() {
+        return;
+    }
+    out.push('\n');
+    let heading = format!("Other gateways. {}", tunnel_wording::OTHER_GATEWAYS);
+    write_paragraph(out, &heading, DIM);
+    let rows = zone.other_gateways.iter().take(MAX_OF_ZONE).map(|it| {
+        let style = match it.state {
+            Reach::CutOff => YELLOW,
+            Reach::NotTested => DIM,
+            Reach::Reachable => PLAIN,
+        };
+        vec![
+            Cell::name(&it.gateway),
+            Cell::styled(it.state.words(), style),
+            Cell::new(sentence(&it.note, names)),
+        ]
+    });
+    Table::of(&["GATEWAY", "STATE", ""], rows).write(out);
+    let rest = zone.other_gateways.iter().skip(MAX_OF_ZONE);
+    if let Some(left_out) = tunnel_wording::gateways_left_out(rest.map(|it| it.state)) {
+        write_paragraph(out, &left_out, PLAIN);
     }
 }
 

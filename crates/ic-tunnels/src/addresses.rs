@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use ic_view::text::{Text, text};
 use ic_view::view::PathState;
 
+use crate::findings::Fault;
 use crate::survey::{Listed, Survey};
 
 /// Returns `192.0.2.1 or 192.0.2.2`.
@@ -29,11 +30,27 @@ impl Survey<'_> {
     }
 
     /// Returns the addresses of the measuring gateway that the far one cannot reach, although it reaches another one.
-    pub(crate) fn dead_return_addresses(&self, path: &Listed) -> Vec<IpAddr> {
+    fn dead_return_addresses(&self, path: &Listed) -> Vec<IpAddr> {
         match self.find(path.to, path.from) {
             Some(back) if back.result.state.answers() => self.silent_addresses(back),
             _ => Vec::new(),
         }
+    }
+
+    /// Returns whether the far gateway may send the answers of a path to an address that it cannot reach.
+    pub(crate) fn may_return_to_dead_address(&self, path: &Listed) -> bool {
+        if self.state(path.to, path.from) != PathState::NotTested {
+            return !self.dead_return_addresses(path).is_empty();
+        }
+        // If the far publisher has stopped, the last verdict stands.
+        let layout = self.layout;
+        let has_several = |near: usize| {
+            let tunnels = &layout.gateway(near).tunnels;
+            tunnels.iter().any(|it| it.1 != tunnels[0].1)
+        };
+        let pair = layout.fault_key(Fault::Down, path.from, path.to);
+        layout.ends[path.from].gateway.is_some_and(has_several)
+            && self.former.failing.contains_key(&pair)
     }
 
     /// Adds to the note about a path which addresses are concerned.

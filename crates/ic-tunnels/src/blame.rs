@@ -189,7 +189,7 @@ impl<'a> Survey<'a> {
 }
 
 /// Returns the zone that stands for a zone's group, and shortens the way to it.
-fn root(parents: &mut [usize], mut zone: usize) -> usize {
+pub(crate) fn root(parents: &mut [usize], mut zone: usize) -> usize {
     while parents[zone] != zone {
         parents[zone] = parents[parents[zone]];
         zone = parents[zone];

@@ -149,12 +149,14 @@ impl<'a> Survey<'a> {
         }
         let mut memory = Memory {
             witnesses: self.witnesses.clone(),
+            cut_offs: self.cut_offs.clone(),
             ways_back: self.ways_back(),
             ended: self.ended.clone(),
             ..Memory::default()
         };
         let mut issues = Vec::from_iter(self.issues(own, &mut memory).into_iter().map(|it| it.0));
         issues.extend(self.silence_issue());
+        issues.extend(self.cut_off_issues());
         let evidence = explained
             .iter()
             .map(|(place, paths)| (others[*place].key.clone(), self.evidence(paths)));
@@ -251,7 +253,7 @@ impl<'a> Survey<'a> {
         };
         path.result.has_answered
             || path.result.cause.is_some_and(|it| it.is_proven_fault())
-            || !self.dead_return_addresses(path).is_empty()
+            || self.may_return_to_dead_address(path)
             || (path.result.is_host_silent && is_host_dead())
     }
 

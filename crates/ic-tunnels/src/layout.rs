@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 
 use crate::entry::Record;
 use crate::findings::Fault;
+use crate::pairs::Pairs;
 use crate::publication::PathResult;
 
 /// Returns a hash that stands for a name while this process runs. Its key is random, so no zone can choose a collision.
@@ -60,6 +61,7 @@ pub struct Layout {
     /// The ports of each zone, and those of each gateway.
     pub(crate) of_zone: Vec<Vec<usize>>,
     pub(crate) of_gateway: Vec<Vec<usize>>,
+    pub(crate) pairs: Pairs,
 }
 
 impl Layout {
@@ -75,6 +77,7 @@ impl Layout {
             zone_hashes: all.zones.iter().map(|it| digest([it.as_str()])).collect(),
             of_zone: vec![Vec::new(); all.zones.len()],
             of_gateway: vec![Vec::new(); all.gateways.len()],
+            pairs: Pairs::new(&all),
             all,
         };
         let mut switches: HashMap<&str, (usize, usize)> = HashMap::new();

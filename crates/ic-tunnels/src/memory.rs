@@ -6,6 +6,7 @@ use ic_view::view::Timestamp;
 use rustc_hash::FxHashMap;
 
 use crate::continuity::Identity;
+use crate::cut_offs::CutOffs;
 use crate::entry::Record;
 use crate::findings::Fault;
 use crate::layout::PathKey;
@@ -20,6 +21,7 @@ pub struct Memory {
     /// When there last was evidence against a gateway, by chassis name.
     pub(crate) blamed: HashMap<(Fault, String), Timestamp>,
     pub(crate) identities: Vec<Identity>,
+    pub(crate) cut_offs: CutOffs,
     /// The failing paths whose way back is free of that fault.
     pub(crate) ways_back: FxHashMap<PathKey, WayBack>,
     /// The unmeasured faults that an answer on the way back has ended, each with the time of its last result.

@@ -23,7 +23,8 @@ impl Store {
     /// Returns the MTUs that the gateways have last published, however long ago.
     pub fn port_mtus(&self) -> PortMtus {
         let entries = self.entries.iter();
-        let known = entries.filter_map(|(chassis, it)| Some((chassis.clone(), it.publication.port_mtu?)));
+        let known =
+            entries.filter_map(|(chassis, it)| Some((chassis.clone(), it.publication.port_mtu?)));
         PortMtus(known.collect())
     }
 }

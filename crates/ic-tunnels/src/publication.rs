@@ -7,7 +7,8 @@ use std::time::Duration;
 use ic_view::view::{Figures, PathCounts, PathState};
 use serde::{Deserialize, Serialize};
 
-use crate::causes::Cause;
+use crate::causes::{Bypass, Cause};
+use crate::pairs::PeerReport;
 
 /// Time between two publications of a gateway whose paths keep their states.
 pub const INTERVAL: Duration = Duration::from_secs(3);
@@ -40,6 +41,12 @@ pub struct Publication {
     /// The smallest MTU of the gateway's OVN ports. `None` if its Open vSwitch was never read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_mtu: Option<u16>,
+    /// What may hide tunnel packets on the gateway. `None` if there is no sign of such a thing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bypass: Option<Bypass>,
+    /// Which marked packets it has heard. `None` if it exchanges none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peers: Option<PeerReport>,
 }
 
 /// The result of one path.
@@ -75,7 +82,13 @@ impl Publication {
     ) -> Publication {
         // A path that has stopped answering must not be pushed out by those that are isolated on purpose.
         let is_urgent = |it: &PathResult| it.state.is_failing() && it.has_answered;
-        paths.sort_by_key(|it| (!is_urgent(it), it.state.rank(), it.silent_addresses.is_empty()));
+        paths.sort_by_key(|it| {
+            (
+                !is_urgent(it),
+                it.state.rank(),
+                it.silent_addresses.is_empty(),
+            )
+        });
         let urgent = paths.iter().filter(|it| is_urgent(it)).count();
         let others = paths.iter().filter(|it| it.state != PathState::Up).count() - urgent;
         let wanted = (urgent + others.min(MAX_DOUBTFUL))

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ic_view::view::{PathState, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::cut_offs::SavedCut;
 use crate::entry::{Entry, Held, LIFETIME, Record};
 use crate::findings::Fault;
 use crate::layout::{Layout, PathKey};
@@ -34,6 +35,8 @@ pub struct SavedTunnels {
     blamed: BTreeSet<(String, String)>,
     /// The silent hosts that are known to be up, each with the gateway that has shown it.
     witnesses: BTreeMap<String, String>,
+    /// The directions between gateways in which no marked packet passes.
+    cuts: Vec<SavedCut>,
 }
 
 // A saved fault has no round trip, which is its only floating-point number.
@@ -48,6 +51,7 @@ struct SavedGateway {
     heard: Option<Timestamp>,
     is_overdue: bool,
     unlisted_doubts: usize,
+    port_mtu: Option<u16>,
     faults: Vec<SavedFault>,
 }
 
@@ -67,6 +71,9 @@ impl SavedTunnels {
     /// Calls a function for each time, so that it can be converted to another clock.
     pub fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
         change(&mut self.time);
+        for cut in &mut self.cuts {
+            cut.for_each_time(change);
+        }
         for gateway in &mut self.gateways {
             gateway.heard.iter_mut().for_each(&mut *change);
             for fault in &mut gateway.faults {
@@ -81,6 +88,7 @@ impl SavedTunnels {
         self.gateways == other.gateways
             && self.blamed == other.blamed
             && self.witnesses == other.witnesses
+            && self.cuts == other.cuts
     }
 }
 
@@ -113,6 +121,7 @@ impl Store {
                 heard: (!entry.is_publishing(now)).then_some(entry.heard),
                 is_overdue: entry.is_overdue,
                 unlisted_doubts: entry.unlisted_doubts,
+                port_mtu: entry.publication.port_mtu,
                 faults: faults
                     .filter_map(|it| self.saved_fault(now, layout, it))
                     .collect(),
@@ -123,6 +132,7 @@ impl Store {
         let witnesses = witnesses.filter(|(chassis, _)| layout.find_chassis(chassis).is_some());
         SavedTunnels {
             time: now,
+            cuts: self.memory.cut_offs.saved(now),
             gateways: gateways.collect(),
             blamed: blamed
                 .map(|(fault, chassis)| (fault.name().to_owned(), chassis.clone()))
@@ -165,6 +175,7 @@ impl Store {
     /// gateways, and their fresh results are then applied to it.
     pub fn restore(&mut self, now: Timestamp, layout: &Layout, saved: SavedTunnels) {
         self.restore_answers(now, &saved);
+        self.memory.cut_offs.restore(now, saved.time, saved.cuts);
         for gateway in saved.gateways.into_iter().take(MAX_GATEWAYS) {
             self.restore_gateway(now, layout, saved.time, gateway);
         }
@@ -233,6 +244,7 @@ impl Store {
             entry.publication = Arc::new(Publication {
                 zone: saved.zone,
                 gateway: saved.chassis,
+                port_mtu: saved.port_mtu,
                 ..Publication::default()
             });
         }

@@ -9,6 +9,7 @@ use rustc_hash::FxHashMap;
 use crate::entry::{Entry, LIFETIME, Record, find};
 use crate::layout::{Layout, PathKey};
 use crate::memory::Memory;
+use crate::pairs::MAX_PEERS;
 use crate::publication::{Batch, MAX_ADDRESSES, MAX_LISTED, PathResult, Publication};
 
 /// Time after which a gateway that no longer publishes has a finding, in milliseconds.
@@ -99,6 +100,7 @@ impl Store {
             }
         }
         drop_impossible(&mut publication.unlisted_figures);
+        publication.peers.take_if(|it| it.heard.len() > MAX_PEERS);
         let former = entry.take_results(received, results, publication.unlisted);
         let unlisted = former
             .iter()

@@ -70,6 +70,9 @@ impl Survey<'_> {
                 .saturating_sub(zone.counts.total());
             zone.counts.add(PathState::NotTested, unknown);
         }
+        for (zone, others) in zones.iter_mut().zip(self.other_gateways()) {
+            zone.other_gateways = others;
+        }
         zones.retain(|it| it.counts.total() > 0 || !it.publishers.is_empty());
         zones.sort_by(|a, b| compare_names(&a.zone, &b.zone));
         zones

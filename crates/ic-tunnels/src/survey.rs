@@ -7,6 +7,7 @@ use ic_view::view::{Figures, PathCounts, PathState, Timestamp};
 use rustc_hash::FxHashMap;
 
 use crate::continuity::ONSET;
+use crate::cut_offs::{CutOffs, Reports};
 use crate::entry::{Entry, Record};
 use crate::findings::Fault;
 use crate::layout::{Layout, PathKey};
@@ -61,6 +62,9 @@ pub struct Survey<'a> {
     /// The silent hosts that are known to be up.
     pub(crate) witnesses: HashMap<String, Witness>,
     pub(crate) former: &'a Memory,
+    /// What the gateways have heard of their peers, and what follows from that.
+    pub(crate) reports: Reports<'a>,
+    pub(crate) cut_offs: CutOffs,
 }
 
 impl Store {
@@ -79,6 +83,8 @@ impl Store {
             overdue: Vec::new(),
             witnesses: HashMap::new(),
             former: &self.memory,
+            reports: Reports::new(now, self, layout),
+            cut_offs: CutOffs::default(),
         };
         let entries = self.entries.iter().filter_map(|(chassis, entry)| {
             Some((
@@ -111,6 +117,7 @@ impl Store {
         }
         survey.stale.sort_unstable_by_key(|it| (it.from, it.to));
         survey.witnesses = survey.find_witnesses();
+        survey.cut_offs = survey.find_cut_offs();
         survey
     }
 }

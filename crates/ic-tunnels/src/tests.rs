@@ -143,7 +143,10 @@ impl Scene {
             is_host_silent: rule.word(0) == "dead",
             is_lossy: state == PathState::Loss,
             silent_addresses: Vec::from_iter(
-                rule.list("silent").into_iter().flatten().map(|it| address(it, to)),
+                rule.list("silent")
+                    .into_iter()
+                    .flatten()
+                    .map(|it| address(it, to)),
             ),
         }
     }

@@ -44,7 +44,7 @@ pub struct StoredAcceptance {
 
 /// Returns whether a finding is an outage, whose acceptance must not hide the next one.
 pub fn is_outage(finding: &Finding) -> bool {
-    finding.severity == Severity::Critical || finding.kind.name() == "gateway_cut_off"
+    finding.severity == Severity::Critical || finding.kind == FindingKind::GatewayCutOff
 }
 
 impl StoredAcceptance {

@@ -2,10 +2,15 @@
 
 use crate::format::{count, counted, more, quantity, sentence_list};
 use crate::text::{Text, text};
-use crate::view::{PathCounts, PathPair, PathState, Timestamp, TunnelPath, ZoneTunnels};
+use crate::view::{
+    PathCounts, PathPair, PathState, Reach, Timestamp, TunnelPath, Tunnels, ZoneTunnels,
+};
 
 /// What an answer does not prove.
 pub const ECHO: &str = "An echo ends at the far router, so the way on to the pods is not tested.";
+/// What the other gateways are, and what their state does not prove.
+pub const OTHER_GATEWAYS: &str =
+    "A failover may need their tunnels. Whether OVN would choose them is not known.";
 /// Maximum number of names in a sentence about publishers. The others are counted.
 const MAX_NAMES: usize = 12;
 
@@ -96,6 +101,28 @@ pub fn publishers(zones: &[ZoneTunnels]) -> impl Iterator<Item = Text> + use<> {
         names("Publishing", hosts(zones, |it| &it.publishers)),
     ];
     sentences.into_iter().flatten()
+}
+
+/// Returns a sentence for each state that other gateways have, the worst first.
+pub fn other_gateways(tunnels: &Tunnels) -> impl Iterator<Item = Text> {
+    Reach::ALL.into_iter().filter_map(|state| {
+        let gateways = tunnels.other_gateways().filter(|(_, it)| it.state == state);
+        names(
+            &format!("Other gateways, {}", state.words()),
+            gateways.map(|(zone, it)| text!("{:name} in {:name}", it.gateway, zone)),
+        )
+    })
+}
+
+/// Returns the sentence that counts the other gateways that are not shown. `None` if there are none.
+pub fn gateways_left_out(rest: impl Iterator<Item = Reach>) -> Option<String> {
+    let rest = Vec::from_iter(rest);
+    let parts = Reach::ALL.into_iter().filter_map(|state| {
+        let number = rest.iter().filter(|it| **it == state).count();
+        (number > 0).then(|| format!("{} {}", count(number as u64), state.words()))
+    });
+    let (all, parts) = (counted(rest.len(), "gateway"), Vec::from_iter(parts));
+    (!rest.is_empty()).then(|| format!("{all} not shown: {}.", sentence_list(&parts)))
 }
 
 fn hosts(

@@ -9,8 +9,8 @@ use ic_observer::reports::clients::ClientReport;
 use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::{
-    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PORT_MTUS, PUBLICATIONS, PUBLISH, RECORD,
-    REPORT, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply,
+    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PORT_MTUS, PUBLICATIONS, PUBLISH,
+    RECORD, REPORT, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply,
 };
 use ic_settings::startup::StartupSettings;
 use ic_tunnels::publication::{Batch, Publication, Receipt};

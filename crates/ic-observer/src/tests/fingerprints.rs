@@ -12,9 +12,11 @@ use ic_guard::rules::Rules;
 use ic_paths::analysis::Analysis;
 use ic_rows::row::Row;
 use ic_rows::testing::rows::changes;
+use ic_tunnels::pairs::{Hearing, Pairs, PeerReport};
 use ic_tunnels::publication::{PathResult, Publication};
 use ic_view::acceptance::StoredAcceptance;
 use ic_view::view::{Finding, FindingKind, PathState, Refusal, RefusalKind, Role};
+use ic_zones::interconnection::Interconnection;
 
 use crate::observer::Observer;
 use crate::reports::guard::{GuardClient, GuardReport};
@@ -211,6 +213,32 @@ fn of_tunnel(state: PathState, has_answered: bool) -> Vec<Finding> {
     observer.view(60_000).findings
 }
 
+fn of_cut_off_gateway() -> Vec<Finding> {
+    let mut observer = Observer::new("a".to_owned());
+    let rows = changes(
+        "switch ts\ndatapath ts 1\njoin az1 41 10.16.0.1/16\njoin az2 42 10.17.0.1/16\ngateway az2 spare 192.168.71.43",
+    );
+    let all = Interconnection::new(&rows);
+    let pairs = Pairs::new(&all);
+    let (time, origin) = (0, None);
+    observer.commit(Commit { time, origin, rows });
+    for time in (0..=60_000).step_by(5_000) {
+        observer.tick(time);
+        for (place, gateway) in all.gateways.iter().enumerate() {
+            let peers = pairs.peers(place);
+            let hearings = peers.places.iter().map(|_| Hearing::Unheard);
+            let publication = Publication {
+                zone: gateway.zone.clone(),
+                gateway: gateway.chassis.clone(),
+                peers: Some(PeerReport::new(peers.digest, hearings)),
+                ..Publication::default()
+            };
+            observer.publish(time, publication).expect("a gateway");
+        }
+    }
+    observer.view(60_000).findings
+}
+
 fn of_silent_publisher() -> Vec<Finding> {
     let mut cluster = super::tunnels::Cluster::new();
     cluster.publishing.pop();
@@ -233,6 +261,7 @@ fn all_findings(
             )),
         ),
         ("guard", of_guard()),
+        ("cut_off", of_cut_off_gateway()),
         ("down", of_tunnel(PathState::Down, true)),
         ("silent", of_tunnel(PathState::Down, false)),
         ("loss", of_tunnel(PathState::Loss, true)),

@@ -4,6 +4,7 @@
 //! Zone N has the gateways azNa, azNb and azNc at 192.168.N.1 to .3. The second is active for `ts1`, and the first for
 //! `ts0` and `ts2`. With `storage`, those of az2 also have 10.99.2.1 to .3, which only answer with `routed`.
 
+mod peers;
 mod watching;
 
 use std::net::IpAddr;
@@ -112,17 +113,29 @@ fn vswitch(line: Line, own: IpAddr) -> Result<Vswitch, String> {
         "other_config": ["map", [["hw-offload", line.has("offload").to_string()]]],
         "dpdk_initialized": line.has("dpdk"),
     });
-    let port = json!({"external_ids": ["map", [["iface-id", "node"]]], "mtu": number(line, "pods")});
+    let port =
+        json!({"external_ids": ["map", [["iface-id", "node"]]], "mtu": number(line, "pods")});
     let datapath = if line.has("kernel") { "" } else { "netdev" };
     let bridge = json!({"name": "br-int", "datapath_type": datapath});
-    let rows = [vec![settings], tunnels.collect(), Vec::new(), vec![port], vec![bridge]];
+    let rows = [
+        vec![settings],
+        tunnels.collect(),
+        Vec::new(),
+        vec![port],
+        vec![bridge],
+    ];
     let reply = json!(rows.map(|it| json!({"rows": it})));
     Vswitch::from_reply(reply.to_string().as_bytes())
 }
 
 /// Returns what a server knows of the pods of az2.
 fn far_mtus(line: Line) -> PortMtus {
-    PortMtus(number(line, "far-pods").map(|it| ("az2a".to_owned(), it)).into_iter().collect())
+    PortMtus(
+        number(line, "far-pods")
+            .map(|it| ("az2a".to_owned(), it))
+            .into_iter()
+            .collect(),
+    )
 }
 
 fn is_routed(line: Line, tunnel: &Tunnel) -> bool {

@@ -20,8 +20,9 @@ pub use many::many;
 pub use no_quorum::no_quorum;
 pub use trace::trace;
 pub use tunnels::{
-    tunnels_accepted, tunnels_down, tunnels_five_hundred, tunnels_impaired, tunnels_names,
-    tunnels_one_sided, tunnels_pending, tunnels_unmeasured, tunnels_up,
+    standbys, standbys_many, tunnels_accepted, tunnels_down, tunnels_five_hundred,
+    tunnels_impaired, tunnels_names, tunnels_one_sided, tunnels_pending, tunnels_unmeasured,
+    tunnels_up,
 };
 pub use without_zones::{cloud_members, held, joining};
 
@@ -52,6 +53,8 @@ pub fn all() -> Vec<(&'static str, View)> {
         ("tunnels-unmeasured", tunnels_unmeasured()),
         ("tunnels-accepted", tunnels_accepted()),
         ("tunnels-impaired", tunnels_impaired()),
+        ("standbys", standbys()),
+        ("standbys-many", standbys_many()),
         ("tunnels-names", tunnels_names()),
         ("tunnels-five-hundred", tunnels_five_hundred()),
     ]

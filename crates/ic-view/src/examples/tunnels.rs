@@ -7,8 +7,8 @@ use super::{five_hundred, four_zones, healthy, many};
 use crate::text::{Text, text};
 use crate::view::PathState::{self, Down, Inconclusive, Loss, NotTested, SmallPackets, Up};
 use crate::view::{
-    Acceptance, Ending, Figures, Finding, FindingKind, PathEnd, Port, Severity, Subject,
-    TunnelPath, Tunnels, Verdict, View, Zone, ZoneTunnels,
+    Acceptance, Ending, Figures, Finding, FindingKind, OtherGateway, PathEnd, Port, Reach,
+    Severity, Subject, TunnelPath, Tunnels, Verdict, View, Zone, ZoneTunnels,
 };
 
 /// Maximum number of listed paths, as in a server's view.
@@ -294,4 +294,84 @@ pub fn tunnels_names() -> View {
         (38, 39) | (39, 0) => Some(SmallPackets),
         _ => Some(Up),
     })
+}
+
+/// Gives each zone a further gateway. That of the first is cut off, and that of the second has no publisher.
+fn with_standbys(view: View) -> View {
+    let mut view = measured(
+        view,
+        "The tunnels answer: all paths were tested.",
+        |_, _| Some(Up),
+    );
+    let hosts = view.zones.iter().map(|zone| {
+        let first = zone.gateways.first().map_or("gateway", |it| &it.host);
+        format!("standby-of-{first}")
+    });
+    let hosts = Vec::from_iter(hosts);
+    let (zone, far_zone) = (view.zones[0].name.clone(), view.zones[2].name.clone());
+    let zones = view
+        .tunnels
+        .iter_mut()
+        .flat_map(|it| &mut Arc::make_mut(it).zones);
+    for (place, zone) in zones.enumerate() {
+        let (state, note) = match place {
+            0 => (
+                Reach::CutOff,
+                text!(
+                    "no marked packet passes from {:name} of {:name}",
+                    hosts[2],
+                    far_zone
+                ),
+            ),
+            1 => (Reach::NotTested, "it does not publish".into()),
+            _ => (
+                Reach::Reachable,
+                "marked packets pass both ways with 5 of 6 far gateways".into(),
+            ),
+        };
+        let gateway = hosts[place].clone();
+        zone.other_gateways.push(OtherGateway {
+            gateway,
+            state,
+            note,
+        });
+    }
+    let what = format!(
+        "Gateway {{{}}} of {{{zone}}} is cut off: tunnel packets to it do not arrive",
+        hosts[0]
+    );
+    let warning = finding(
+        Severity::Warning,
+        FindingKind::GatewayCutOff,
+        "gateway-cut-off",
+        "18T13:56:12",
+        [
+            &what,
+            "Let the firewalls pass the tunnel port between all gateways.",
+            "",
+            "",
+        ],
+        &[],
+        vec![Subject::Zone(zone)],
+    );
+    let number = view.findings.len() + 1;
+    view.findings.push(Finding { number, ..warning });
+    if view.verdict.severity.is_none() {
+        view.verdict.severity = Some(Severity::Warning);
+        view.verdict.text = text!(
+            "All {} zones are connected, with 1 warning.",
+            view.zones.len()
+        );
+    }
+    view
+}
+
+/// Returns four zones with long host names, whose standbys have all states.
+pub fn standbys() -> View {
+    with_standbys(four_zones())
+}
+
+/// Returns forty zones with standbys.
+pub fn standbys_many() -> View {
+    with_standbys(many())
 }

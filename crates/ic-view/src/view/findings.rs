@@ -362,6 +362,11 @@ finding_kinds! {
     /// Fix: Check that the gateways are up, and read their publishers' logs. If you have removed a publisher on purpose,
     /// accept the finding.
     GatewaySilent,
+    /// Paths: For a minute, no [marked packet](commands.md#the-tunnels-that-a-failover-needs) has passed between two
+    /// gateways that a failover could make a pair.
+    ///
+    /// Fix: Open the tunnel's UDP port between all gateways in both directions, also in the hosts' own firewalls.
+    GatewayCutOff,
     /// Paths: A row contains a malformed prefix or address, which OVN ignores.
     ///
     /// Fix: Correct or remove the value.
@@ -516,10 +521,12 @@ finding_kinds! {
 impl FindingKind {
     /// Returns whether it stems from what the gateways publish.
     pub fn is_about_tunnels(self) -> bool {
-        use FindingKind::{GatewaySilent, TunnelDown, TunnelLoss, TunnelMtu, TunnelSilent};
+        use FindingKind::{
+            GatewayCutOff, GatewaySilent, TunnelDown, TunnelLoss, TunnelMtu, TunnelSilent,
+        };
         matches!(
             self,
-            TunnelDown | TunnelSilent | TunnelLoss | TunnelMtu | GatewaySilent
+            TunnelDown | TunnelSilent | TunnelLoss | TunnelMtu | GatewaySilent | GatewayCutOff
         )
     }
 

@@ -8,6 +8,7 @@ mod findings;
 mod guard;
 mod impairment;
 mod later_versions;
+mod other_gateways;
 mod platform;
 mod role;
 mod trace;
@@ -29,6 +30,7 @@ pub use guard::{
 };
 pub use impairment::Impairment;
 pub use later_versions::KindName;
+pub use other_gateways::{OtherGateway, Reach};
 pub use platform::Platform;
 pub use role::Role;
 pub use trace::{Answer, Check, Leg, Link, LinkKind, Trace, Way};

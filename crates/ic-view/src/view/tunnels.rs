@@ -8,7 +8,7 @@ use std::iter::Sum;
 
 use serde::{Deserialize, Serialize};
 
-use super::Timestamp;
+use super::{OtherGateway, Reach, Timestamp};
 use crate::text::{Text, text};
 
 /// The paths between all zones.
@@ -43,6 +43,8 @@ pub struct ZoneTunnels {
     pub publishers: Vec<String>,
     /// The host names of the gateways that have stopped publishing.
     pub silent_publishers: Vec<String>,
+    /// The gateways that a failover may need, the worst first.
+    pub other_gateways: Vec<OtherGateway>,
 }
 
 /// One direction between two ports.
@@ -300,6 +302,12 @@ impl<'a> PathPair<'a> {
 }
 
 impl Tunnels {
+    /// Returns the other gateways of all zones, each with the name of its zone.
+    pub fn other_gateways(&self) -> impl Iterator<Item = (&str, &OtherGateway)> {
+        let zones = self.zones.iter();
+        zones.flat_map(|zone| zone.other_gateways.iter().map(|it| (&*zone.zone, it)))
+    }
+
     /// Returns the listed paths with their ways back, the worst first.
     pub fn pairs(&self) -> Vec<PathPair<'_>> {
         let by_ports = self
@@ -325,8 +333,12 @@ impl Tunnels {
         fn publishers(it: &Tunnels) -> impl Iterator<Item = &Vec<String>> {
             it.zones.iter().map(|it| &it.publishers)
         }
+        fn reaches(it: &Tunnels) -> impl Iterator<Item = Reach> {
+            it.other_gateways().map(|(_, it)| it.state)
+        }
         self.counts != other.counts
             || self.unmeasured_faults != other.unmeasured_faults
+            || reaches(self).ne(reaches(other))
             || states(self).ne(states(other))
             || publishers(self).ne(publishers(other))
     }

@@ -29,10 +29,17 @@ fn tunnels(view: &View) -> Result<&Tunnels> {
 }
 
 fn of_tunnels(findings: &[Finding]) -> impl Iterator<Item = &Finding> {
-    use FindingKind::{TunnelDown, TunnelLoss, TunnelMtu, TunnelSilent};
-    findings
-        .iter()
-        .filter(|it| [TunnelDown, TunnelSilent, TunnelLoss, TunnelMtu].contains(&it.kind))
+    use FindingKind::{GatewayCutOff, TunnelDown, TunnelLoss, TunnelMtu, TunnelSilent};
+    findings.iter().filter(|it| {
+        [
+            TunnelDown,
+            TunnelSilent,
+            TunnelLoss,
+            TunnelMtu,
+            GatewayCutOff,
+        ]
+        .contains(&it.kind)
+    })
 }
 
 /// Checks that each zone publishes, and that each path that answers has been measured in full.

@@ -5,12 +5,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use ic_ping::echoes::{Echoes, Observation, Round};
+use ic_ping::marked::{Marked, Sighting, is_tunnel_device};
 use ic_ping::packet::{Mark, read_reply};
+use ic_ping::peers::PeerTest;
 use ic_ping::plan::Plan;
+use nix::net::if_::if_indextoname;
 use ovsdb_util::text::os_error_text;
 use tokio::time::{Instant, timeout_at};
 
-use super::sockets::{Listener, SNAP_LENGTH, send_icmp, send_udp};
+use super::sockets::{Arrival, Listener, SNAP_LENGTH, send_icmp, send_udp};
 
 /// Number of packets that are sent without a pause.
 const BURST: usize = 10;
@@ -18,12 +21,12 @@ const BURST: usize = 10;
 const PAUSE: Duration = Duration::from_millis(5);
 /// The lowest source port. The ports of a run are within the range that Open vSwitch uses.
 const FIRST_PORT: u16 = 49152;
-/// Maximum number of packets that are read after a round's time is up.
+/// Maximum number of packets that are read after a round's time is up, and of marked ones that wait.
 const MAX_QUEUED: usize = 10_000;
 
 /// Pings the targets, and returns what was seen of each.
 pub async fn run(plan: &Plan<'_>, size: Option<u16>) -> io::Result<Vec<Observation>> {
-    let (wire, mut echoes) = (Wire::open(Instant::now())?, Echoes::new(plan, size));
+    let (mut wire, mut echoes) = (Wire::open(Instant::now())?, Echoes::new(plan, size));
     while let Some((numbers, timeout)) = echoes.next_round() {
         wire.play(&mut echoes, numbers, timeout).await?;
     }
@@ -46,6 +49,8 @@ pub struct Wire {
     token: [u8; 8],
     start: Instant,
     listener: Listener,
+    /// The marked packets that were read while waiting for answers.
+    marked: Vec<(Marked, Sighting)>,
 }
 
 impl Wire {
@@ -56,12 +61,13 @@ impl Wire {
             token,
             start,
             listener: Listener::open(token)?,
+            marked: Vec::new(),
         })
     }
 
     /// Sends the echoes of a round, and waits until they are answered or the time is up.
     pub async fn play<R: Round>(
-        &self,
+        &mut self,
         round: &mut R,
         numbers: Range<usize>,
         timeout: Duration,
@@ -82,6 +88,19 @@ impl Wire {
         Ok(())
     }
 
+    /// Sends the marked packets that are due, and hands over those that [`Wire::play`] has read.
+    pub fn exchange(&mut self, peers: &mut PeerTest) {
+        let now = self.start.elapsed();
+        for (marked, sighting) in self.marked.drain(..) {
+            peers.received(marked, sighting, now);
+        }
+        for (ends, payload) in peers.begin_round(now) {
+            // Each packet has another port, so that one dead link of many does not cut a gateway off.
+            let port = FIRST_PORT + fastrand::u16(..8192);
+            let _ = send_udp((ends.source, ends.far), ends.udp_port, port, &payload);
+        }
+    }
+
     fn send(&self, round: &impl Round, number: usize) -> io::Result<()> {
         let mark = Mark {
             token: self.token,
@@ -94,7 +113,7 @@ impl Wire {
                 let payload = tunnel
                     .echo(mark, probe.size)
                     .ok_or(io::ErrorKind::InvalidInput)?;
-                send_udp(tunnel, port, &payload)
+                send_udp(tunnel.outer, tunnel.udp_port, port, &payload)
             }
             (tunnel, None) => send_icmp(tunnel.outer, &mark.plain_echo(tunnel.outer.1.is_ipv4())),
         }
@@ -102,36 +121,44 @@ impl Wire {
 
     /// Takes answers for some time, or until `is_done`.
     async fn receive<R: Round>(
-        &self,
+        &mut self,
         round: &mut R,
         time: Duration,
         is_done: fn(&R) -> bool,
     ) -> io::Result<()> {
         let (end, mut buffer) = (Instant::now() + time, [0; SNAP_LENGTH]);
         while Instant::now() < end && !is_done(round) {
-            let Ok(length) = timeout_at(end, self.listener.receive(&mut buffer)).await else {
+            let Ok(arrival) = timeout_at(end, self.listener.receive(&mut buffer)).await else {
                 break;
             };
-            self.take(round, &buffer[..length?]);
+            self.take(round, &buffer, arrival?);
         }
         Ok(())
     }
 
-    fn take_queued(&self, round: &mut impl Round) {
+    fn take_queued(&mut self, round: &mut impl Round) {
         let mut buffer = [0; SNAP_LENGTH];
         for _ in 0..MAX_QUEUED {
-            let Some(length) = self.listener.receive_queued(&mut buffer) else {
+            let Ok(arrival) = self.listener.receive_queued(&mut buffer) else {
                 break;
             };
-            self.take(round, &buffer[..length]);
+            self.take(round, &buffer, arrival);
         }
     }
 
-    fn take(&self, round: &mut impl Round, packet: &[u8]) {
-        if let Some((mark, outer)) = read_reply(packet)
-            && mark.token == self.token
+    fn take(&mut self, round: &mut impl Round, buffer: &[u8], arrival: Arrival) {
+        let packet = &buffer[..arrival.length];
+        let is_of_tunnel =
+            |index| if_indextoname(index).is_ok_and(|it| is_tunnel_device(it.as_bytes()));
+        if let Some((mark, outer)) = read_reply(packet) {
+            if mark.token == self.token {
+                round.received(mark.number as usize, outer, self.start.elapsed());
+            }
+        } else if let Some((marked, sighting)) = Marked::read(packet)
+            && self.marked.len() < MAX_QUEUED
+            && (sighting != Sighting::TunnelDevice || arrival.device.is_none_or(is_of_tunnel))
         {
-            round.received(mark.number as usize, outer, self.start.elapsed());
+            self.marked.push((marked, sighting));
         }
     }
 }

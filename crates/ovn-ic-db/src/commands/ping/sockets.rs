@@ -2,14 +2,16 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::AsRawFd;
 
-use ic_ping::packet::{Tunnel, token_offsets};
+use ic_ping::marked::{MAGIC, MAGIC_OFFSETS};
+use ic_ping::packet::token_offsets;
 use ic_ping::search::FLOWS;
-use nix::sys::socket::setsockopt;
+use nix::sys::socket::{LinkAddr, recvfrom, setsockopt};
 use nix::{libc, setsockopt_impl, sockopt_impl};
-use rustix::net::RecvFlags;
 use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery, Ipv6PathMtuDiscovery};
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
+use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 /// Number of bytes that are read of a packet: enough for all headers and the mark.
@@ -33,8 +35,16 @@ pub fn check_permission() -> io::Result<()> {
     Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::ICMPV4)).map(drop)
 }
 
-/// Receives the incoming packets of all devices that have a token. Answers may arrive on any of them: a member of a
-/// bond, a port of a bridge, or with IPsec only the tunnel's own device.
+/// A packet that the listener has read.
+#[derive(Debug, Clone, Copy)]
+pub struct Arrival {
+    pub length: usize,
+    /// The index of its device. `None` if the kernel is too old to give the whole address.
+    pub device: Option<u32>,
+}
+
+/// Receives the incoming packets of all devices that have a token or are marked. They may arrive on any of them: a member
+/// of a bond, a port of a bridge, or with IPsec only the tunnel's own device.
 pub struct Listener(UdpSocket);
 
 impl Listener {
@@ -44,10 +54,14 @@ impl Listener {
         // Linux before 4.20 lacks the option, and only works a little harder.
         let _ = setsockopt(&socket, IgnoreOutgoing, &true);
         // Without a filter, the traffic of a busy gateway would push the answers out of the buffer.
-        let tests = token_offsets().into_iter().flat_map(|offset| {
+        let tokens = token_offsets().into_iter().map(|it| (it, [a, b, c, d]));
+        let mut words = Vec::from_iter(tokens.chain(MAGIC_OFFSETS.map(|it| (it, MAGIC))));
+        // A load beyond the end of a packet ends the filter.
+        words.sort_unstable();
+        let tests = words.into_iter().flat_map(|(offset, word)| {
             [
                 SockFilter::new(LOAD, 0, 0, offset),
-                SockFilter::new(JUMP_IF_EQUAL, 0, 1, u32::from_be_bytes([a, b, c, d])),
+                SockFilter::new(JUMP_IF_EQUAL, 0, 1, u32::from_be_bytes(word)),
                 SockFilter::new(RETURN, 0, 0, SNAP_LENGTH as u32),
             ]
         });
@@ -57,29 +71,33 @@ impl Listener {
                 .collect::<Vec<_>>(),
         )?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
-        // tokio has no type for a packet socket, and `recv` is the same for all datagram sockets.
+        // tokio has no type for a packet socket, and waiting is the same for all datagram sockets.
         UdpSocket::from_std(socket.into()).map(Listener)
     }
 
-    /// Waits for an IP packet, and returns its length in `buffer`.
-    pub async fn receive(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.recv(buffer).await
+    /// Waits for a packet, and reads what follows its Ethernet header.
+    pub async fn receive(&self, buffer: &mut [u8]) -> io::Result<Arrival> {
+        self.0
+            .async_io(Interest::READABLE, || self.receive_queued(buffer))
+            .await
     }
 
-    /// Returns the length of a packet that has already arrived, even if the runtime has not noticed it yet.
-    pub fn receive_queued(&self, buffer: &mut [u8]) -> Option<usize> {
-        Some(
-            rustix::net::recv(&self.0, buffer, RecvFlags::DONTWAIT)
-                .ok()?
-                .0,
-        )
+    /// Reads a packet that has already arrived, even if the runtime has not noticed it yet.
+    pub fn receive_queued(&self, buffer: &mut [u8]) -> io::Result<Arrival> {
+        let (length, address) = recvfrom::<LinkAddr>(self.0.as_raw_fd(), buffer)?;
+        let device = address.map(|it| it.ifindex() as u32);
+        Ok(Arrival { length, device })
     }
 }
 
-/// Sends a UDP payload through a tunnel. If the source port is in use, takes one that no other flow has.
-pub fn send_udp(tunnel: &Tunnel, source_port: u16, payload: &[u8]) -> io::Result<()> {
-    let (from, to) = tunnel.outer;
-    let target = SocketAddr::new(to, tunnel.udp_port).into();
+/// Sends a UDP payload to a tunnel's port. If the source port is in use, takes one that no other flow has.
+pub fn send_udp(
+    (from, to): (IpAddr, IpAddr),
+    udp_port: u16,
+    source_port: u16,
+    payload: &[u8],
+) -> io::Result<()> {
+    let target = SocketAddr::new(to, udp_port).into();
     for port in (source_port..=u16::MAX).step_by(FLOWS) {
         match open(SocketAddr::new(from, port), true) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use ic_ping::flows::OutputPorts;
+use ic_ping::peers::PeerTest;
 use ic_ping::plan::plan_own_ports;
 use ic_ping::replanning::{Reading, Replanning};
 use ic_ping::watcher::{ROUND, Watcher};
@@ -25,6 +26,7 @@ struct Measurer {
     all: Interconnection,
     /// `None` while this host is no gateway.
     watcher: Option<Watcher>,
+    peers: PeerTest,
     /// Open only while there is something to send, as each packet that arrives on this host passes its filter.
     wire: Option<Wire>,
     output_ports: OutputPorts,
@@ -46,6 +48,7 @@ pub async fn run(
         start: Instant::now(),
         all: Interconnection::default(),
         watcher: None,
+        peers: PeerTest::default(),
         wire: None,
         output_ports: OutputPorts::new(),
         role_log: StateLog::default(),
@@ -76,8 +79,12 @@ pub async fn run(
         let narrow = measurer.watcher.as_ref().map_or(0, Watcher::narrow);
         results.send_if_modified(|former| {
             let counts = |it: &Option<Publication>| it.as_ref().map(Publication::counts);
-            let is_news = counts(&former.publication) != counts(&publication) || narrow > former.narrow;
-            *former = Results { publication, narrow };
+            let is_news =
+                counts(&former.publication) != counts(&publication) || narrow > former.narrow;
+            *former = Results {
+                publication,
+                narrow,
+            };
             is_news
         });
         sleep_until(end).await;
@@ -93,9 +100,8 @@ impl Measurer {
         host.output_ports.clone_from(&self.output_ports);
         let role = match plan_own_ports(&self.all, &host) {
             Ok(plan) => {
-                self.watcher
-                    .get_or_insert_default()
-                    .follow(&plan);
+                self.watcher.get_or_insert_default().follow(&plan);
+                self.peers.follow(&plan, &host, self.start.elapsed());
                 let task = match plan.targets.len() {
                     0 => "is a standby, or has no path to test".to_owned(),
                     paths => format!("tests {}", counted(paths, "path")),
@@ -115,6 +121,7 @@ impl Measurer {
             }
             Err(why) => {
                 self.watcher = None;
+                self.peers = PeerTest::default();
                 text!("waiting to become a gateway. {}", why)
             }
         };
@@ -125,12 +132,13 @@ impl Measurer {
     async fn round(&mut self) -> Option<Publication> {
         let wire = self.wire.take();
         let watcher = self.watcher.as_mut()?;
-        if watcher.is_active() {
+        if watcher.is_active() || self.peers.is_active() {
             let play = async {
-                let wire = wire.map_or_else(|| Wire::open(self.start), Ok)?;
+                let mut wire = wire.map_or_else(|| Wire::open(self.start), Ok)?;
                 let (numbers, timeout) = watcher.begin_round(self.start.elapsed());
                 wire.play(watcher, numbers, timeout).await?;
                 watcher.end_round(self.start.elapsed());
+                wire.exchange(&mut self.peers);
                 Ok(wire)
             };
             let wire = play
@@ -138,6 +146,9 @@ impl Measurer {
                 .map_err(|error| self.socket_log.set(rounds::explain(&error)));
             self.wire = Some(wire.ok()?);
         }
-        Some(watcher.publication())
+        Some(Publication {
+            peers: self.peers.report(self.start.elapsed()),
+            ..watcher.publication()
+        })
     }
 }

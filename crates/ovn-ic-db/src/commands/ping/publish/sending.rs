@@ -85,7 +85,8 @@ impl Sender<'_> {
         let has_others = self.query.servers.of(IcDatabase::Southbound).len() > 1;
         let (connected, mut mtu_queries) = (Instant::now(), MtuQueries::default());
         loop {
-            let params = serde_json::to_string(self.results.borrow_and_update().publication.as_slice())?;
+            let params =
+                serde_json::to_string(self.results.borrow_and_update().publication.as_slice())?;
             let has_results = self.results.borrow().publication.is_some();
             let narrow = self.results.borrow().narrow;
             if mtu_queries.is_due(connected.elapsed(), narrow) {
