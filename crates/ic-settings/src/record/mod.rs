@@ -28,6 +28,7 @@ pub const OWN_DIRECTORY: &str = "OVN_IC_DB_DB_DIR";
 pub(crate) const DIRECTORY_NOTE: &str = "derived-dbdir";
 const LISTEN: &str = "OVN_IC_DB_LISTEN";
 const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
+const RAFT_TLS: &str = "OVN_IC_DB_RAFT_TLS";
 const KEYS: [&str; 3] = [
     "OVN_IC_DB_PRIVATE_KEY",
     "OVN_IC_DB_CERTIFICATE",
@@ -46,11 +47,14 @@ pub const CLIENT_NOTES: [(&str, &str); 8] = [
     ("OVN_IC_DB_SB_PORT", "derived-sb-port"),
 ];
 /// The other recorded settings. Without `TS_NAME`, a node would add a switch that the old servers did not have.
-const OTHER_NOTES: [(&str, &str); 5] = [
+const OTHER_NOTES: [(&str, &str); 8] = [
     (DIRECTORY, DIRECTORY_NOTE),
     ("POD_IP", "derived-pod-ip"),
     ("LOCAL_IP", "derived-local-ip"),
     ("ENABLE_BIND_LOCAL_IP", "derived-bind-local-ip"),
+    ("OVN_IC_DB_NB_RAFT_PORT", "derived-nb-raft-port"),
+    ("OVN_IC_DB_SB_RAFT_PORT", "derived-sb-raft-port"),
+    (RAFT_TLS, "derived-raft-tls"),
     ("TS_NAME", "derived-ts-name"),
 ];
 /// The note by which a stored file shows the take-over of a container that needed no setting for clients.
@@ -168,7 +172,7 @@ impl Config {
         if own.contains_key("ENABLE_SSL") && with_values(&own, tls_enabled) == Ok(false) {
             values.retain(|name, value| {
                 let needs_tls = name == PLAINTEXT && !value.eq_ignore_ascii_case("allow");
-                !needs_tls && !KEYS.contains(&name.as_str())
+                !needs_tls && name != RAFT_TLS && !KEYS.contains(&name.as_str())
             });
         }
         if !own.contains_key("NODE_IPS") {
@@ -332,7 +336,7 @@ impl Config {
         let Some(recorded) = self.record.file().map(set_values) else {
             return;
         };
-        let own = self.file.values();
+        let own = set_values(&self.file);
         for (name, key) in CLIENT_NOTES {
             let is_derived = own
                 .get(name)

@@ -44,6 +44,8 @@ fn record_supplies_only_what_the_file_has_lost() {
         ("TS_CIDR=10.0.0.0/24", "TS_NAME=", ""),
         ("ENABLE_SSL=", TLS, TLS),
         ("ENABLE_SSL=false", TLS, ""),
+        ("ENABLE_SSL=false", "OVN_IC_DB_RAFT_TLS=true", ""),
+        ("", "OVN_IC_DB_RAFT_TLS=false", "OVN_IC_DB_RAFT_TLS=false"),
         ("NODE_IPS=::1", "POD_IP=::1 LOCAL_IP=::1", "POD_IP=::1"),
         ("", "POD_IP=::1", ADDRESS),
         ("OVN_IC_DB_LISTEN=::", "POD_IP=::1", ""),

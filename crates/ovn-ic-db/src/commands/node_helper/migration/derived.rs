@@ -47,9 +47,11 @@ pub fn is_derived(file: &SettingsFile, name: &str, value: &str) -> bool {
         let value = file.values().remove(ENABLE_SSL);
         value.is_some_and(|it| !is_derived(file, ENABLE_SSL, &it))
     };
-    NOTES
-        .iter()
-        .any(|(its, key)| *its == name && file.note(key) == Some(value))
+    // An empty note marks the operator's value.
+    !value.is_empty()
+        && NOTES
+            .iter()
+            .any(|(its, key)| *its == name && file.note(key) == Some(value))
         && !(KEYS.contains(&name) && has_own_tls())
 }
 
