@@ -59,6 +59,7 @@ fn check_takes_a_directory_and_restore_a_file() -> Result<()> {
     ensure!(!shown.contains("OVN_IC_Southbound"), "{shown}");
     ensure!(program.switches()?.contains("kept"));
 
+    std::fs::rename(program.path("any"), program.path("copy/ovn_ic_nb_db.db"))?;
     std::fs::write(program.path("copy/broken.db"), "OVSDB JSON x\n")?;
     program
         .cli()
