@@ -8,7 +8,8 @@ use ic_view::view::Timestamp;
 
 use super::data::{Data, Port, Switches, switch_name};
 use super::world::{SECOND, World};
-use super::zones::without_id;
+use super::zones::{Instance, without_id};
+use crate::hold::state::Attempt;
 
 /// Maximum time for which a sound zone is held, and for which any zone is held without a finding.
 const MAX_DELAY: u64 = 30 * SECOND;
@@ -31,7 +32,7 @@ fn violation(rule: &'static str, details: String) -> Result<(), Violation> {
 pub(super) struct Knowledge {
     /// The switches that were deleted or released, or lost in a way against which the manual promises nothing.
     pub(super) given_up: Switches,
-    has_lost: bool,
+    pub(super) has_lost: bool,
     /// Whether the cluster was founded without files, and has had no majority since.
     pub(super) lacks_majority: bool,
     /// The hosts that were being served when a foreign zone was last held anew. `None` if none was ever held.
@@ -185,7 +186,7 @@ impl World {
     }
 
     /// Returns the instances that have been held for longer than [`MAX_DELAY`].
-    fn long_held(&self) -> impl Iterator<Item = &super::zones::Instance> {
+    fn long_held(&self) -> impl Iterator<Item = &Instance> {
         let is_long = |(first, last): (Timestamp, Timestamp)| last - first > MAX_DELAY;
         self.instances
             .iter()
@@ -224,7 +225,17 @@ impl World {
 
     pub(super) fn check_finding(&self) -> Result<(), Violation> {
         let since = self.knowledge.restart_held_since;
-        let held = self.long_held().next().map(|it| it.host.as_str());
+        // One whose hold has just ended has yet to try again.
+        let is_still_held = |instance: &&Instance| {
+            let attempt = Attempt {
+                since: instance.last_id,
+                ..without_id(&instance.host, self.is_standalone)
+            };
+            let leader = self.leading();
+            leader.is_some_and(|it| it.state.judge(self.now, &attempt).is_some())
+        };
+        let held = self.long_held().find(is_still_held);
+        let held = held.map(|it| it.host.as_str());
         let held = held.or(since
             .filter(|it| self.now - it > MAX_DELAY)
             .map(|_| "a restarted ovn-ic"));

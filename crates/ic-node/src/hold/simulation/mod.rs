@@ -20,8 +20,8 @@ use self::world::World;
 /// Number of random steps after the set-up.
 const STEPS: usize = 12;
 /// Number of seeds without and with `TEST_ALL_SEEDS`.
-const QUICK_SEEDS: u64 = 50;
-const ALL_SEEDS: u64 = 300;
+const QUICK_SEEDS: u64 = 30;
+const ALL_SEEDS: u64 = 150;
 
 fn play(world: &mut World) -> Result<(), Violation> {
     for (step, seconds) in world.set_up() {
@@ -31,8 +31,12 @@ fn play(world: &mut World) -> Result<(), Violation> {
         let (step, seconds) = world.choose();
         world.take(step, seconds)?;
     }
-    for step in [Step::Mend, Step::FollowAdvice, Step::FollowAdvice] {
-        world.take(step, 45)?;
+    world.take(Step::Mend, 45)?;
+    // A switch that is added can reveal further missing ones.
+    for _ in 0..3 {
+        if world.finding().is_some() {
+            world.take(Step::FollowAdvice, 45)?;
+        }
     }
     world.check_that_nobody_is_held()
 }

@@ -144,6 +144,12 @@ impl World {
         let zone = self.rng.usize(..self.foreign_zone());
         let instance = self.rng.usize(..self.instances.len() - 1);
         let (node, flag) = (self.rng.usize(..3), self.rng.bool());
+        // Most mistakes need several steps of the repair after one loss.
+        if self.knowledge.has_lost && self.data.northbound.is_marked() && self.rng.u8(..3) == 0 {
+            let restart = Step::Restart { instance };
+            let steps = [Step::SetUpAgain, Step::Restore, restart];
+            return steps[self.rng.usize(..steps.len())];
+        }
         match self.rng.u8(..69) {
             0..2 => Step::Wait,
             2..6 => Step::AddSwitch,
@@ -278,6 +284,11 @@ impl World {
             } => {
                 self.lose(northbound, southbound);
                 self.note_loss();
+                // The same outage often reaches a zone.
+                let zone = self.rng.usize(..2 * self.foreign_zone());
+                if let Some(zone) = self.zones.get_mut(zone) {
+                    zone.cut_since.get_or_insert(self.now);
+                }
             }
             Step::StartFromBackup { is_standalone } => self.start_from_backup(is_standalone),
             Step::Release => self.release(),
