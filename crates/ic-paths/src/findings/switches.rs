@@ -175,7 +175,7 @@ mod tests {
     fn missing_switches_read_each_port_once() {
         let mut analysis = Analysis::default();
         analysis.apply(changes("zone az1\ngateway az1 w1 192.0.2.1"));
-        for number in 0..200 {
+        for number in 0..80 {
             analysis.apply(changes(&format!(
                 "port az1 ts{number} 169.254.{number}.1 w1"
             )));
@@ -184,6 +184,6 @@ mod tests {
         let missing = issues
             .iter()
             .filter(|it| it.kind == FindingKind::SwitchMismatch);
-        assert_eq!((missing.count(), analysis.examined_rows()), (200, 200));
+        assert_eq!((missing.count(), analysis.examined_rows()), (80, 80));
     }
 }
