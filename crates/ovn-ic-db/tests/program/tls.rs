@@ -211,6 +211,8 @@ fn keys_of_the_settings_do_not_override_the_rows() -> Result<()> {
         "the closed port",
         |_| Ok((!is_open("sb", sb)).then_some(())),
     )?;
+    // The port closes at once, but outlasts its rows only once the server has examined them.
+    program.wait_for_log("sb", "refuses clients without TLS")?;
     let remove = serde_json::json!({"op": "update", "table": "IC_SB_Global", "where": [],
         "row": {"connections": ["set", []]}});
     program.transact("sb", &[remove])?;
