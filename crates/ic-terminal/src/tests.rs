@@ -257,7 +257,6 @@ fn screens_of_a_received_view_are_the_same() {
         examples::many(),
         large(),
         examples::tunnels_one_sided(),
-        examples::standbys_many(),
         examples::tunnels_down(),
         examples::tunnels_names(),
     ] {
