@@ -384,6 +384,19 @@ fn keep_this_keeps_a_used_switch_and_raises_the_counter() -> Result<()> {
         json!({"op": "insert", "table": "Port_Binding", "row": port}),
     ];
     recovered.transact("sb", &rows)?;
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    eventually(|| match cluster.node(2).switches()? {
+        names if names.contains("red") => Ok(()),
+        _ => cluster
+            .node(2)
+            .add_switch_with("red", &[(protection::KEY, "true")]),
+    })?;
+    let refusal = cluster.expect(0, "cluster keep-this", 1, "transit switch red is protected")?;
+    ensure!(!refusal.contains("the other cluster"), "{refusal}");
+    wait_for_issue(&cluster, 0, REPLACED)?;
+    cluster
+        .node(2)
+        .transact("nb", &[protection::set("Transit_Switch", "red", None)])?;
     // The command must wait for both databases by itself.
     cluster.node_mut(0).kill9();
     cluster.node_mut(0).launch()?;
@@ -437,18 +450,6 @@ fn replaced_members_decide_under_tls_and_the_guard() -> Result<()> {
     let (_keys, mut cluster) = start_guarded(&[0, 1, 2], Some(STEADY_TIMER))?;
     force_recovery(&mut cluster)?;
     (0..2).try_for_each(|node| wait_for_issue(&cluster, node, REPLACED))?;
-    eventually(|| match cluster.node(2).switches()? {
-        names if names.contains("red") => Ok(()),
-        _ => cluster
-            .node(2)
-            .add_switch_with("red", &[(protection::KEY, "true")]),
-    })?;
-    let refusal = cluster.expect(0, "cluster keep-this", 1, "transit switch red is protected")?;
-    ensure!(!refusal.contains("the other cluster"), "{refusal}");
-    wait_for_issue(&cluster, 0, REPLACED)?;
-    cluster
-        .node(2)
-        .transact("nb", &[protection::set("Transit_Switch", "red", None)])?;
     // These shells lack the variables of their nodes.
     let said = cluster
         .node(0)
