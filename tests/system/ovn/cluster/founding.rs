@@ -136,6 +136,7 @@ fn healthy_cluster_survives_foreign_and_old_members() -> Result<()> {
         for side in Side::BOTH {
             insert(cluster, NEW[0], side, "new")?;
         }
+        end_hold(cluster, NEW[0])?;
         let healthy = Side::BOTH.map(|side| cluster_id(cluster, NEW[0], side).ok());
         cluster.start(OLD)?;
 
@@ -180,6 +181,12 @@ fn healthy_cluster_survives_foreign_and_old_members() -> Result<()> {
     })
 }
 
+/// Removes the hold's mark, under which `keep-this` would keep the switches of both clusters.
+fn end_hold(cluster: &Cluster, node: usize) -> Result<()> {
+    let cli = cluster.node(node).cli();
+    cli.wait("zone release", 0, "").map(drop)
+}
+
 /// Inserts rows until one fails or `stop` is set. Returns the names of the acknowledged ones; `count` is their number.
 fn insert_until(socket: &Path, side: Side, count: &AtomicUsize, stop: &AtomicBool) -> Vec<String> {
     let mut acknowledged = Vec::new();
@@ -214,6 +221,7 @@ fn keep_this_includes_concurrent_writes() -> Result<()> {
             // Both databases must have their cluster before the node is killed.
             cluster.wait_until_whole()?;
             insert(cluster, node, side, name)?;
+            end_hold(cluster, node)?;
             if node == OLD {
                 cluster.node_mut(node).kill9();
             }
