@@ -8,7 +8,7 @@ use ic_view::view::Timestamp;
 
 use super::data::{Data, Port, Switches, switch_name};
 use super::world::{SECOND, World};
-use super::zones::{Instance, without_id};
+use super::zones::{HeldAttempts, Instance, without_id};
 use crate::hold::state::Attempt;
 
 /// Maximum time for which a sound zone is held, and for which any zone is held without a finding.
@@ -35,7 +35,7 @@ pub(super) struct Knowledge {
     pub(super) has_lost: bool,
     /// Whether the cluster was founded without files, and has had no majority since.
     pub(super) lacks_majority: bool,
-    /// The hosts that were being served when a foreign zone was last held anew. `None` if none was ever held.
+    /// The hosts that were being served when a foreign zone was last held anew. `None` if none has ever come.
     spared: Option<BTreeSet<String>>,
     /// The last ID for which a foreign zone was held.
     foreign_id: Option<ovsdb::Uuid>,
@@ -63,6 +63,11 @@ impl World {
         self.knowledge.lacks_majority = false;
     }
 
+    /// A foreign zone can write its ports before it is held.
+    pub(super) fn note_stray(&mut self) {
+        self.knowledge.spared = Some(BTreeSet::new());
+    }
+
     pub(super) fn note_loss(&mut self) {
         self.knowledge.has_lost = true;
         self.knowledge.bystanders.clear();
@@ -87,7 +92,7 @@ impl World {
             self.knowledge.bystanders.extend(served.iter().cloned());
         }
         if instance.zone == self.foreign_zone() {
-            if self.knowledge.foreign_id != instance.last_id || self.knowledge.spared.is_none() {
+            if self.knowledge.foreign_id != instance.last_id {
                 self.knowledge.spared = Some(served);
                 self.knowledge.foreign_id = instance.last_id;
             }
@@ -187,7 +192,7 @@ impl World {
 
     /// Returns the instances that have been held for longer than [`MAX_DELAY`].
     fn long_held(&self) -> impl Iterator<Item = &Instance> {
-        let is_long = |(first, last): (Timestamp, Timestamp)| last - first > MAX_DELAY;
+        let is_long = |it: HeldAttempts| it.last - it.first > MAX_DELAY;
         self.instances
             .iter()
             .filter(move |it| it.held.is_some_and(is_long))
@@ -231,8 +236,10 @@ impl World {
                 since: instance.last_id,
                 ..without_id(&instance.host, self.is_standalone)
             };
-            let leader = self.leading();
-            leader.is_some_and(|it| it.state.judge(self.now, &attempt).is_some())
+            let reason = self
+                .leading()
+                .and_then(|it| it.state.judge(self.now, &attempt));
+            reason == instance.held.map(|it| it.reason)
         };
         let held = self.long_held().find(is_still_held);
         let held = held.map(|it| it.host.as_str());

@@ -4,6 +4,7 @@
 //! zone's rows from that copy. A silent one does so only while it has a northbound session.
 
 use fastrand::Rng;
+use ic_observer::hold::admission::Reason;
 use ic_observer::reports::clients::{Session, Side};
 use ic_observer::reports::member::Origin;
 use ic_view::view::Timestamp;
@@ -56,8 +57,16 @@ pub(super) struct Instance {
     /// The highest Raft index that it has seen of each database. It rejects a cluster with a lower one.
     northbound_index: u64,
     southbound_index: u64,
-    /// The first and the last of its consecutive attempts that were held.
-    pub(super) held: Option<(Timestamp, Timestamp)>,
+    pub(super) held: Option<HeldAttempts>,
+}
+
+/// Consecutive attempts that were held.
+#[derive(Clone, Copy)]
+pub(super) struct HeldAttempts {
+    pub(super) first: Timestamp,
+    pub(super) last: Timestamp,
+    /// Why the last one was held.
+    pub(super) reason: Reason,
 }
 
 /// Returns the zones and their instances. The last zone is cut off, and belongs to another interconnection.
@@ -158,6 +167,7 @@ impl World {
         self.instances[index].disconnect(self.now, &mut self.rng);
         self.zones[zone].ports = [FOREIGN_SWITCH].into();
         self.zones[zone].cut_since = None;
+        self.note_stray();
     }
 
     pub(super) fn is_anyone_waiting(&self) -> bool {
@@ -259,8 +269,17 @@ impl World {
             Admission::Refused => {}
         }
         if let Some(reason) = verdict.reason {
-            let first = instance.held.map(|it| it.0);
-            instance.held = Some((first.unwrap_or(now), now));
+            // The end of a founding, or of a loss, starts another wait.
+            let continues = |former: &HeldAttempts| {
+                former.reason == reason
+                    || former.reason != Reason::Founding && reason != Reason::FirstContact
+            };
+            let first = instance.held.filter(continues).map(|it| it.first);
+            instance.held = Some(HeldAttempts {
+                first: first.unwrap_or(now),
+                last: now,
+                reason,
+            });
             if first.is_none() {
                 self.log(format_args!("  az{zone} at {host} is held: {reason:?}"));
             }
