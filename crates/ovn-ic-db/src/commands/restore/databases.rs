@@ -227,7 +227,7 @@ impl Databases {
             program::notice(&format!("warning: {warning}"));
         }
         if let Some(note) = self.closing_note() {
-            program::notice(&note);
+            program::print(&format!("{note}\n"));
         }
     }
 
