@@ -257,7 +257,7 @@ fn all_switches_stay_after_a_total_loss() -> Result<()> {
             .expect(&format!("restore {flags} copy"), 0, "ts-del green")?;
         assert_eq!(node.switches()?, "blue green");
         assert_eq!(
-            said.trim_end().ends_with("`ovn-ic-db zone release`."),
+            said.contains("and then run `ovn-ic-db zone release`.\n"),
             !is_released,
             "{said}"
         );
