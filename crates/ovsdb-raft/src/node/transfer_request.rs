@@ -11,7 +11,7 @@ use crate::entry::{ServerId, Term};
 use crate::wire::Body;
 use crate::wire::message::ExtensionMessage;
 
-/// Kind of the extension message. Its data is `[TERM, SERVER_ID]`. The first 0.1.0 release ignores it.
+/// Kind of the extension message. Its data is `[TERM, SERVER_ID]`.
 const TRANSFER_REQUEST: &str = "transfer-leadership";
 
 /// Returns whether an extension message asks for a transfer of the leadership.

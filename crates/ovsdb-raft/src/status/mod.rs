@@ -179,7 +179,7 @@ pub struct ConnectionStatus {
     pub dialled: bool,
     /// Whether the connection can be used.
     pub connected: bool,
-    /// Bytes that are queued for the connection, without snapshots. 0 in the reports of builds before 0.1.0.
+    /// Bytes that are queued for the connection, without snapshots.
     #[serde(default)]
     pub waiting: u64,
 }

@@ -14,7 +14,7 @@ pub(super) const CONVERTED: &str = "converted";
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ConversionReply {
     pub is_converted: bool,
-    /// The leader's last applied index, which includes the conversion. `None` from versions before 0.3.0.
+    /// The leader's last applied index, which includes the conversion.
     pub index: Option<Index>,
 }
 

@@ -40,9 +40,6 @@ pub struct ForwardedTransaction {
 }
 
 /// Permissions of a client. The default allows everything.
-///
-/// A leader from before 0.1.0 does not know the array of permissions, and parses it as the `params`. It thus rejects
-/// a transaction with limited permissions, and never executes one without its limits.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientPermissions {
     /// Whether the client may only read.

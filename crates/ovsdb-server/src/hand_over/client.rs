@@ -19,7 +19,7 @@ pub struct VouchedClient {
     /// not be read as `None`.
     #[serde(deserialize_with = "required")]
     pub(crate) address: Option<SocketAddr>,
-    /// The user ID of a client on a Unix socket. `None` for other clients, and from versions before 0.8.0.
+    /// The user ID of a client on a Unix socket. `None` for other clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) uid: Option<u32>,
     tls: bool,

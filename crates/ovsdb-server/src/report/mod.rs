@@ -47,7 +47,7 @@ pub struct DatabaseStatus {
     pub sessions: Vec<SessionReport>,
     /// Number of sessions that are not listed.
     pub sessions_left_out: u64,
-    /// Maximum memory of one message from a client, in bytes. `None` in reports from the first 0.1.0 release.
+    /// Maximum memory of one message from a client, in bytes.
     #[serde(default)]
     pub message_limit: Option<u64>,
     /// Why the client port rejects all clients, or `None` if it is open.
@@ -142,7 +142,7 @@ pub struct SessionReport {
     /// the client over, and from 0.11.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_address: Option<std::net::SocketAddr>,
-    /// `None` without TLS, and if a follower older than 0.4.0 has handed the client over.
+    /// `None` without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<CertificateReport>,
 }
@@ -154,7 +154,7 @@ pub struct CertificateReport {
     pub issuer: String,
     /// The last second of its validity, in seconds since 1970.
     pub not_after: i64,
-    /// The first second of its validity. `None` from versions before 0.8.0.
+    /// The first second of its validity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<i64>,
     /// All certificates that the client has sent, in base64. Only the member that it has connected to knows them, and
