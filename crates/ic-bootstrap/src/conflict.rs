@@ -310,8 +310,7 @@ impl ConflictDetector {
         }
     }
 
-    /// Returns the nodes of other clusters. They reject members of this one, and members among them that run builds
-    /// before 0.1.0 would discard their own file for it.
+    /// Returns the nodes of other clusters, which reject members of this one.
     pub fn foreign_nodes(&self) -> BTreeSet<Host> {
         self.statements.keys().cloned().collect()
     }

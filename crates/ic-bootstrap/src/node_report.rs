@@ -6,7 +6,7 @@
 //! | `founder` | the address of the node that it supports; its own address: it is about to create the cluster |
 //! | `claim` | why it may do that: `leader-ip`, `called`, `first` or `data` |
 //! | `standalone` | `northbound`: its standalone files have northbound data; `southbound`: they have only zones |
-//! | `zones` | `yes`, `no`: whether those files have zones. It accompanies each `standalone`, as 0.10.0 otherwise uses another order |
+//! | `zones` | `yes`, `no`: whether those files have zones. It accompanies each `standalone` |
 //! | `leader-ip` | the address in its `LEADER_IP` |
 //! | `contents` | the data of a member's cluster: `own-switches`: only generated transit switches; `data` |
 //! | `led` | `no`: the member knows no leader, so that the cluster adds no server |

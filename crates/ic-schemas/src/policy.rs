@@ -82,7 +82,7 @@ impl SchemaPolicy {
         match (self, order) {
             (SchemaPolicy::Unconverted | SchemaPolicy::Fixed(_), _) => None,
             // A schema with an unknown checksum is an administrator's own, and stays. Only a setting leads to
-            // `latest`, also in version 0.4, so members of both versions do not undo each other's conversions.
+            // `latest`, so members with default settings do not undo each other's conversions.
             (_, Ordering::Equal) => {
                 let differs =
                     Release::of_checksum(present.cksum)? != Release::of_checksum(target.cksum)?;

@@ -18,8 +18,7 @@ use ovsdb_raft::wire::Announcement;
 use ovsdb_server::service::Service;
 use parking_lot::Mutex;
 
-/// Name of the fact in which a member announces its schema settings. A member with default settings omits it, so that
-/// it agrees with the first 0.1.0 release, which has no such settings.
+/// Name of the fact in which a member announces its schema settings. A member with default settings omits it.
 const SETTINGS_FACT: &str = "schema";
 
 /// The state that both databases of a node share.

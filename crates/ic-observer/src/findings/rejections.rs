@@ -1,8 +1,7 @@
 //! Detects repeated southbound constraint violations that cannot be attributed to an `ovn-ic` session.
 //!
-//! This happens if the client is another program, or is connected to a member of the first 0.1.0 release, which reports
-//! only a count. The zone can then be identified only by its missing rows. [`super::rejected_zones`] handles the usual
-//! case.
+//! This happens if the client is another program, or if its member reports only a count. The zone can then be
+//! identified only by its missing rows. [`super::rejected_zones`] handles the usual case.
 
 use std::collections::HashMap;
 use std::time::Duration;

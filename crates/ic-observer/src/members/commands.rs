@@ -48,8 +48,7 @@ impl Members {
     }
 }
 
-/// Returns a command that ends with a path on a member. Falls back to `usual` for the first 0.1.0 release, which
-/// reports no path.
+/// Returns a command that ends with a path on a member. Falls back to `usual` if the member reports no path.
 pub fn with_path(host: &str, line: &str, path: &str, usual: &str) -> Command {
     let path = if path.is_empty() { usual } else { path };
     Command::new(host, format!("{line} {}", shell_argument(path)))

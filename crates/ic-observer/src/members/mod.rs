@@ -239,8 +239,7 @@ impl Members {
         self.fresh(now, host).map_or(&[], |it| &it.databases[..])
     }
 
-    /// Returns a server's fresh report, or `None` for an `ovsdb-server` or a build before 0.1.0, which only have
-    /// placeholders.
+    /// Returns a server's fresh report, or `None` for an `ovsdb-server`, which only has a placeholder.
     fn full_report(&self, now: Timestamp, host: &str) -> Option<&MemberReport> {
         self.fresh(now, host)
             .filter(|report| !report.databases.is_empty())

@@ -253,7 +253,7 @@ pub struct RejectedSession {
 pub struct HostVisits {
     pub side: Side,
     pub host: String,
-    /// The member's host. Empty if it is of version 0.1.0.
+    /// The member's host.
     pub member: String,
     /// Whether the member is the database's leader.
     pub is_at_leader: bool,

@@ -14,7 +14,7 @@ use super::tls::TlsReport;
 /// The suffix of a Raft port's entry in [`MemberReport::unreachable`].
 pub const NOT_CONNECTED: &str = "(not connected)";
 
-/// How [`DatabaseReport::decision`] describes the contents of an empty database. Version 0.5.0 lists its rows instead.
+/// How [`DatabaseReport::decision`] describes the contents of an empty database.
 pub const NO_OWN_DATA: &str = "no data but what the server creates itself";
 
 /// The client that has made a commit, if it is a client of this server.
@@ -56,7 +56,7 @@ pub struct MemberReport {
     pub is_disk_stalled: bool,
     /// Which database file was replaced by another one, and where the data in use is. `None` if none was.
     pub displacement: Option<String>,
-    /// The directory that it cannot sync, and the error. `None` if there is none, and from versions before 0.11.0.
+    /// The directory that it cannot sync, and the error. `None` if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unsynced_directory: Option<(String, String)>,
     /// The deletion of transit switches that it last found blocked as the northbound leader, if any.
@@ -66,7 +66,7 @@ pub struct MemberReport {
     pub restorations: u64,
     /// The 99th percentile of its disk sync times over the last few minutes, in milliseconds.
     pub sync: Option<f64>,
-    /// Its latest syncs. `None` if they are fast, and from versions before 0.4.0.
+    /// Its latest syncs. `None` if they are fast.
     pub slow_syncs: Option<SlowSyncs>,
     /// The 99th percentile of its transaction latency over the last few minutes, in milliseconds.
     pub latency: Option<f64>,
@@ -74,7 +74,7 @@ pub struct MemberReport {
     pub transactions: f64,
     /// Number of its clients' southbound transactions that have violated a constraint since startup.
     pub violations: u64,
-    /// Its schema settings and conversions. `None` from the first 0.1.0 release.
+    /// Its schema settings and conversions.
     pub schemas: Option<SchemaReport>,
     /// Its ports for clients and for members. Empty if they are unknown.
     pub ports: Vec<u16>,
@@ -88,7 +88,7 @@ pub struct MemberReport {
     pub deployment: Deployment,
     /// Whether `ovn-ic-db-node` manages it.
     pub uses_node_script: bool,
-    /// The effective values of the settings that members must share, by variable. Empty from versions before 0.3.0.
+    /// The effective values of the settings that members must share, by variable.
     pub settings: BTreeMap<String, String>,
     /// Whether it makes no reports of its own, and its `_Server` shows a standalone database.
     #[serde(skip)]
@@ -105,7 +105,7 @@ pub struct MemberReport {
     pub certificate_file: String,
     /// Open files and their limit.
     pub open_files: Option<(u64, u64)>,
-    /// The files that are taken for clients, and their quota. `None` from 0.5.1 and earlier versions.
+    /// The files that are taken for clients, and their quota.
     pub client_files: Option<(u64, u64)>,
     /// When the certificate in use expires.
     pub certificate_end: Option<Timestamp>,
@@ -113,7 +113,7 @@ pub struct MemberReport {
     pub unreachable: Vec<String>,
     /// The zones' writers that it has seen.
     pub sightings: Vec<Sighting>,
-    /// Further observations about its clients. `None` from the first 0.1.0 release.
+    /// Further observations about its clients.
     pub clients: Option<ClientReport>,
     /// The start times of its findings.
     pub findings: Vec<FindingStart>,
@@ -265,7 +265,7 @@ pub struct JoinWait {
     pub reason: String,
     /// Whether its own name does not resolve to it, so that it neither listens nor connects.
     pub lacks_address: bool,
-    /// Whether it asks to join under a new server ID, as no file makes it a member. False from versions before 0.4.0.
+    /// Whether it asks to join under a new server ID, as no file makes it a member.
     pub has_no_file: bool,
     /// The nodes whose Raft port it cannot connect to.
     pub unreachable: Vec<String>,
@@ -317,7 +317,7 @@ pub struct RaftReport {
     pub cluster_id: Option<String>,
     /// Whether it has left the cluster, or was removed from it.
     pub has_left: bool,
-    /// Whether its Raft address uses TLS. `None` from versions before 0.3.0.
+    /// Whether its Raft address uses TLS.
     pub uses_tls: Option<bool>,
     pub term: u64,
     /// The leader's host.
@@ -326,7 +326,7 @@ pub struct RaftReport {
     pub last_index: u64,
     /// All members that it knows, itself included.
     pub members: Vec<RaftMember>,
-    /// Number of entries that its leader has announced as committed, and that it lacks. 0 from versions before 0.3.0.
+    /// Number of entries that its leader has announced as committed, and that it lacks.
     pub missing_entries: u64,
     /// Why it cannot hand sessions over to its leader. `None` if nothing shows that.
     pub hand_over_failure: Option<String>,
@@ -353,7 +353,7 @@ pub struct RaftMember {
     /// Whether there is no Raft connection with it.
     pub disconnected: bool,
     /// Whether a long message to it is making progress, or it is waiting for a slow disk. Only the leader and the
-    /// member itself know this; `None` from others, and from version 0.1.0.
+    /// member itself know this; `None` from others.
     pub is_busy: Option<bool>,
     /// The IDs of further voters at its host, which are left over from before the node was rebuilt. One with another
     /// host name is given as its Raft address, which `cluster/kick` accepts too.
@@ -389,7 +389,7 @@ pub struct Sighting {
     /// See [`super::clients::Session::knows_roll_call`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub knows_roll_call: bool,
-    /// Whether the guard has refused the last transaction of its open session. Never set by versions before 0.8.0.
+    /// Whether the guard has refused the last transaction of its open session.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_refused: bool,
     /// When its last session at this server ended, as far as known.

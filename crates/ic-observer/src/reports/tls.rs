@@ -11,7 +11,7 @@ use crate::time::Time;
 /// Maximum number of zones' certificates in a report and in the view. Those that are due last are omitted.
 pub const MAX_ZONE_CERTIFICATES: usize = 100;
 
-/// The TLS state of one client port. Versions before 0.3.0 report none, which deserializes as the default.
+/// The TLS state of one client port.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TlsReport {
@@ -59,7 +59,7 @@ pub struct ZoneCertificate {
     pub name: String,
     /// The client's address.
     pub host: String,
-    /// `None` if a follower older than 0.8.0 has handed the session over.
+    /// The start of its validity. `None` if that is unknown.
     pub begin: Option<Timestamp>,
     pub end: Timestamp,
 }

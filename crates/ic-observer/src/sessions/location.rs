@@ -13,8 +13,7 @@ use super::counting::{self, Census, Group, KnownZone, Location, Unnamed};
 use crate::reports::member::Sighting;
 use crate::time::Time;
 
-/// A session without a write counts after this time. Members of the first 0.1.0 release also report
-/// commands such as `ovn-ic-sbctl show`.
+/// A session without a write counts after this time. A shorter one may be a command such as `ovn-ic-sbctl show`.
 pub const MIN_QUIET_SESSION: Duration = Duration::from_secs(2);
 
 /// Writes that are at most this far apart count as simultaneous.

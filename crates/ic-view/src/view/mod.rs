@@ -331,7 +331,7 @@ pub struct Switch {
     pub kind: String,
     /// Its subnets, as networks.
     pub subnets: Vec<String>,
-    /// Whether the servers refuse to delete or rename it. `None` if that is unknown, as in the view of version 0.9.0.
+    /// Whether the servers refuse to delete or rename it. `None` if that is unknown.
     pub protected: Option<bool>,
 }
 

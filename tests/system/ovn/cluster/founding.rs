@@ -55,8 +55,7 @@ fn connect_from_foreign_cluster(cluster: &Cluster) -> Result<()> {
             .collect();
         let own = cluster.network().address([9, (round + 1) % 3][round % 2]);
         let foreign = Target {
-            // The lowest cluster ID: of two clusters without data, builds before 0.1.0 discard the one with the greater
-            // ID.
+            // The lowest cluster ID, which would win a comparison of IDs.
             cluster: "00000000-0000-4000-8000-000000000001".to_owned(),
             ..target
         };

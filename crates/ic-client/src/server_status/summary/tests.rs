@@ -238,7 +238,7 @@ fn load_of_all_servers_is_combined() {
         });
         reply(n, ReplyContent::Report(Box::new(report)))
     };
-    // The second server does not report its load, like a build before 0.1.0.
+    // The second server does not report its load.
     let summary = Summary::of("D", &[loaded(1, 30), clustered(2, 1), loaded(3, 10)]);
     let steady = |rate: u64| Rates {
         ten_seconds: rate,

@@ -137,7 +137,7 @@ async fn transfer_one(
     let has_new_leader =
         |status: &MemberStatus| leader_host(status).is_some() && status.leader != before.leader;
     let what = match leader_host(&before).filter(|_| before.role != Role::Leader) {
-        // An `ovsdb-server` or the first 0.1.0 release ignores the request of a follower.
+        // An `ovsdb-server` ignores the request of a follower.
         Some(leader) => {
             format!("the leader {leader} was asked, but no other member became the leader")
         }
