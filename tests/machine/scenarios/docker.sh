@@ -4,6 +4,7 @@
 . tests/machine/common.sh
 
 old_units=(ovn-ic-db ovn-ovsdb-server-ic-{nb,sb})
+record=/etc/ovn/ovn-ic-db.derived
 
 expect_old_units_to_refuse() {
     local unit
@@ -42,8 +43,8 @@ enter systemctl stop ovn-ic-db
 enter ovn-ic-db-node start
 expect_said 'stay in /var/lib/ovn'
 expect_server ovn-ic-db
-way_back=$(sed -n '/^## Rolling back/,$s/^      //p' UPGRADING.md | grep .) || fail "UPGRADING.md has no commands"
-enter "set -e; $way_back"
+# The last release does not read the record, so no setting may depend on it.
+enter '! ovn-ic-db-node set | grep -F ovn-ic-db.derived'
 enter ovn-ic-db-node start ovn-ic-db:previous
 expect_server ovn-ic-db
 enter ovn-ic-db-node start
@@ -53,20 +54,25 @@ expect_server ovn-ic-db
 enter ovn-ic-db-node roll-back
 expect_server ovsdb-server
 
-# The host now has the last release's tools. Those ask for a copy, whose outdated originals must not win at a boot.
+# The host now has the last release's tools. Their take-over writes no record, so the second start of an upgrade does.
+enter rm $record
 enter systemctl stop ovn-ic-db
-enter 'cp -p /var/lib/ovn/ovn_ic_?b_db.db /etc/ovn/ && ovn-ic-db-node start'
+enter ovn-ic-db-node start
+expect_said 'stay in /var/lib/ovn'
 expect_server ovn-ic-db
 enter ovn-ic-db-node start ovn-ic-db:latest
 expect_server ovn-ic-db
-enter ovn-ic-db-node start
+enter ovn-ic-db-node start --if-changed
+enter grep -x OVN_DBDIR=/var/lib/ovn $record
 reboot_guest
 expect_server ovn-ic-db
 enter ovn-ic-db-node roll-back
+enter test ! -e $record
 expect_server ovsdb-server
 
 # An automatic restart skips the assertion. Only the helper itself writes the drop-ins while the old servers run.
-enter 'touch /etc/ovn/ovn_ic_events.jsonl && ovn-ic-db node-helper /etc/ovn/ovn-ic-db.env old-units block container | sh'
+helper='ovn-ic-db node-helper /etc/ovn/ovn-ic-db.env'
+enter "touch \$($helper directory)/ovn_ic_events.jsonl && $helper old-units block container | sh"
 enter systemctl kill --signal=KILL ovn-ovsdb-server-ic-{nb,sb}
 for unit in ovn-ovsdb-server-ic-{nb,sb}; do
     eventually guest "journalctl --boot --unit=$unit | grep exec-condition"
