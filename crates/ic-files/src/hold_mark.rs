@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
-use ovsdb::json::Document;
 use ovsdb::{Datum, Schema, Uuid};
-use ovsdb_engine::record::{self, Strictness};
 use ovsdb_engine::{Placeholder, Version};
 use serde_json::{Value, json};
+
+use crate::json_record;
 
 pub const TABLE: &str = "IC_NB_Global";
 const COLUMN: &str = "external_ids";
@@ -73,7 +73,7 @@ pub fn renewed(version: &Version) -> anyhow::Result<Version> {
 /// Returns the same contents with a mark that has `value`. A southbound database gets none.
 pub fn added_to(version: &Version, value: &str) -> anyhow::Result<Version> {
     match record_with(version, value) {
-        Some(record) => applied(version, &record),
+        Some(record) => json_record::apply(version.clone(), &record),
         None => Ok(version.clone()),
     }
 }
@@ -143,7 +143,7 @@ pub fn removed_from(version: &Version) -> anyhow::Result<Version> {
     let ids = global_row(version).map(|(_, ids)| ids);
     let has_key = ids.is_some_and(|ids| KEYS.iter().any(|key| ids.map_value(key).is_some()));
     match other_pairs(version).filter(|_| has_key) {
-        Some((row, others)) => applied(version, &record_of(row, &others)),
+        Some((row, others)) => json_record::apply(version.clone(), &record_of(row, &others)),
         None => Ok(version.clone()),
     }
 }
@@ -178,20 +178,10 @@ fn record_of(row: Uuid, pairs: &[(&str, &str)]) -> Value {
     json!({TABLE: {row.to_string(): {COLUMN: ["map", pairs]}}})
 }
 
-fn applied(version: &Version, record: &Value) -> anyhow::Result<Version> {
-    let record = Document::parse(record.to_string())?;
-    Ok(record::replay(
-        version.clone(),
-        record.root(),
-        Strictness::Exact,
-        &mut Uuid::new_v4,
-    )?
-    .0)
-}
-
 #[cfg(test)]
 mod tests {
     use ic_schemas::IcDatabase;
+    use ovsdb::json::Document;
     use ovsdb_engine::{ExecutionContext, Outcome, Transaction};
 
     use super::*;

@@ -7,6 +7,7 @@ pub mod backup_name;
 pub mod conversion;
 pub mod hold_mark;
 pub mod inspection;
+pub mod json_record;
 pub mod local_file;
 mod marker;
 pub mod misfits;

@@ -1,12 +1,11 @@
 //! Tells the hold which zones have seen nothing newer than a restored backup.
 
 use ovsdb::Uuid;
-use ovsdb::json::Document;
 use ovsdb_engine::Version;
-use ovsdb_engine::record::{self, Strictness};
 use serde_json::json;
 
 use crate::hold_mark::{self, PLACEHOLDER, RESTORED_KEY, TABLE};
+use crate::json_record;
 
 /// Returns the marked contents of a backup with its last transaction in [`RESTORED_KEY`].
 ///
@@ -18,8 +17,7 @@ pub fn with_transaction(marked: Version, transaction: Option<Uuid>) -> anyhow::R
     };
     let added = json!({PLACEHOLDER.column: ["map", [[RESTORED_KEY, value]]]});
     let record = json!({"_is_diff": true, TABLE: {row.to_string(): added}});
-    let record = Document::parse(record.to_string())?;
-    Ok(record::replay(marked, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
+    json_record::apply(marked, &record)
 }
 
 fn row_and_value(marked: &Version, transaction: Option<Uuid>) -> Option<(Uuid, String)> {

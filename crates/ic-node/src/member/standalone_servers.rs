@@ -10,13 +10,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ic_bootstrap::{ClusterData, StandaloneData, StandaloneServer};
+use ic_files::json_record;
 use ic_protocol::membership_query::server_row;
 use ic_schemas::IcDatabase;
 use ic_settings::switches::DesiredSwitches;
-use ovsdb::json::Document;
-use ovsdb::{Schema, Uuid};
+use ovsdb::Schema;
 use ovsdb_engine::Version;
-use ovsdb_engine::record::{self, Strictness};
 use ovsdb_net::address::Host;
 use ovsdb_net::client::{CallError, Client};
 use ovsdb_util::blocking::block_if_large;
@@ -169,9 +168,7 @@ fn with_rows(empty: Version, tables: Vec<String>, reply: &[u8]) -> Option<Versio
         });
         record.insert(table, Value::Object(rows.collect::<Option<_>>()?));
     }
-    let record = Document::parse(Value::Object(record).to_string()).ok()?;
-    let replayed = record::replay(empty, record.root(), Strictness::Exact, &mut Uuid::new_v4);
-    Some(replayed.ok()?.0)
+    json_record::apply(empty, &Value::Object(record)).ok()
 }
 
 #[cfg(test)]

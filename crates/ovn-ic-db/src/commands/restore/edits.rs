@@ -1,9 +1,8 @@
 //! Changes a database version in memory.
 
+use ic_files::json_record;
 use ovsdb::Uuid;
-use ovsdb::json::Document;
 use ovsdb_engine::Version;
-use ovsdb_engine::record::{self, Strictness};
 use serde_json::{Map, Value, json};
 
 use crate::commands::named_rows::NamedRow;
@@ -50,7 +49,6 @@ impl Edits {
     /// Applies the edits with the checks of a transaction. Rows that nothing refers to any longer are deleted, unless
     /// their table is a root.
     pub fn apply(self, version: Version) -> anyhow::Result<Version> {
-        let record = Document::parse(Value::Object(self.0).to_string())?;
-        Ok(record::replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
+        json_record::apply(version, &Value::Object(self.0))
     }
 }

@@ -6,14 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use ic_files::json_record;
 use ic_guard::mark::{EMPTIED_KEY, MARK_KEY};
 use ic_guard::rules::{KEY_PREFIX, Mode, Rules};
 use ic_observer::guard::rule_changes;
 use ic_protocol::added_nodes;
 use ovsdb::Uuid;
-use ovsdb::json::Document;
 use ovsdb_engine::Version;
-use ovsdb_engine::record::{self, Strictness};
 use serde_json::json;
 
 use super::live_values::{ROUTES, global_row};
@@ -108,8 +107,7 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
             set(route, &pairs);
         }
     }
-    let record = Document::parse(record.to_string())?;
-    Ok(record::replay(backup, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
+    json_record::apply(backup, &record)
 }
 
 /// Returns a text that shows how the backup's rules differ from the live ones. Empty if they do not.

@@ -11,15 +11,14 @@ use ic_client::{
     LeaderRequirement, ServerConnection, TransactionOutcome, exit, forwarding_operation,
     read_results,
 };
+use ic_files::json_record;
 use ic_schemas::IcDatabase;
 use ic_terminal::plain;
 use ic_view::format::short_name;
 use ic_view::view::View;
 use ovsdb::Uuid;
-use ovsdb::json::Document;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
-use ovsdb_engine::record::{Strictness, replay};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -162,14 +161,7 @@ fn without_paths_of(version: &Version, zone: Uuid) -> anyhow::Result<Version> {
             }
         }
     }
-    let record = Document::parse(record.to_string())?;
-    Ok(replay(
-        version.clone(),
-        record.root(),
-        Strictness::Exact,
-        &mut Uuid::new_v4,
-    )?
-    .0)
+    json_record::apply(version.clone(), &record)
 }
 
 /// Returns what a removal would delete. It needs no quorum.
