@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ic_view::format::more;
+use ic_view::short_list::{Remainder, short_list};
 use ic_view::text::{Text, text};
 use ic_zones::interconnection::Gateway;
 
@@ -21,10 +21,6 @@ pub fn gateway_at(gateway: &Gateway, address: Option<IpAddr>) -> Text {
 }
 
 /// Joins the first items with commas, and counts the others.
-pub fn listed(mut items: impl Iterator<Item = Text>) -> Text {
-    let named = items
-        .by_ref()
-        .take(MAX_NAMED)
-        .reduce(|list, item| text!("{}, {}", list, item));
-    text!("{}{}", named.unwrap_or_default(), more(items.count()))
+pub fn listed(items: impl Iterator<Item = Text>) -> Text {
+    short_list(items, MAX_NAMED, Remainder::Plus)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ic_view::extent::part;
 use ic_view::finding::{Issue, MAX_SENTENCES, key, key_name};
 use ic_view::format::{age, count};
+use ic_view::short_list::{Remainder, short_list};
 use ic_view::text::{Text, text};
 use ic_view::view::{FindingKind, PathState, Severity, Subject};
 use rustc_hash::FxHashSet;
@@ -505,8 +506,5 @@ fn with_advice(mut remedy: Text, advice: &[Advice]) -> Text {
 
 /// Joins the first items as in a sentence, and counts the others.
 pub(crate) fn named(items: impl ExactSizeIterator<Item = Text>, plural: &str) -> Text {
-    let all = items.len();
-    let shown = if all > MAX_NAMED { MAX_NAMED - 1 } else { all };
-    let others = (all > shown).then(|| text!("{} other {}", count((all - shown) as u64), plural));
-    Text::new().with_list(items.take(shown).chain(others), "and")
+    short_list(items, MAX_NAMED, Remainder::Other(plural))
 }

@@ -18,6 +18,7 @@ pub mod learning;
 pub mod name_order;
 pub mod ovn_bugs;
 pub mod protection;
+pub mod short_list;
 pub mod text;
 pub mod tunnel_wording;
 pub mod unseen;

@@ -1,6 +1,7 @@
 //! What the page and the terminal both say about the tunnels.
 
-use crate::format::{count, counted, more, quantity, sentence_list};
+use crate::format::{count, counted, quantity, sentence_list};
+use crate::short_list::{Remainder, short_list};
 use crate::text::{Text, text};
 use crate::view::{
     PathCounts, PathPair, PathState, Reach, Timestamp, TunnelPath, Tunnels, ZoneTunnels,
@@ -135,8 +136,7 @@ fn hosts(
     })
 }
 
-fn names(label: &str, mut names: impl Iterator<Item = Text>) -> Option<Text> {
-    let first = names.by_ref().take(MAX_NAMES);
-    let list = first.reduce(|list, next| text!("{}, {}", list, next))?;
-    Some(text!("{}: {}{}.", label, list, more(names.count())))
+fn names(label: &str, names: impl Iterator<Item = Text>) -> Option<Text> {
+    let list = short_list(names, MAX_NAMES, Remainder::Plus);
+    (!list.is_empty()).then(|| text!("{}: {}.", label, list))
 }

@@ -2,6 +2,7 @@
 
 use ic_view::finding::{Issue, key, key_name, shell_argument};
 use ic_view::format::age;
+use ic_view::short_list::{Remainder, short_list};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, Connection, FindingKind, Platform, Subject, Timestamp, Zone};
 
@@ -202,10 +203,8 @@ fn roll_call() -> Command {
 
 /// Returns the first items as a list: `a, b, c and 2 more`.
 pub fn listed(items: &[String], text: impl Fn(&str) -> Text, conjunction: &str) -> Text {
-    let shown = items.iter().take(MAX_NAMES).map(|item| text(item));
-    let hidden = items.len().saturating_sub(MAX_NAMES);
-    let more = (hidden > 0).then(|| text!("{} more", hidden));
-    Text::new().with_list(shown.chain(more), conjunction)
+    let items = items.iter().map(|item| text(item));
+    short_list(items, MAX_NAMES, Remainder::More(conjunction))
 }
 
 /// Returns a critical issue about one zone.

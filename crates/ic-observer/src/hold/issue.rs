@@ -6,6 +6,7 @@ use std::time::Duration;
 use ic_paths::analysis::Analysis;
 use ic_paths::findings::switches::{recreate_switch, reinsert_switches};
 use ic_view::finding::Issue;
+use ic_view::short_list::{Remainder, short_list};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Subject};
 
@@ -61,12 +62,8 @@ impl HeldHosts {
         ];
         let mut evidence = Text::new();
         for (hosts, reason) in reasons.into_iter().filter(|it| !it.0.is_empty()) {
-            let shown = hosts
-                .iter()
-                .take(MAX_HOSTS)
-                .map(|it| text!("{:address}", it));
-            let more = (hosts.len() > MAX_HOSTS).then(|| text!("{} more", hosts.len() - MAX_HOSTS));
-            let hosts = Text::new().with_list(shown.chain(more), "and");
+            let hosts = hosts.iter().map(|it| text!("{:address}", it));
+            let hosts = short_list(hosts, MAX_HOSTS, Remainder::More("and"));
             let space = if evidence.is_empty() { "" } else { " " };
             evidence = text!("{}{}The ovn-ic at {} {}.", evidence, space, hosts, reason);
         }
