@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use ic_protocol::methods::{ACCESS, AccessReport};
 use ovsdb_net::client::CallError;
 
@@ -17,7 +17,7 @@ impl ServerConnection {
     pub async fn guard_access(&mut self, limit: Duration) -> anyhow::Result<Option<AccessReport>> {
         let remote = &self.remote;
         let reply = reply_of(remote, limit, self.client.call(ACCESS, "[]")).await;
-        match reply.with_context(|| format!("{remote}: no answer within {} s", limit.as_secs()))? {
+        match reply.map_err(|late| anyhow!("{remote}: {late}"))? {
             Ok(reply) => Ok(Some(serde_json::from_slice(&reply)?)),
             Err(CallError::UnknownMethod) => Ok(None),
             Err(error) => Err(error).with_context(|| remote.to_string()),

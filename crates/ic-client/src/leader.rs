@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::target::name_other_node;
 use crate::transaction_outcome::{TransactionOutcome, read_results};
 use crate::waiting::announced;
+use crate::within;
 
 /// Pause before all servers are queried again, as the cluster may be electing a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -300,13 +301,9 @@ fn query_all(
     let start = |remote: &Address| {
         let address = remote.clone();
         let task = tokio::spawn(async move {
-            match timeout(limit, query(&address, database)).await {
-                Ok(result) => result,
-                Err(_) => {
-                    let words = format!("no answer within {} s", limit.as_secs());
-                    Err(CallError::Rejected(words))
-                }
-            }
+            within(limit, query(&address, database))
+                .await
+                .unwrap_or_else(|late| Err(late.into()))
         });
         (remote.clone(), task)
     };

@@ -21,10 +21,7 @@ impl ServerConnection {
         let database = std::iter::once(json!(&*self.schema.name));
         let params = Value::Array(database.chain(operations).collect()).to_string();
         let call = self.client.call("transact", &params);
-        let late = || CallError::Rejected(format!("no answer within {} s", limit.as_secs()));
-        let reply = reply_of(&self.remote, limit, call)
-            .await
-            .ok_or_else(late)??;
+        let reply = reply_of(&self.remote, limit, call).await??;
         serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))
     }
 }

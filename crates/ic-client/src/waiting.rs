@@ -7,6 +7,8 @@ use std::time::Duration;
 use ovsdb_daemon::program;
 use tokio::time::timeout;
 
+use crate::{TimedOut, within};
+
 /// Time for which a command waits in silence. Most elections are over by then.
 pub const SILENCE: Duration = Duration::from_secs(2);
 
@@ -29,13 +31,14 @@ pub async fn announced<T>(work: impl Future<Output = T>, what: impl FnOnce() -> 
     }
 }
 
-/// Waits at most `limit` for a server's reply, as [`announced`] does. Returns `None` if there is none.
+/// Waits at most `limit` for a server's reply, as [`announced`] does.
+///
+/// # Errors
+/// If there is none by then.
 pub async fn reply_of<T>(
     server: impl std::fmt::Display,
     limit: Duration,
     call: impl Future<Output = T>,
-) -> Option<T> {
-    announced(timeout(limit, call), || format!("an answer from {server}"))
-        .await
-        .ok()
+) -> Result<T, TimedOut> {
+    announced(within(limit, call), || format!("an answer from {server}")).await
 }

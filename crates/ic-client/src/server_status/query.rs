@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 
 use super::reply::{ReplyContent, ServerReply, ServerRow};
 use super::summary::is_best_source;
-use crate::ServerAddresses;
+use crate::{ServerAddresses, within};
 
 /// Queries all servers about both databases. Returns the replies in the order of the addresses. A server that does not
 /// reply within `limit` gets an error as its reply.
@@ -76,16 +76,13 @@ async fn collect(queries: Vec<(JoinHandle<ServerReply>, &Address)>) -> Vec<Serve
 }
 
 async fn query(remote: Address, database: &'static str, limit: Duration) -> ServerReply {
-    let reply = tokio::time::timeout(limit, query_database(&remote, database));
+    let reply = within(limit, query_database(&remote, database));
     let addresses = tokio::time::timeout(limit, resolve(&remote));
     let (reply, addresses) = tokio::join!(reply, addresses);
     let (content, row) = match reply {
         Ok(Ok(reply)) => reply,
         Ok(Err(error)) => (ReplyContent::Error(error.to_string()), None),
-        Err(_) => {
-            let why = format!("no answer within {} s", limit.as_secs());
-            (ReplyContent::Error(why), None)
-        }
+        Err(late) => (ReplyContent::Error(late.to_string()), None),
     };
     if let ReplyContent::Report(report) = &content {
         // The summary finds the members among the queried servers by their addresses.

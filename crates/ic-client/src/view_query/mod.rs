@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::flags::{OutputFormat, QueryFlags};
 use crate::target::name_other_node;
-use crate::{LeaderRequirement, ServerAddresses, ServerConnection, exit};
+use crate::{LeaderRequirement, ServerAddresses, ServerConnection, exit, within};
 
 pub use failure::{NoReply, ServerFailure};
 
@@ -364,11 +364,11 @@ fn call_all(
         let (to, params) = (server.clone(), params.to_string());
         let call = async move { Client::connect(&to).await?.call(method, &params).await };
         let task = tokio::spawn(async move {
-            match timeout(limit, call).await {
+            match within(limit, call).await {
                 Ok(Ok(reply)) => Ok(Some(reply)),
                 Ok(Err(CallError::UnknownMethod)) => Ok(None),
                 Ok(Err(error)) => Err(error.to_string()),
-                Err(_) => Err(format!("timed out after {} s", limit.as_secs())),
+                Err(late) => Err(late.reason()),
             }
         });
         (server.clone(), task)

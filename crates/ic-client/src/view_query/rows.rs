@@ -11,7 +11,6 @@ use ic_schemas::IcDatabase;
 use ic_view::view::{Timestamp, View};
 use ic_zones::interconnection::Interconnection;
 use ovsdb_net::address::Address;
-use tokio::time::timeout;
 
 use super::failure::ServerFailure;
 use super::reports::Reports;
@@ -20,7 +19,7 @@ use crate::port_monitor::rows_of;
 use crate::server_status::reply::{ReplyContent, ServerReply};
 use crate::server_status::summary::by_usefulness;
 use crate::server_status::{Summary, query};
-use crate::{ServerAddresses, ServerConnection, fetch};
+use crate::{ServerAddresses, ServerConnection, fetch, within};
 
 /// Findings of rows count after some time, as `ovn-ic` needs a moment for related rows. The rows are taken to be this
 /// old, in milliseconds, so that all findings count.
@@ -95,10 +94,10 @@ async fn read_database(
     let mut failure = format!("no server responds for {name}");
     for server in by_usefulness(replies, servers) {
         let remote = server.to_string();
-        failure = match timeout(limit, read_server(&server, name)).await {
+        failure = match within(limit, read_server(&server, name)).await {
             Ok(Ok(rows)) => return Ok(DatabaseRows { remote, rows }),
             Ok(Err(error)) => format!("{remote}: {}", error.root_cause()),
-            Err(_) => format!("{remote}: no answer within {} s", limit.as_secs()),
+            Err(late) => format!("{remote}: {late}"),
         };
     }
     Err(failure)

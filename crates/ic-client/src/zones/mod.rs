@@ -18,11 +18,10 @@ use ovsdb_net::client::Client;
 use ovsdb_net::connect::{ConnectTimeouts, connect_from};
 use ovsdb_util::text::os_error_text;
 use serde_json::json;
-use tokio::time::timeout;
 
-use crate::exit;
 use crate::flags::ZoneFlags;
 use crate::view_query::ViewQuery;
+use crate::{exit, within};
 pub use ovn_trace::OvnTrace;
 use places::ZoneServers;
 
@@ -137,16 +136,15 @@ async fn read_database<'a>(
 ) -> Result<(&'a Address, Vec<u8>), String> {
     let mut failures = Vec::new();
     for address in addresses {
-        let late = |limit: Duration| format!("no answer within {} s", limit.as_secs());
         let read = async {
-            let mut client = timeout(limit, open(address, servers, database))
+            let mut client = within(limit, open(address, servers, database))
                 .await
-                .map_err(|_| late(limit))??;
+                .map_err(|late| late.to_string())??;
             client.set_max_message(MAX_REPLY);
             let limit = limit.max(ROWS_TIMEOUT);
-            let reply = timeout(limit, client.call("transact", &database.request())).await;
+            let reply = within(limit, client.call("transact", &database.request())).await;
             reply
-                .map_err(|_| late(limit))?
+                .map_err(|late| late.to_string())?
                 .map_err(|error| error.to_string())
         };
         match read.await {

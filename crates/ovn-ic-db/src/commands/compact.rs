@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ic_client::{database_status, exit, local_socket};
+use ic_client::{database_status, exit, local_socket, within};
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ovsdb_daemon::program;
@@ -53,16 +53,10 @@ async fn compact(
     let params = format!("[{}]", quoted(database.database()));
     let progress = Progress::wait(format!("compacting {}", database.database()));
     let call = client.call("ovsdb-server/compact", &params);
-    let reply = tokio::time::timeout(limit, call).await;
+    let reply = within(limit, call).await;
     progress.clear();
     reply
-        .map_err(|_| {
-            format!(
-                "{}: no answer within {} s",
-                socket.display(),
-                limit.as_secs()
-            )
-        })?
+        .map_err(|late| with_socket(late.into()))?
         .map_err(with_socket)?;
     let sizes = match (before, file_size(directory, database).await) {
         (Some(before), Some(after)) => format!("from {before} to {after} bytes"),

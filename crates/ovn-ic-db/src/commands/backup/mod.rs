@@ -8,8 +8,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, bail};
-use ic_client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, exit, fetch};
+use anyhow::{Context, anyhow, bail};
+use ic_client::{
+    LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, exit, fetch, within,
+};
 use ic_files::backup::write::OverwritePolicy;
 use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
@@ -174,10 +176,9 @@ async fn export(
         let fetched = fetch(&mut leader, move |bytes| shown.set_bytes(bytes as u64)).await?;
         anyhow::Ok((fetched, transaction))
     };
-    let fetched = tokio::time::timeout(limit, fetched).await;
+    let fetched = within(limit, fetched).await;
     progress.clear();
-    let (fetched, transaction) = fetched
-        .with_context(|| format!("{}: no answer within {} s", leader.remote, limit.as_secs()))??;
+    let (fetched, transaction) = fetched.map_err(|late| anyhow!("{}: {late}", leader.remote))??;
     // Asked after the fetch, as the guard may have begun to enforce during it.
     leader
         .check_unfiltered(limit)

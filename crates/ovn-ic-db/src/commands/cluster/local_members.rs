@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use ic_addresses::unquoted;
 use ic_client::flags::ServerFlags;
 use ic_client::view_query::{ViewQuery, record};
-use ic_client::{ServerAddresses, call_once, database_status, exit};
+use ic_client::{ServerAddresses, call_once, database_status, exit, within};
 use ic_observer::reports::member::MemberReport;
 use ic_observer::reports::tls::TlsReport;
 use ic_protocol::methods::REPORT;
@@ -25,7 +25,7 @@ use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberState, MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseStatus};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::command_line::{DatabaseFilter, LocalMemberFlags};
 
@@ -225,11 +225,7 @@ impl LocalMembers {
         arguments: &[&str],
     ) -> Result<Vec<u8>, CallError> {
         let remote = self.remote(socket);
-        let reply = timeout(self.limit, call_once(&remote, method, arguments)).await;
-        reply.unwrap_or_else(|_| {
-            let seconds = self.limit.as_secs();
-            Err(CallError::Rejected(format!("no answer within {seconds} s")))
-        })
+        within(self.limit, call_once(&remote, method, arguments)).await?
     }
 }
 

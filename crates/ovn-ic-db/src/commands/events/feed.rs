@@ -1,13 +1,11 @@
 //! Fetches new events. Stays with one server for as long as it replies, and then fails over to the next one.
 
-use std::time::Duration;
-
 use ic_client::view_query::{NoReply, ViewQuery};
+use ic_client::within;
 use ic_protocol::methods::EVENTS;
 use ic_view::view::Event;
 use ovsdb_net::client::{CallError, Client};
 use serde_json::json;
-use tokio::time::timeout;
 
 use crate::command_line::Since;
 
@@ -55,8 +53,8 @@ impl EventFeed {
             return Err(no_events(why.to_owned()));
         };
         let failure = |error: CallError| no_events(error.to_string());
-        let connecting = timeout(self.query.limit, Client::connect(&server)).await;
-        let connecting = connecting.map_err(|_| late(self.query.limit));
+        let connecting = within(self.query.limit, Client::connect(&server)).await;
+        let connecting = connecting.map_err(CallError::from);
         let mut client = connecting
             .and_then(|client| client.map_err(CallError::from))
             .map_err(failure)?;
@@ -72,8 +70,7 @@ impl EventFeed {
 
     async fn fetch(&mut self, client: &mut Client) -> Result<Vec<Event>, CallError> {
         let params = json!([{"after": self.last_number}]).to_string();
-        let reply = timeout(self.query.limit, client.call(EVENTS, &params)).await;
-        let reply = reply.map_err(|_| late(self.query.limit))??;
+        let reply = within(self.query.limit, client.call(EVENTS, &params)).await??;
         let mut events: Vec<Event> = serde_json::from_slice(&reply)
             .map_err(|error| CallError::Protocol(error.to_string()))?;
         // The end of a connection is reported late, with the time at which it happened.
@@ -94,10 +91,6 @@ fn mentions(text: &str, name: &str) -> bool {
         let after = text[start + name.len()..].trim_start_matches('.');
         !text[..start].ends_with(is_in_name) && !after.starts_with(is_in_name)
     })
-}
-
-fn late(limit: Duration) -> CallError {
-    CallError::Rejected(format!("no answer within {} s", limit.as_secs()))
 }
 
 #[cfg(test)]

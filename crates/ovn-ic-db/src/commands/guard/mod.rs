@@ -13,13 +13,12 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
-use ic_client::{ServerAddresses, exit};
+use ic_client::{ServerAddresses, exit, within};
 use ic_guard::rules::{Mode, Role};
 use ic_observer::reports::guard::GuardClients;
 use ic_protocol::methods::GUARD;
 use ic_view::view::View;
 use ovsdb_net::client::{CallError, Client};
-use tokio::time::timeout;
 
 use self::change::Change;
 use crate::command_line::{GuardCommand, GuardFlags};
@@ -110,7 +109,7 @@ async fn show(query: &ViewQuery, format: OutputFormat) -> anyhow::Result<ExitCod
     let mut view = reply.view;
     let server = reply.server.context(NO_GUARD)?;
     // The view follows a change of the rules a moment later.
-    let client = timeout(query.limit, Client::connect(&server)).await;
+    let client = within(query.limit, Client::connect(&server)).await;
     let mut client = client?.with_context(|| server.to_string())?;
     let revision = connected_clients(&mut client, query.limit).await?.revision;
     if !has_revision(&view, &revision) {
@@ -143,8 +142,7 @@ pub(super) async fn connected_clients(
     client: &mut Client,
     limit: Duration,
 ) -> anyhow::Result<GuardClients> {
-    let reply = timeout(limit, client.call(GUARD, "[]")).await;
-    match reply.with_context(|| format!("no answer within {} s", limit.as_secs()))? {
+    match within(limit, client.call(GUARD, "[]")).await? {
         Err(CallError::UnknownMethod) => bail!(NO_GUARD),
         reply => Ok(serde_json::from_slice(&reply?)?),
     }

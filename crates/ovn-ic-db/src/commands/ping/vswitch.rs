@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use ic_client::within;
 use ic_ping::flows::{self, OutputPorts};
 use ic_ping::host::Host;
 use ic_ping::vswitch::Vswitch;
@@ -41,8 +42,9 @@ pub async fn read_tunnels(limit: Duration) -> Result<Vswitch, String> {
             Err("its integration bridge is not in this network namespace".to_owned())
         }
     };
-    let late = |_| format!("no answer within {} s", limit.as_secs());
-    let result = timeout(limit, read).await.map_err(late).flatten();
+    let result = within(limit, read)
+        .await
+        .unwrap_or_else(|late| Err(late.to_string()));
     result.map_err(|why| format!("{socket}: {why:.200}"))
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ic_client::server_status::{Summary, query};
 use ic_client::view_query::ViewQuery;
-use ic_client::{ServerAddresses, call_once, exit};
+use ic_client::{ServerAddresses, TimedOut, call_once, exit, within};
 use ic_files::repair::describe_failed_start;
 use ic_protocol::methods::SETTINGS;
 use ic_schemas::IcDatabase;
@@ -20,7 +20,6 @@ use ovsdb_daemon::program;
 use ovsdb_daemon::settings::Sources;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::CallError;
-use tokio::time::timeout;
 
 use super::logs::LogEnd;
 use crate::command_line::ReportFlags;
@@ -99,7 +98,7 @@ impl Facts {
 /// Asks a server what it has started with.
 pub async fn query_settings(server: &Address, limit: Duration) -> Part<StartupSettings> {
     let call = call_once(server, SETTINGS, &[]);
-    match timeout(limit, call).await.map_err(|_| late(limit))? {
+    match within(limit, call).await.map_err(TimedOut::reason)? {
         Ok(reply) => serde_json::from_slice(&reply).map_err(|error| error.to_string()),
         Err(CallError::UnknownMethod) => {
             Err("the server is an older ovn-ic-db or another program".to_owned())
@@ -139,11 +138,7 @@ async fn blocking<T: Send + 'static>(
     limit: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Part<T> {
-    let done = timeout(limit, tokio::task::spawn_blocking(work)).await;
-    let done = done.map_err(|_| late(limit))?;
+    let done = within(limit, tokio::task::spawn_blocking(work)).await;
+    let done = done.map_err(TimedOut::reason)?;
     done.map_err(|error| error.to_string())
-}
-
-fn late(limit: Duration) -> String {
-    format!("timed out after {} s", limit.as_secs())
 }

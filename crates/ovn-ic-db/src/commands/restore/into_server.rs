@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use ic_client::view_query::ViewQuery;
 use ic_client::{
     Fetched, LeaderRequirement, ServerConnection, TransactionOutcome, fetch_for_update,
-    read_results,
+    read_results, within,
 };
 use ic_files::hold_mark;
 use ic_schemas::IcDatabase;
@@ -53,15 +53,9 @@ impl LiveDatabase {
         let progress = Progress::stream(database.database());
         let shown = progress.clone();
         let present = fetch_for_update(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
-        let present = tokio::time::timeout(query.limit, present).await;
+        let present = within(query.limit, present).await;
         progress.clear();
-        let present = present.with_context(|| {
-            format!(
-                "{}: no answer within {} s",
-                leader.remote,
-                query.limit.as_secs()
-            )
-        })??;
+        let present = present.map_err(|late| anyhow!("{}: {late}", leader.remote))??;
         Ok(LiveDatabase { leader, present })
     }
 }
@@ -321,9 +315,7 @@ async fn send(
     waits: usize,
     limit: Duration,
 ) -> Result<TransactionOutcome, CallError> {
-    let reply = tokio::time::timeout(limit, server.client.call("transact", params)).await;
-    let late = |_| CallError::Protocol(format!("no answer within {} s", limit.as_secs()));
-    let reply = reply.map_err(late)??;
+    let reply = within(limit, server.client.call("transact", params)).await??;
     let results: Vec<Value> =
         serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
     Ok(read_results(&results, waits))

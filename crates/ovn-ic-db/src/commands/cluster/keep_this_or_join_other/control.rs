@@ -119,16 +119,12 @@ async fn run_control_command(
     let name = [database.database()];
     let call = call_once(&remote, command, &name);
     let reply = match reply_of(socket.display(), limit, call).await {
-        Some(Ok(reply)) => reply,
-        Some(Err(CallError::Rejected(why))) if why.contains("is not a valid command") => {
+        Ok(Ok(reply)) => reply,
+        Ok(Err(CallError::Rejected(why))) if why.contains("is not a valid command") => {
             return Err(NotWaiting(database.database()).into());
         }
-        Some(Err(error)) => bail!("{}: {error}", socket.display()),
-        None => bail!(
-            "{}: no answer within {} s",
-            socket.display(),
-            limit.as_secs()
-        ),
+        Ok(Err(error)) => bail!("{}: {error}", socket.display()),
+        Err(late) => bail!("{}: {late}", socket.display()),
     };
     Ok(serde_json::from_slice(&reply)?)
 }

@@ -9,6 +9,7 @@ use anyhow::bail;
 use futures_util::future::join_all;
 use ic_bootstrap::NodeNames;
 use ic_bootstrap::lineage::replaces;
+use ic_client::within;
 use ic_files::inspection::Inspected;
 use ic_protocol::membership_query::{Membership, is_unreachable, server_row};
 use ic_schemas::IcDatabase;
@@ -287,10 +288,10 @@ impl OldCluster {
                 result => result,
             }
         };
-        let result = match timeout(REPLY_TIMEOUT, asking).await {
+        let result = match within(REPLY_TIMEOUT, asking).await {
             Ok(Ok(row)) => answer_of(&row, self.id),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err(format!("no answer within {} s", REPLY_TIMEOUT.as_secs())),
+            Err(late) => Err(late.to_string()),
         };
         result.map_err(|why| format!("port {}: {why}", self.client_port))
     }

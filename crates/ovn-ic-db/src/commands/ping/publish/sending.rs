@@ -4,9 +4,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::anyhow;
-use ic_client::PortMonitor;
 use ic_client::view_query::{NoReply, ServerFailure, ViewQuery};
+use ic_client::{PortMonitor, TimedOut, within};
 use ic_ping::replanning::MtuQueries;
 use ic_protocol::methods::{PORT_MTUS, PUBLISH};
 use ic_schemas::IcDatabase;
@@ -78,9 +77,10 @@ impl Sender<'_> {
     /// Uses one server until it fails, or until another one should be tried.
     async fn serve(&mut self, server: &Address, log: &mut StateLog) -> anyhow::Result<()> {
         let limit = self.query.limit;
-        let mut client = within(limit, Client::connect(server)).await?;
-        within(limit, client.call(PUBLISH, "[]")).await?;
-        let mut monitor = within(limit * DOWNLOAD_FACTOR, PortMonitor::start(&mut client)).await?;
+        let mut client = within(limit, Client::connect(server)).await??;
+        within(limit, client.call(PUBLISH, "[]")).await??;
+        let mut monitor =
+            within(limit * DOWNLOAD_FACTOR, PortMonitor::start(&mut client)).await??;
         let (mut has_new_rows, mut was_useful) = (true, Instant::now());
         let has_others = self.query.servers.of(IcDatabase::Southbound).len() > 1;
         let (connected, mut mtu_queries) = (Instant::now(), MtuQueries::default());
@@ -90,12 +90,9 @@ impl Sender<'_> {
             let has_results = self.results.borrow().publication.is_some();
             let narrow = self.results.borrow().narrow;
             if mtu_queries.is_due(connected.elapsed(), narrow) {
-                within(limit, self.fetch_mtus(&mut client)).await?;
+                within(limit, self.fetch_mtus(&mut client)).await??;
             }
-            let reply = within(limit, async {
-                anyhow::Ok(client.call(PUBLISH, &params).await)
-            })
-            .await?;
+            let reply = within(limit, client.call(PUBLISH, &params)).await?;
             let is_served = match reply {
                 Ok(reply) => {
                     let is_served = serde_json::from_slice::<Receipt>(&reply)?.served;
@@ -144,17 +141,6 @@ impl Sender<'_> {
     }
 }
 
-async fn within<T, E: Into<anyhow::Error>>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, E>>,
-) -> anyhow::Result<T> {
-    let late = |_| anyhow!("timed out after {} s", limit.as_secs());
-    timeout(limit, call)
-        .await
-        .map_err(late)?
-        .map_err(Into::into)
-}
-
 /// Returns the line for the log about a server's failure.
 fn explain(server: &Address, error: &anyhow::Error) -> String {
     let why = match (error.downcast_ref(), error.downcast_ref::<std::io::Error>()) {
@@ -171,7 +157,10 @@ fn explain(server: &Address, error: &anyhow::Error) -> String {
             CallError::Closed.to_string()
         }
         (_, Some(error)) => ovsdb_util::text::os_error_text(error),
-        _ => error.to_string(),
+        _ => match error.downcast_ref::<TimedOut>() {
+            Some(late) => late.reason(),
+            None => error.to_string(),
+        },
     };
     let server = server.clone();
     NoReply::Servers(vec![ServerFailure { server, why }]).with_guard_advice(LOCKED_OUT)
