@@ -11,7 +11,7 @@ const EARLIER: &str = "install --allow-downgrades /opt/earlier.deb";
 const RECORD: &str = "/etc/ovn/ovn-ic-db.derived";
 const TEMPLATE: &str = "echo '# Managed by a playbook' >/etc/default/ovn-ic-db";
 const STOP_OLD_SERVERS: &str = "systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb}";
-const ROLL_BACK: &str = "upgrade.md#roll-back-to-debians-package";
+const ROLL_BACK: &str = "migrate-service.md#return-from-the-package";
 
 /// Runs a test on a host whose old servers admit only local clients.
 fn with_old_servers(test: fn(&DebianHost) -> Result<()>) -> Result<()> {

@@ -225,7 +225,7 @@ fn migrated_host_is_served_in_place_after_a_rollback() -> Result<()> {
         migrate_to_default_directory(host, "/opt/earlier.deb")?;
         host.apt("install /mnt/0.0.2.deb")?;
         host.run("ovn-ic-nbctl ts-add newer")?;
-        host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+        host.follow_as("A", "migrate-service.md#return-from-the-package")?;
         host.run("ovn-ic-nbctl ts-add later")?;
         host.apt("install /mnt/0.0.2.deb")?;
         check_served(host)?;
@@ -249,7 +249,7 @@ fn own_directory_of_the_old_service_is_served_in_place() -> Result<()> {
         host.run("ovn-ic-db-node set OVN_IC_DB_LISTEN=0.0.0.0 && ovn-ic-db-node start")?;
         check_served(host)?;
         host.run("ovn-ic-nbctl ts-add newer")?;
-        host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+        host.follow_as("A", "migrate-service.md#return-from-the-package")?;
         check_old_servers_have(host, "newer")
     })
 }

@@ -11,8 +11,8 @@ use test_harness::manual::{Old, Site};
 use self::zones::Zones;
 use crate::docker::operations::prepared_hosts;
 
-const MIGRATE: &str = "upgrade.md#replace-the-old-container";
-const TO_DEBIAN: &str = "upgrade.md#roll-back-to-debians-package";
+const MIGRATE: &str = "migrate-container.md#replace-the-old-container";
+const TO_DEBIAN: &str = "migrate-service.md#return-from-the-package";
 
 /// Starts the old containers, and zones that use them.
 fn old_containers<'a>(site: &'a Site, old: Old, machines: &str) -> Result<Zones<'a>> {
@@ -24,9 +24,12 @@ fn old_containers<'a>(site: &'a Site, old: Old, machines: &str) -> Result<Zones<
 
 fn return_to_containers(site: &Site, machines: &str) -> Result<()> {
     if machines.len() > 1 {
-        site.follow("upgrade.md#only-for-clusters-of-early-kube-ovn-releases")?;
+        site.follow("migrate-container.md#only-for-clusters-of-early-kube-ovn-releases")?;
     }
-    site.follow_on(machines, "upgrade.md#roll-back-to-the-old-container")?;
+    site.follow_on(
+        machines,
+        "migrate-container.md#roll-back-to-the-old-container",
+    )?;
     let mut all = machines.chars();
     all.try_for_each(|it| wait_until_served(&site.container(it), site.place(it)))
 }

@@ -14,6 +14,8 @@ use crate::findings::disconnected_zones::listed;
 
 /// The key of the finding about held zones.
 pub const HELD_KEY: &str = "empty-database";
+/// The last sentence of the advice.
+const GUIDE: &str = "See docs/user/held-zones.md.";
 /// Time within which a hold ends by itself if nothing is missing.
 const GRACE: Duration = Duration::from_secs(10);
 /// Maximum number of switches that get a command. Further ones get theirs once these have been created.
@@ -123,7 +125,7 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
         )
     };
     let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
-    let mut issue = Issue::critical(kind, key, what, remedy);
+    let mut issue = Issue::critical(kind, key, what, text!("{} {}", remedy, GUIDE));
     issue.effect = Text::from(
         "The zones keep their ports, but get no updates. Once released, they delete every transit \
          switch that is missing here, along with their ports on it.",
@@ -162,7 +164,8 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
 pub fn founding(hosts: &[String]) -> Issue {
     let remedy = text!(
         "Start the other nodes. If they have the data of an earlier cluster, this node joins them. If there was no \
-         such cluster, and the zones cannot wait for them, run `ovn-ic-db zone release`."
+         such cluster, and the zones cannot wait for them, run `ovn-ic-db zone release`. {}",
+        GUIDE
     );
     let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
     let what = text!(

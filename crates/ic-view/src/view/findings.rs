@@ -228,7 +228,7 @@ finding_kinds! {
     /// Fix: Correct a wrong port. After a rebuild, **first restore a backup or recreate the transit switches**, and
     /// then restart `ovn-ic`. These clients leave before they can be held back.
     StaleData,
-    /// Sessions: The server [started empty or from old data](files.md#starting-with-an-empty-database), and blocks the
+    /// Sessions: The server [started empty or from old data](../held-zones.md), and blocks the
     /// earlier zones so that they do not delete their transit switches.
     ///
     /// Fix: Restore a backup or recreate the switches. To let the zones use the database as it is, run `zone release`.

@@ -92,7 +92,7 @@ fn single_node_migrates_both_ways() -> Result<()> {
     ensure!(schema_version(&after, Side::Southbound)? == "1.1.1");
     ensure!(names(&place, Side::Northbound, "Transit_Switch")? == ["kept", "ts"]);
     // The old tool converts all rows in one transaction and ignores its failure. This pair of rows therefore loses all
-    // data, and docs/user/upgrade.md warns of it.
+    // data, and docs/user/migrate-container.md warns of it.
     for table in ["Availability_Zone", "Datapath_Binding"] {
         let left = after.exec(&["ovn-ic-sbctl", "--bare", "list", table])?;
         ensure!(left.trim().is_empty(), "{table}: {left}");

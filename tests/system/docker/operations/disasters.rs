@@ -77,24 +77,27 @@ fn most_nodes_and_then_all_are_lost_and_a_zone_goes_on() -> Result<()> {
 
     check(&site, "A", &["one", "three", "ts", "two"])?;
     site.follow("backup.md#back-up-now")?;
-    add_switch(&site, 'C', "later")?;
-    zone.wait_switch("later", true)?;
+    for name in ["blue", "green"] {
+        add_switch(&site, 'C', name)?;
+        zone.wait_switch(name, true)?;
+    }
     for machine in "ABC".chars() {
         site.lose(machine)?;
     }
     site.follow("lost-majority.md#all-nodes-are-lost")?;
     wait_for_members(&site, "ABC")?;
-    // The zone has a switch that the backup lacks, and follows this cluster only once it is released.
-    wait_for("the zone to be held", || {
-        let (_, said) = site.run('A', "ovn-ic-db zone release --dry-run")?;
-        Ok(said.contains("switch later is missing").then_some(()))
-    })?;
-    zone.wait_switch("later", true)?;
-    let (status, said) = site.run('A', "ovn-ic-db zone release")?;
-    ensure!(status == Some(0), "{said}");
-    zone.wait_switch("later", false)?;
+    // The zone has two switches that the backup lacks. The guide adds one, and gives up the other.
+    site.follow("held-zones.md#why-a-zone-is-held")?;
+    site.follow("held-zones.md#is-it-safe-to-release-the-zones")?;
+    site.follow("held-zones.md#restore-a-backup")?;
+    site.follow("held-zones.md#add-the-missing-switches")?;
+    zone.wait_switch("green", true)?;
+    site.follow("held-zones.md#release-the-zones")?;
+    zone.wait_switch("green", false)?;
+    zone.wait_switch("blue", true)?;
     add_switch(&site, 'B', "four")?;
     zone.wait_switch("four", true)?;
     site.follow("lost-majority.md#check")?;
-    check(&site, "ABC", &["four", "one", "three", "ts", "two"])
+    let switches = ["blue", "four", "one", "three", "ts", "two"];
+    check(&site, "ABC", &switches)
 }

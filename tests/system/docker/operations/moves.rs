@@ -44,7 +44,7 @@ fn one_node_there_and_back() -> Result<()> {
     write(&site, 'A', "before")?;
     site.script("docker update --restart=on-failure:3 ovn-ic-db")?;
     site.script("echo 'old line' | tee -a /var/log/ovn/ovsdb-server-ic-{nb,sb}.log")?;
-    site.follow_on("A", "upgrade.md#replace-the-old-container")?;
+    site.follow_on("A", "migrate-container.md#replace-the-old-container")?;
     // The server's own rotation would soon delete the old logs under their usual names.
     site.script(
         "for log in /var/log/ovn/ovsdb-server-ic-{nb,sb}.log; do
@@ -53,13 +53,13 @@ fn one_node_there_and_back() -> Result<()> {
     )?;
     check(&site, "A", &["before"])?;
     write(&site, 'A', "meanwhile")?;
-    site.follow_on("A", "upgrade.md#roll-back-to-the-old-container")?;
+    site.follow_on("A", "migrate-container.md#roll-back-to-the-old-container")?;
     check(&site, "A", &["before", "meanwhile"])?;
     site.script(
         r#"state() { docker inspect -f '{{.HostConfig.RestartPolicy}} {{.Id}} {{.State.StartedAt}}' ovn-ic-db; }
         before=$(state); ovn-ic-db-node roll-back; [ "$before" = "$(state)" ]; state | grep 'on-failure.*3'"#,
     )?;
-    site.follow_on("A", "upgrade.md#restore-the-pre-migration-backup")?;
+    site.follow_on("A", "migrate-container.md#restore-the-pre-migration-backup")?;
     check(&site, "A", &["before"])?;
     // This `sleep` lets the container exit between the two probes.
     site.script(
@@ -75,7 +75,7 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
     let site = prepared_hosts()?;
     site.start_old(Old::ClusterWithTls)?;
     write(&site, 'B', "before")?;
-    site.follow("upgrade.md#migrate-all-nodes-at-once")?;
+    site.follow("migrate-container.md#migrate-all-nodes-at-once")?;
     check(&site, "ABC", &["before"])?;
     for machine in "ABC".chars() {
         let settings = fs::read_to_string(site.place(machine).path().join("etc/ovn-ic-db.env"))?;
@@ -93,10 +93,10 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
         wait_for_status_line(&site, machine, |line| line.contains("leader ssl:"))?;
     }
     write(&site, 'C', "meanwhile")?;
-    site.follow("upgrade.md#only-for-clusters-of-early-kube-ovn-releases")?;
-    site.follow("upgrade.md#roll-back-to-the-old-container")?;
+    site.follow("migrate-container.md#only-for-clusters-of-early-kube-ovn-releases")?;
+    site.follow("migrate-container.md#roll-back-to-the-old-container")?;
     check(&site, "ABC", &["before", "meanwhile"])?;
-    site.follow("upgrade.md#restore-the-pre-migration-backup")?;
+    site.follow("migrate-container.md#restore-the-pre-migration-backup")?;
     check(&site, "ABC", &["before"])
 }
 
@@ -107,10 +107,10 @@ fn one_node_at_a_time_there_and_back_under_writers() -> Result<()> {
     let places = site.places("ABC");
     let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
     writers.wait_until_all_write()?;
-    site.follow("upgrade.md#replace-the-old-container")?;
+    site.follow("migrate-container.md#replace-the-old-container")?;
     writers.wait_until_all_write()?;
-    site.follow("upgrade.md#only-for-clusters-of-early-kube-ovn-releases")?;
-    site.follow("upgrade.md#roll-back-to-the-old-container")?;
+    site.follow("migrate-container.md#only-for-clusters-of-early-kube-ovn-releases")?;
+    site.follow("migrate-container.md#roll-back-to-the-old-container")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&places)?;
     println!("{acknowledged} acknowledged writes, and all of them are there");

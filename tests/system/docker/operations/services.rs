@@ -6,8 +6,8 @@ use test_harness::manual::Site;
 use crate::docker::mistakes::NodeHost;
 use crate::docker::operations::prepared_hosts;
 
-pub const TO_CONTAINER: &str = "upgrade.md#move-to-the-container";
-pub const TO_SERVICE: &str = "upgrade.md#return-to-the-service";
+pub const TO_CONTAINER: &str = "migrate-service.md#move-to-the-container";
+pub const TO_SERVICE: &str = "migrate-service.md#return-from-the-container";
 
 /// Prints all that a command could change.
 const STATE: &str = "state() { systemctl is-enabled ovn-ic-db || :; docker inspect -f {{.State.StartedAt}} ovn-ic-db || :

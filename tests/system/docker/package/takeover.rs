@@ -70,7 +70,7 @@ pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.run("! systemctl start ovn-ic-db && ! systemctl start ovn-ovsdb-server-ic-nb && ! pidof ovsdb-server")?;
     host.apt("install /mnt/0.0.1.deb")?;
     check_served(host)?;
-    host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+    host.follow_as("A", "migrate-service.md#return-from-the-package")?;
     host.run("systemctl is-enabled ovn-ic-db")?;
     host.run("! test -e /usr/bin/ovn-ic-db")?;
     host.wait_for(&format!("ovn-ic-nbctl list Transit_Switch {SWITCH} newer"))?;
@@ -155,7 +155,7 @@ pub fn databases_stay_on_their_volume(host: &DebianHost) -> Result<()> {
     host.reboot()?;
     check_served(host)?;
     host.run("ovn-ic-nbctl list Transit_Switch newer later && ! ls /etc/ovn/ovn_ic_*")?;
-    host.follow_as("A", "upgrade.md#roll-back-to-debians-package")?;
+    host.follow_as("A", "migrate-service.md#return-from-the-package")?;
     check_old_servers_have(host, "newer later")
 }
 

@@ -151,6 +151,7 @@ fn guarded_zone_gets_another_gateway_ipv6_and_another_subnet() -> Result<()> {
             world.run(zone, NAME_PORT)?;
         }
         world.wait_all_reach()?;
+        world.follow("held-zones.md#ask-the-zones")?;
         world.follow("guard.md#write-the-rules")?;
         world.follow("guard.md#enforce-the-rules")?;
 
