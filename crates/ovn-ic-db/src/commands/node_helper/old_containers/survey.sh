@@ -23,7 +23,8 @@ list_containers() {
 describe_containers() {
     for engine in podman docker; do
         if ! ids=$(list_containers $engine); then
-            [ $engine = podman ] || ! systemctl --quiet is-enabled docker.service || printf 'docker silent\n\0'
+            # The command also succeeds for states such as `static`, in which a unit does not start at boot by itself.
+            [ $engine = podman ] || [ "$(systemctl is-enabled docker.service)" != enabled ] || printf 'docker silent\n\0'
             continue
         fi
         [ -n "$ids" ] || continue
