@@ -124,30 +124,23 @@ fn rollback_to_the_container_keeps_only_the_distributions_units_blocked() -> Res
 
 #[test]
 fn docker_is_silent_only_if_it_is_enabled_and_gives_no_list() -> Result<()> {
-    for (states, ps, is_silent) in [
-        ("is-enabled-docker.service", "false", true),
-        ("is-enabled-docker.service", "true", false),
-        (
-            "is-enabled-docker.service is-active-docker.socket",
-            "true",
-            true,
-        ),
-        (
-            "is-enabled-docker.socket is-active-docker.socket",
-            "true",
-            false,
-        ),
-        ("", "false", false),
+    for (state, active, ps, is_silent) in [
+        ("enabled", "", "false", true),
+        ("enabled", "", "true", false),
+        ("enabled", "docker.socket", "true", true),
+        ("disabled", "docker.socket", "true", false),
+        ("disabled", "", "false", false),
+        ("static", "", "false", false),
     ] {
         let programs = format!(
-            "systemctl() {{ case ' {states} ' in *\" $2-$3 \"*) ;; *) false ;; esac; }}\ntimeout() {{ {ps}; }}"
+            "systemctl() {{ case $1 in is-enabled) echo {state} ;; *) [ \"$2 $3\" = 'is-active {active}' ] ;; esac; }}\ntimeout() {{ {ps}; }}"
         );
         let survey =
             Host::with(&[])?.run(&format!("{programs}\n{}", survey::script("policies")?))?;
         assert_eq!(
             survey.contains("docker silent\n"),
             is_silent,
-            "{states} {ps}"
+            "{state} {active} {ps}"
         );
     }
     Ok(())
