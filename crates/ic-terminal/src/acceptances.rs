@@ -8,7 +8,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Acceptance, View};
 
 use crate::findings::write_headline;
-use crate::names::{name, sentence};
+use crate::names::{Names, name, sentence};
 use crate::style::{DIM, paint};
 use crate::wrap::write_item;
 
@@ -21,10 +21,11 @@ pub fn write_acceptances<'a>(
     view: &View,
     acceptances: impl Iterator<Item = &'a Acceptance>,
 ) {
+    let names = Names::of(view);
     let mut lines = String::new();
     for acceptance in acceptances {
         let what = match &acceptance.finding {
-            Some(finding) => sentence(&finding.what, &finding.subjects),
+            Some(finding) => names.sentence(&finding.what, &finding.subjects),
             None => sentence(&Text::from(&*view.why_unused(acceptance)), &[]),
         };
         let since = acceptance.finding.as_ref().map(|finding| finding.since);

@@ -28,12 +28,12 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
         )
     };
     write_paragraph(&mut out, &(summary + &accepted), BOLD);
-    write_findings(&mut out, &Vec::from_iter(&view.findings), view.time, true);
+    write_findings(&mut out, &Vec::from_iter(&view.findings), view, true);
     if !view.findings.is_empty() && view.can_accept() {
         let hint = "If a finding is intended: ovn-ic-db doctor accept KEY --reason TEXT";
         write_paragraph(&mut out, hint, DIM);
     }
-    write_pending(&mut out, &Vec::from_iter(&view.pending), view.time, true);
+    write_pending(&mut out, &Vec::from_iter(&view.pending), view, true);
     if let Some(note) = kube_ovn::note(view.findings.iter().chain(&view.pending)) {
         write_paragraph(&mut out, note, DIM);
     }

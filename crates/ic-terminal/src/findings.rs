@@ -3,10 +3,10 @@
 use std::fmt::Write;
 
 use ic_view::format::age;
-use ic_view::view::{Command, Finding, Timestamp};
+use ic_view::view::{Command, Finding, Timestamp, View};
 use unicode_width::UnicodeWidthStr;
 
-use crate::names::{name, sentence};
+use crate::names::{Names, name, sentence};
 use crate::style::{DIM, YELLOW, of_severity, paint};
 use crate::width;
 use crate::wrap::{wrap, write_item, write_paragraph};
@@ -17,32 +17,34 @@ const GAP: usize = 2;
 const MIN_ROOM: usize = 40;
 
 /// Appends findings after an empty line, unless there are none.
-pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, details: bool) {
+pub fn write_findings(out: &mut String, findings: &[&Finding], view: &View, details: bool) {
     if !findings.is_empty() {
         out.push('\n');
-        write_list(out, findings, now, details);
+        write_list(out, findings, view, details);
     }
 }
 
 /// Appends findings, each with what to do. With `details`, each also has its evidence, effect, commands and key.
-fn write_list(out: &mut String, findings: &[&Finding], now: Timestamp, details: bool) {
+fn write_list(out: &mut String, findings: &[&Finding], view: &View, details: bool) {
     let numbers = findings
         .iter()
         .map(|finding| finding.number.to_string().len());
     let digits = numbers.max().unwrap_or(0);
     // "! 1  "
     let indent = 2 + digits + 2;
+    let names = Names::of(view);
     for finding in findings {
-        write_what(out, finding, digits, now);
+        write_what(out, finding, &names, digits, view.time);
         for (label, text) in [
             ("Evidence:", &finding.evidence),
             ("Effect:", &finding.effect),
         ] {
             if details && !text.is_empty() {
-                let text = format!("{label} {}", sentence(text, &finding.subjects));
+                let text = format!("{label} {}", names.sentence(text, &finding.subjects));
                 write_item(out, &" ".repeat(indent), &text);
             }
         }
+        // A gateway in the remedy keeps its whole name, which may have to be typed.
         let remedy = sentence(&finding.remedy, &finding.subjects);
         write_item(out, &" ".repeat(indent), &remedy);
         if !details {
@@ -57,11 +59,11 @@ fn write_list(out: &mut String, findings: &[&Finding], now: Timestamp, details: 
 }
 
 /// Appends pending findings after an empty line, as [`write_findings`] does. Nothing if there are none.
-pub fn write_pending(out: &mut String, pending: &[&Finding], now: Timestamp, details: bool) {
+pub fn write_pending(out: &mut String, pending: &[&Finding], view: &View, details: bool) {
     if !pending.is_empty() {
         out.push('\n');
         write_paragraph(out, Finding::PENDING, DIM);
-        write_list(out, pending, now, details);
+        write_list(out, pending, view, details);
     }
 }
 
@@ -87,7 +89,7 @@ pub fn write_command(out: &mut String, indent: usize, at: &str, line: &str) {
 }
 
 /// Appends the lines that say what is wrong, with the severity and the age.
-fn write_what(out: &mut String, finding: &Finding, digits: usize, now: Timestamp) {
+fn write_what(out: &mut String, finding: &Finding, names: &Names, digits: usize, now: Timestamp) {
     let (sign, number, severity, style) = match finding.number {
         0 => ("?", String::new(), "pending", YELLOW),
         number => (
@@ -103,7 +105,7 @@ fn write_what(out: &mut String, finding: &Finding, digits: usize, now: Timestamp
     write_headline(
         out,
         (&start, 2 + digits + 2),
-        &sentence(&finding.what, &finding.subjects),
+        &names.sentence(&finding.what, &finding.subjects),
         (&end, format!("{severity}, {age}").width()),
     );
 }

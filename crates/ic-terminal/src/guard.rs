@@ -37,7 +37,7 @@ pub fn guard(view: &View, guard: &GuardView) -> String {
             MemberUnguarded | PortWithheld | RuleBroken | RulesDiffer | ZoneUnconfined
         )
     });
-    crate::findings::write_findings(&mut out, &Vec::from_iter(findings), view.time, true);
+    crate::findings::write_findings(&mut out, &Vec::from_iter(findings), view, true);
     let next = match (guard.mode, has_rules) {
         (GuardMode::Enforce, _) => return out,
         (_, false) => "To get rules for the current zones: ovn-ic-db guard suggest",

@@ -2,7 +2,7 @@
 
 use ic_view::format::short_name;
 use ic_view::text::{Span, Text};
-use ic_view::view::Subject;
+use ic_view::view::{Subject, View};
 
 /// Maximum number of names that are looked for in a text.
 const MAX_NAMES: usize = 50;
@@ -32,25 +32,61 @@ fn without_finding_sign(text: &str) -> String {
 /// Returns a text as a terminal shows it. Texts that were sent as JSON do not say which of their parts are names, so
 /// the names of `subjects` are looked for.
 pub fn sentence<'a>(text: &Text, subjects: impl IntoIterator<Item = &'a Subject>) -> String {
-    let names = subjects.into_iter().map(|subject| match subject {
-        Subject::Zone(name) | Subject::Member(name) | Subject::Switch(name) => name,
-        Subject::Subnet { zone, .. } | Subject::Port { zone, .. } => zone,
-    });
-    let names = names
-        .map(|whole| (ovsdb_util::text::line(whole).into_owned(), name(whole)))
-        .filter(|(whole, shown)| whole != shown && !whole.is_empty());
-    let mut names: Vec<(String, String)> = names.collect();
-    // A name can contain another one, so the longest ones come first.
-    names.sort_by(|(left, _), (right, _)| {
-        right.len().cmp(&left.len()).then_with(|| left.cmp(right))
-    });
-    names.dedup();
-    names.truncate(MAX_NAMES);
-    let parts = text.0.iter().map(|span| match span {
-        Span::Name(text) => name(text),
-        span => replace(&ovsdb_util::text::line(span.text()), &names),
-    });
-    parts.collect()
+    Names::default().sentence(text, subjects)
+}
+
+/// The names that a terminal does not show as they are, each with what it shows.
+#[derive(Debug, Default)]
+pub(crate) struct Names(Vec<(String, String)>);
+
+impl Names {
+    /// Returns the names of all zones and gateways. A text about tunnels can have any of them.
+    pub fn of(view: &View) -> Names {
+        let mut names = Vec::new();
+        for zone in &view.zones {
+            names.push(&zone.name);
+            names.extend(zone.gateways.iter().map(|it| &it.host));
+        }
+        if let Some(tunnels) = &view.tunnels {
+            names.extend(tunnels.other_gateways().map(|(_, it)| &it.gateway));
+        }
+        Names::new(names)
+    }
+
+    fn new<'a>(names: impl IntoIterator<Item = &'a String>) -> Names {
+        let names = names
+            .into_iter()
+            .map(|whole| (ovsdb_util::text::line(whole).into_owned(), name(whole)))
+            .filter(|(whole, shown)| whole != shown && !whole.is_empty());
+        Names(names.collect())
+    }
+
+    /// Like [`sentence`], and also looks for these names.
+    pub fn sentence<'a>(
+        &self,
+        text: &Text,
+        subjects: impl IntoIterator<Item = &'a Subject>,
+    ) -> String {
+        let subjects = Names::new(subjects.into_iter().map(|subject| match subject {
+            Subject::Zone(name) | Subject::Member(name) | Subject::Switch(name) => name,
+            Subject::Subnet { zone, .. } | Subject::Port { zone, .. } => zone,
+        }));
+        let whole_text = ovsdb_util::text::line(&text.to_string()).into_owned();
+        let names = self.0.iter().chain(&subjects.0);
+        let names = names.filter(|(whole, _)| whole_text.contains(whole.as_str()));
+        let mut names = Vec::from_iter(names.cloned());
+        // A name can contain another one, so the longest ones come first.
+        names.sort_by(|(left, _), (right, _)| {
+            right.len().cmp(&left.len()).then_with(|| left.cmp(right))
+        });
+        names.dedup();
+        names.truncate(MAX_NAMES);
+        let parts = text.0.iter().map(|span| match span {
+            Span::Name(text) => name(text),
+            span => replace(&ovsdb_util::text::line(span.text()), &names),
+        });
+        parts.collect()
+    }
 }
 
 /// Replaces names by what is shown of them.

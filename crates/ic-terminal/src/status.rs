@@ -6,7 +6,7 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::acceptances::write_acceptances;
 use crate::findings::{write_findings, write_pending};
-use crate::names::{name, sentence};
+use crate::names::{Names, name};
 use crate::style::{BOLD, DIM, PLAIN};
 use crate::tunnels::write_failing;
 use crate::wrap::{write_item, write_paragraph};
@@ -26,12 +26,12 @@ pub fn status(view: &View) -> String {
     let mut out = String::new();
     write_verdict(&mut out, view);
     let findings: Vec<_> = view.findings.iter().take(MAX_FINDINGS).collect();
-    write_findings(&mut out, &findings, view.time, false);
+    write_findings(&mut out, &findings, view, false);
     if let hidden @ 1.. = view.findings.len() - findings.len() {
         write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
     }
     let pending: Vec<_> = view.pending.iter().take(MAX_PENDING).collect();
-    write_pending(&mut out, &pending, view.time, false);
+    write_pending(&mut out, &pending, view, false);
     if let hidden @ 1.. = view.pending.len() - pending.len() {
         write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);
     }
@@ -46,7 +46,7 @@ pub fn status(view: &View) -> String {
     }
     if let Some(tunnels) = &view.tunnels {
         out.push('\n');
-        write_failing(&mut out, tunnels, view.time);
+        write_failing(&mut out, view, tunnels);
     }
     if !view.databases.is_empty() {
         out.push('\n');
@@ -61,7 +61,8 @@ pub fn status(view: &View) -> String {
 
 pub(super) fn write_verdict(out: &mut String, view: &View) {
     let subjects = view.findings.iter().flat_map(|finding| &finding.subjects);
-    write_paragraph(out, &sentence(&view.verdict.text, subjects), BOLD);
+    let verdict = Names::of(view).sentence(&view.verdict.text, subjects);
+    write_paragraph(out, &verdict, BOLD);
 }
 
 /// Appends the zones: all of them if they are few, or else those with findings.

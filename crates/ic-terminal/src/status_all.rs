@@ -38,7 +38,7 @@ pub fn status_all(listing: &Listing, view: Option<&View>) -> String {
     };
     out.push('\n');
     write_verdict(&mut out, view);
-    write_findings(&mut out, &Vec::from_iter(&view.findings), view.time, false);
+    write_findings(&mut out, &Vec::from_iter(&view.findings), view, false);
     write_acceptances(&mut out, view, view.accepted.iter());
     if !view.zones.is_empty() {
         out.push('\n');

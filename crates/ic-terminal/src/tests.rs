@@ -259,12 +259,16 @@ fn screens_of_a_received_view_are_the_same() {
         examples::tunnels_one_sided(),
         examples::tunnels_down(),
         examples::tunnels_names(),
+        examples::standbys(),
+        examples::standbys_many(),
     ] {
         let json = serde_json::to_string(&view).expect("JSON");
         let received: View = serde_json::from_str(&json).expect("a view");
         assert_eq!(doctor(&received), doctor(&view));
         assert_eq!(status(&received), status(&view));
         assert_eq!(events(&received.events), events(&view.events));
+        let zone = &view.zones[0].name;
+        assert_eq!(zone_show(&received, zone), zone_show(&view, zone));
     }
 }
 

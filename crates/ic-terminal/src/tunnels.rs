@@ -4,10 +4,10 @@ use ic_view::format::age;
 use ic_view::text::Text;
 use ic_view::tunnel_wording::{self, directions};
 use ic_view::view::{
-    PathCounts, PathPair, PathState, Reach, Subject, Timestamp, Tunnels, ZoneTunnels,
+    PathCounts, PathPair, PathState, Reach, Timestamp, Tunnels, View, ZoneTunnels,
 };
 
-use crate::names::sentence;
+use crate::names::{Names, sentence};
 use crate::style::{DIM, PLAIN, RED, YELLOW};
 use crate::table::{Cell, Table};
 use crate::wrap::{write_item, write_paragraph};
@@ -32,13 +32,13 @@ const FLEXIBLE: [(usize, usize); 8] = [
 ];
 
 /// Appends the sentence, the failing pairs, the other gateways, and the publishers that went silent.
-pub fn write_failing(out: &mut String, tunnels: &Tunnels, now: Timestamp) {
-    let names = names(tunnels);
-    write_paragraph(out, &sentence(&tunnels.text, &names), PLAIN);
+pub fn write_failing(out: &mut String, view: &View, tunnels: &Tunnels) {
+    let names = Names::of(view);
+    write_paragraph(out, &names.sentence(&tunnels.text, &[]), PLAIN);
     let mut pairs = tunnels.pairs();
     pairs.retain(|pair| pair.first.assumed_state().is_failing());
     pairs.truncate(MAX_FAILING);
-    write_pairs(out, &pairs, now);
+    write_pairs(out, &pairs, &names, view.time);
     let mut failing = PathCounts::default();
     for state in PathState::ALL.into_iter().filter(|it| it.is_failing()) {
         failing.add(state, tunnels.counts.of(state));
@@ -52,12 +52,12 @@ pub fn write_failing(out: &mut String, tunnels: &Tunnels, now: Timestamp) {
         .chain(others)
         .chain(silent)
     {
-        write_paragraph(out, &sentence(&text, &names), PLAIN);
+        write_paragraph(out, &sentence(&text, &[]), PLAIN);
     }
 }
 
 /// Appends a zone's pairs and publishers after an empty line. Nothing if it has neither a path nor a publisher.
-pub fn write_of_zone(out: &mut String, tunnels: &Tunnels, name: &str, now: Timestamp) {
+pub fn write_of_zone(out: &mut String, view: &View, tunnels: &Tunnels, name: &str) {
     let Some(zone) = tunnels.zones.iter().find(|it| it.zone == name) else {
         return;
     };
@@ -68,20 +68,20 @@ pub fn write_of_zone(out: &mut String, tunnels: &Tunnels, name: &str, now: Times
     if !pairs.is_empty() {
         write_paragraph(out, &format!("Tunnels. {}", tunnel_wording::ECHO), DIM);
     }
-    write_pairs(out, &pairs, now);
+    let names = Names::of(view);
+    write_pairs(out, &pairs, &names, view.time);
     let shown = pairs.iter().flat_map(directions);
     let own = shown.filter(|it| it.from.zone == name);
     if let Some(left_out) = tunnel_wording::left_out(zone.counts, own) {
         write_paragraph(out, &format!("From this zone, {left_out}"), PLAIN);
     }
-    let names = names(tunnels);
     for text in tunnel_wording::publishers(std::slice::from_ref(zone)) {
-        write_paragraph(out, &sentence(&text, &names), PLAIN);
+        write_paragraph(out, &sentence(&text, &[]), PLAIN);
     }
     write_other_gateways(out, zone, &names);
 }
 
-fn write_other_gateways(out: &mut String, zone: &ZoneTunnels, names: &[Subject]) {
+fn write_other_gateways(out: &mut String, zone: &ZoneTunnels, names: &Names) {
     if zone.other_gateways.is_empty() {
         return;
     }
@@ -97,7 +97,7 @@ fn write_other_gateways(out: &mut String, zone: &ZoneTunnels, names: &[Subject])
         vec![
             Cell::name(&it.gateway),
             Cell::styled(it.state.words(), style),
-            Cell::new(sentence(&it.note, names)),
+            Cell::new(names.sentence(&it.note, &[])),
         ]
     });
     Table::of(&["GATEWAY", "STATE", ""], rows).write(out);
@@ -107,21 +107,12 @@ fn write_other_gateways(out: &mut String, zone: &ZoneTunnels, names: &[Subject])
     }
 }
 
-/// Returns the names that a sentence of the server may contain.
-fn names(tunnels: &Tunnels) -> Vec<Subject> {
-    let zones = tunnels.zones.iter();
-    zones.map(|it| Subject::Zone(it.zone.clone())).collect()
-}
-
-fn write_pairs(out: &mut String, pairs: &[PathPair], now: Timestamp) {
+fn write_pairs(out: &mut String, pairs: &[PathPair], names: &Names, now: Timestamp) {
     let table = Table::of(&HEADINGS, pairs.iter().map(|pair| row(pair, now)));
     let notes = pairs.iter().map(|pair| {
-        let ends = [&pair.first.from, &pair.first.to].into_iter();
-        let names = ends.flat_map(|end| [&end.zone, &end.gateway]);
-        let names = Vec::from_iter(names.cloned().map(Subject::Zone));
         let (note, mut lines) = (tunnel_wording::note(pair), String::new());
         if !note.is_empty() {
-            write_item(&mut lines, "  ", &sentence(&note, &names));
+            write_item(&mut lines, "  ", &names.sentence(&note, &[]));
         }
         lines
     });

@@ -40,13 +40,13 @@ pub fn zone_show(view: &View, name: &str) -> String {
             "This zone's session is not identified, but there are enough ovn-ic sessions for all zones. To identify them: ovn-ic-db doctor --roll-call",
         );
     }
-    write_findings(&mut out, &findings, view.time, true);
-    write_pending(&mut out, &pending, view.time, true);
+    write_findings(&mut out, &findings, view, true);
+    write_pending(&mut out, &pending, view, true);
     write_acceptances(&mut out, view, view.acceptances_about(name));
     out.push('\n');
     write_clusters(&mut out, zone, view.time);
     if let Some(tunnels) = &view.tunnels {
-        write_of_zone(&mut out, tunnels, name, view.time);
+        write_of_zone(&mut out, view, tunnels, name);
     }
     write_learned(&mut out, view, zone);
     out
