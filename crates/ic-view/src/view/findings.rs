@@ -108,7 +108,7 @@ impl Acceptance {
                 age(LAPSE_TIME, 0)
             ),
             (Ending::Publication, None) => {
-                "It ends for each gateway when that publishes again.".to_owned()
+                "It ends for each gateway when it publishes again.".to_owned()
             }
             (Ending::Time | Ending::Revocation, None) => "It lasts until it is revoked.".to_owned(),
         }
