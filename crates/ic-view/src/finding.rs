@@ -117,8 +117,11 @@ pub fn fingerprint(issue: &Issue) -> Vec<String> {
 
 fn facts(issue: &Issue) -> Vec<String> {
     let mut hashes = BTreeSet::from([hash(["kind", &issue.kind.name()])]);
-    // Its extent has all gateways. Which of them its sentence names changes when one of them returns.
-    if issue.kind == FindingKind::GatewaySilent {
+    // Their extents have all gateways. Which of them the sentence names changes when one of them returns.
+    if matches!(
+        issue.kind,
+        FindingKind::GatewaySilent | FindingKind::GatewayCutOff
+    ) {
         return hashes.iter().map(|hash| format!("{hash:08x}")).collect();
     }
     if issue.severity == Severity::Critical {

@@ -91,6 +91,7 @@ impl Survey<'_> {
                 parents[one.max(other)] = one.min(other);
             }
         }
+        self.keep_direction(cuts, &mut parents);
         // Of a group's blamed gateways, one of the first zone stands for it.
         let mut first: HashMap<usize, (usize, usize)> = HashMap::new();
         for cut in cuts.iter() {
@@ -101,6 +102,33 @@ impl Survey<'_> {
         for placed in cuts {
             let (_, gateway) = first[&root(&mut parents, blamed_zone(placed))];
             placed.cut.group = pairs.id(gateway);
+        }
+    }
+
+    /// Blames only the listeners where a group's packets are lost in one direction between its zones. The senders of
+    /// one zone and the listeners of the other would otherwise be cut off "to and from".
+    fn keep_direction(&self, cuts: &mut [PlacedCut], parents: &mut [usize]) {
+        let pairs = &self.layout.pairs;
+        let mut group = |gateway: usize| root(parents, pairs.zone(gateway));
+        let listening = HashSet::<usize>::from_iter(cuts.iter().map(|it| pairs.zone(it.to)));
+        let mut two_way = HashSet::new();
+        let mut blamed_zones = HashSet::new();
+        for placed in cuts.iter() {
+            if listening.contains(&pairs.zone(placed.from)) {
+                two_way.insert(group(placed.from));
+            }
+            if !placed.cut.is_sender_blamed {
+                blamed_zones.insert(pairs.zone(placed.to));
+            }
+        }
+        for placed in cuts {
+            let own = group(placed.from);
+            if own == group(placed.to)
+                && !two_way.contains(&own)
+                && blamed_zones.contains(&pairs.zone(placed.to))
+            {
+                placed.cut.is_sender_blamed = false;
+            }
         }
     }
 }
