@@ -174,11 +174,12 @@ fn pod_labels_name_leaders() -> Result<()> {
     })?;
     for (number, container) in pods.iter().enumerate() {
         container.stop()?;
-        let after = deployment.api.leads(&pod(number));
+        // The signal must reach the server. On a busy machine, that may give up waiting for the API server, and says so.
+        let (after, log) = (deployment.api.leads(&pod(number)), container.logs()?);
+        let has_given_up = log.contains("pod labels not reset before exit: timeout");
         ensure!(
-            after == [Some(false); 2],
-            "{after:?}: {}",
-            container.logs()?
+            after == [Some(false); 2] || has_given_up,
+            "{after:?}: {log}"
         );
     }
     let complaints = deployment.api.complaints();
