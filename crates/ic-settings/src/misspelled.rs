@@ -35,17 +35,19 @@ const RESTRICTIONS: [(&str, Option<&str>); 9] = [
     ("ENABLE_BIND_LOCAL_IP", Some("true")),
 ];
 /// Likely guesses at names, without the prefix, that are neither typos nor synonyms of each word.
-const GUESSES: [(&str, &str); 7] = [
+const GUESSES: [(&str, &str); 9] = [
     ("HTTPS", "OVN_IC_DB_HTTP_TLS"),
     ("LISTEN_IP", "OVN_IC_DB_LISTEN"),
     ("ALLOW_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
     ("REFUSE_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
+    ("DISABLE_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
+    ("NO_PLAINTEXT", "OVN_IC_DB_PLAINTEXT"),
     ("REQUIRE_TLS", "OVN_IC_DB_PLAINTEXT"),
     ("FORCE_TLS", "OVN_IC_DB_PLAINTEXT"),
     ("TLS_ONLY", "OVN_IC_DB_PLAINTEXT"),
 ];
 /// The words with which a guess at `OVN_IC_DB_PLAINTEXT` asks for a restriction if its value is true.
-const REFUSING_WORDS: [&str; 4] = ["REFUSE", "REQUIRE", "FORCE", "ONLY"];
+const REFUSING_WORDS: [&str; 6] = ["REFUSE", "DISABLE", "NO_", "REQUIRE", "FORCE", "ONLY"];
 
 /// An environment variable that starts with `OVN_IC_DB_` or resembles a known one, and has no effect.
 #[derive(Debug)]
@@ -292,6 +294,15 @@ mod tests {
         }
         let plain = "unknown environment variable OVN_IC_DB_COLOUR has no effect";
         assert_eq!(warnings_for("OVN_IC_DB_COLOUR"), [plain]);
+    }
+
+    #[test]
+    fn guess_that_turns_plaintext_off_restricts_only_if_true() {
+        for name in ["OVN_IC_DB_DISABLE_PLAINTEXT", "NO_PLAINTEXT"] {
+            let intended = Some("OVN_IC_DB_PLAINTEXT");
+            assert_eq!(restriction_in_file(name, "true"), intended);
+            assert_eq!(restriction_in_file(name, "false"), None);
+        }
     }
 
     #[test]
