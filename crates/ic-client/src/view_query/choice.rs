@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use ic_view::view::{Finding, FindingKind, Subject, View, is_starting};
+use ic_view::view::{Connection, Finding, FindingKind, Subject, View, is_starting};
 
 /// Returns the best view with its server: of a member before a standalone server, of a server that takes part in its
 /// cluster before one that does not, of a server that has leaders before one that has none, then the one with the newest
@@ -16,8 +16,9 @@ pub fn best<S>(views: Vec<(S, View)>) -> Option<(S, View)> {
 }
 
 /// Whether the server is clustered and takes part, the databases with a leader, the number of log entries that it lacks,
-/// and the number of its events: a server that has joined later lacks the earlier ones.
-fn rank(view: &View) -> (bool, bool, usize, Reverse<u64>, usize) {
+/// whether it sees the zones' sessions, and the number of its events. A follower sees no sessions if no row opens a port
+/// on the leader, and a server that has joined later lacks the earlier events.
+fn rank(view: &View) -> (bool, bool, usize, Reverse<u64>, bool, usize) {
     let served = view.databases.iter().filter(|database| database.served);
     let member = view
         .members
@@ -29,6 +30,9 @@ fn rank(view: &View) -> (bool, bool, usize, Reverse<u64>, usize) {
         !is_outside(view),
         served.count(),
         Reverse(lag),
+        view.zones
+            .iter()
+            .any(|it| it.connection != Connection::Unknown),
         view.events.len(),
     )
 }
@@ -92,8 +96,10 @@ fn is_about(finding: &Finding, host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use ic_view::text::Text;
-    use ic_view::view::{Database, Member, Severity};
+    use ic_view::view::{Database, Member, Severity, Zone};
 
     use super::*;
 
@@ -131,6 +137,19 @@ mod tests {
             Some(1)
         );
         assert_eq!(best(&[(lost, None), (led, None), (led, Some(0))]), Some(1));
+    }
+
+    #[test]
+    fn server_that_sees_the_zones_wins_over_an_equal_one() {
+        let views = [Connection::Unknown, Connection::Gone { since: 0 }].map(|connection| View {
+            zones: vec![Arc::new(Zone {
+                connection,
+                ..Zone::default()
+            })],
+            ..view([true; 2], None)
+        });
+        let found = best(views.into_iter().enumerate().collect());
+        assert_eq!(found.map(|(number, _)| number), Some(1));
     }
 
     /// Returns the view of a member of a cluster whose only listed member is `a`. `own` is a finding about its server.
