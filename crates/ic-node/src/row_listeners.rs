@@ -20,7 +20,7 @@ pub fn side_of(database: IcDatabase) -> Side {
 /// Returns what the rows alone show. `port` is the client port of the settings.
 pub fn of_rows(rows: &TlsConfig, port: u16, has_own_keys: bool) -> RowListeners {
     RowListeners {
-        inactivity_probe: rows.inactivity_probe().and_then(|it| it.try_into().ok()),
+        inactivity_probe: rows.inactivity_probe(),
         ..of_targets(rows.targets(), port, has_own_keys || rows.has_ssl_row)
     }
 }

@@ -24,6 +24,7 @@ mod peers;
 pub mod remembered;
 mod renaming;
 pub mod reports;
+pub mod row_commands;
 mod sessions;
 #[cfg(test)]
 mod tests;

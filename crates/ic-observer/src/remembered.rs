@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock_step::HasTimes;
 use crate::findings::deleted_switches::DeletedSwitch;
-use crate::reports::clients::Withdrawal;
+use crate::reports::clients::{Side, Withdrawal};
 use crate::reports::member::{FindingStart, KnownTransactions};
+use crate::reports::shut_out::KnownClient;
 use crate::sessions::presence::RememberedZone;
 use crate::verdict::lapses::Absence;
 
@@ -34,6 +35,9 @@ pub struct SavedState {
     pub deleted_switches: Vec<DeletedSwitch>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub withdrawals: Vec<Withdrawal>,
+    /// Where the clients of each database connect to this server.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub clients: Vec<(Side, KnownClient)>,
     /// The gateways that have published, and their lasting faults. `None` if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tunnels: Option<SavedTunnels>,
@@ -59,6 +63,7 @@ impl Default for SavedState {
             findings: Vec::new(),
             deleted_switches: Vec::new(),
             withdrawals: Vec::new(),
+            clients: Vec::new(),
             tunnels: None,
             absences: BTreeMap::new(),
             transactions: None,

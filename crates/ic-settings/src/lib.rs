@@ -17,6 +17,7 @@ use ovsdb_daemon::settings::{
 use ovsdb_daemon::threads::worker_threads;
 use ovsdb_file::SyncPolicy;
 use ovsdb_net::address::{Host, Transport};
+use ovsdb_server::admission::Plaintext;
 use tracing::level_filters::LevelFilter;
 
 use self::switches::DesiredSwitches;
@@ -317,6 +318,11 @@ impl Settings {
     /// Returns whether the server has a socket of its own for all IPv6 and IPv4 addresses, as it has by default.
     pub fn listens_everywhere(&self) -> bool {
         !self.listens_by_rows && self.listen.is_empty() && self.listen_hosts.is_empty()
+    }
+
+    /// Returns whether the socket of a `pssl:` row also admits clients without TLS.
+    pub fn is_tls_optional_at_rows(&self) -> bool {
+        self.listens_by_rows && self.row_authority.plaintext == Some(Plaintext::Allow)
     }
 
     /// Returns whether `OVN_IC_DB_LISTEN` or its flag lists the addresses.

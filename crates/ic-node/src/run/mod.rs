@@ -22,7 +22,7 @@ use ovsdb_daemon::shutdown::{ShutdownSignal, Signals};
 use ovsdb_daemon::tls_sources::TlsSources;
 use ovsdb_net::client::{keys, source};
 use ovsdb_net::tls::{SharedTls, Tls};
-use ovsdb_server::admission::{Admission, Plaintext};
+use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
@@ -288,7 +288,7 @@ fn open_servers(
         let remote_options = default_options.of(&connections);
         let remotes = &server.context().remote_reconciler;
         if settings.listens_by_rows {
-            let is_tls_optional = settings.row_authority.plaintext == Some(Plaintext::Allow);
+            let is_tls_optional = settings.is_tls_optional_at_rows();
             remotes.remotes().leave_port_to_rows(is_tls_optional);
         }
         remotes.set_named([(connections, remote_options)].into());

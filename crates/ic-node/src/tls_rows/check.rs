@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ic_observer::reports::clients::Side;
+use ic_observer::reports::shut_out::KnownClient;
 use ic_observer::reports::tls::{
     ExpiredAuthority, FutureCertificate, MAX_ZONE_CERTIFICATES, TlsMismatch, TlsReport,
     ZoneCertificate,
@@ -21,8 +23,9 @@ use ovsdb_util::ticks;
 use parking_lot::Mutex;
 
 use super::decision::RowFacts;
+use super::known_clients::KnownClients;
 use super::mismatch::{self, PortFacts, RowKeys};
-use super::shut_out::ShutOutWatch;
+use super::shut_out;
 use crate::row_listeners;
 use crate::view::sessions::is_ovn_ic;
 
@@ -39,7 +42,7 @@ pub struct TlsCheck {
     authority: RowAuthority,
     /// The last result, without the hosts.
     last: Mutex<TlsReport>,
-    shut_out: Mutex<ShutOutWatch>,
+    clients: Mutex<KnownClients>,
 }
 
 impl TlsCheck {
@@ -53,7 +56,7 @@ impl TlsCheck {
             database,
             authority: settings.row_authority,
             last: Mutex::default(),
-            shut_out: Mutex::default(),
+            clients: Mutex::default(),
         });
         tokio::spawn(Arc::clone(&check).run(Arc::downgrade(context)));
         check
@@ -117,9 +120,20 @@ impl TlsCheck {
             .row_hosts()
             .filter(|it| is_standalone && it.are_foreign());
         let is_closed = port.key_failure().is_some();
-        let mut watch = self.shut_out.lock();
+        let mut clients = self.clients.lock();
+        clients.forget_served(|it| port.exclusion(it.address, it.uses_tls).is_none());
+        let shut_out = shut_out::report(
+            &context.service,
+            port,
+            &rows,
+            &clients,
+            self.authority,
+            is_closed,
+        );
+        drop(clients);
         Some(TlsReport {
-            shut_out: watch.report(&context.service, port, &rows, self.authority, is_closed),
+            shut_out,
+            inactivity_probe: rows.inactivity_probe(),
             lacks_ssl_row: is_closed && !rows.has_ssl_row,
             port: port.port(),
             needs_tls: by_rows == Some(Plaintext::Refuse),
@@ -131,6 +145,37 @@ impl TlsCheck {
             }),
             ..TlsReport::default()
         })
+    }
+
+    /// Notes where the clients of these sessions have connected. They must be all that are open.
+    pub(crate) fn note_sessions(&self, now: Timestamp, sessions: &[ClientSession]) {
+        // Other clients count too, as a follower cannot tell whose session it hands over. They may not all fit.
+        let (zones, others): (Vec<_>, Vec<_>) = sessions
+            .iter()
+            .partition(|it| is_ovn_ic(self.database, &it.behavior));
+        let open = zones.into_iter().chain(others).filter_map(|it| {
+            Some(KnownClient {
+                address: it.behavior.server_address?,
+                host: it.host.clone(),
+                uses_tls: it.uses_tls,
+                ended: None,
+            })
+        });
+        self.clients.lock().set_open(now, open);
+    }
+
+    /// Returns the clients that the next run should know.
+    pub(crate) fn clients_to_save(&self) -> Vec<(Side, KnownClient)> {
+        let (side, clients) = (row_listeners::side_of(self.database), self.clients.lock());
+        clients.iter().map(|it| (side, it.clone())).collect()
+    }
+
+    /// Takes this database's clients from those that the last run has saved.
+    pub(crate) fn restore_clients(&self, saved: &[(Side, KnownClient)]) {
+        let (own, mut clients) = (row_listeners::side_of(self.database), self.clients.lock());
+        for (_, client) in saved.iter().filter(|(side, _)| *side == own) {
+            clients.add(client.clone());
+        }
     }
 
     /// Returns the last result, with the hosts and certificates of the open `ovn-ic` sessions.

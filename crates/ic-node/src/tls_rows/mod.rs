@@ -10,6 +10,7 @@
 
 mod check;
 mod decision;
+mod known_clients;
 mod leadership;
 mod log;
 mod mismatch;

@@ -1,8 +1,9 @@
 //! Finds the clients that a database does not serve because of its rows or the settings, and the rows that would admit
 //! them.
 
+use std::cell::LazyCell;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ic_observer::reports::shut_out::{Cause, ExcludedClient, OnlyLoopback, ShutOutReport};
 use ic_settings::RowAuthority;
@@ -10,10 +11,12 @@ use ic_settings::tls_rows::TlsConfig;
 use ic_settings::tls_rows::demand::{self, PlainClients};
 use ovsdb_net::interfaces;
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::rejected_clients::{Attempt, Attempts, Dialer};
 use ovsdb_server::remote::{NetworkTarget, Remote};
 use ovsdb_server::remotes::{Exclusion, ServedPort};
 use ovsdb_server::service::Service;
+
+use super::known_clients::KnownClients;
+use crate::clock::timestamp;
 
 /// Time after which a rejected client has stopped trying. An `ovn-ic` tries one of its addresses every 8 s.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
@@ -23,91 +26,115 @@ const MAX_CLIENTS: usize = 256;
 const MAX_TARGETS: usize = 16;
 const MAX_TARGET_LENGTH: usize = 300;
 
-/// Remembers where the clients of a database were connected. If a socket is closed, the kernel refuses them, and
-/// nothing else shows that they still try.
-#[derive(Default)]
-pub(super) struct ShutOutWatch {
-    sessions: Attempts,
+/// Returns the clients that a port keeps out. `is_closed` says whether it lacks the keys that its rows ask for. Blocks.
+pub(super) fn report(
+    service: &Service,
+    port: &ServedPort,
+    rows: &TlsConfig,
+    known: &KnownClients,
+    authority: RowAuthority,
+    is_closed: bool,
+) -> ShutOutReport {
+    let advice = Advice {
+        targets: rows.targets().collect(),
+        port: port.port(),
+        authority,
+    };
+    let is_open_everywhere = port.addressing().is_left_to_rows && port.row_hosts().is_none();
+    let mut addresses = Vec::new();
+    if !is_open_everywhere {
+        addresses = host_addresses();
+    }
+    let mut report = ShutOutReport {
+        clients: excluded_clients(service, port, known, &advice),
+        only_loopback: only_loopback(port, &advice, &addresses),
+        unheard_targets: unheard_targets(port, &advice, &addresses),
+        ..ShutOutReport::default()
+    };
+    if is_closed || report != ShutOutReport::default() {
+        let shown = rows.targets().filter(|it| it.len() <= MAX_TARGET_LENGTH);
+        report.targets = shown.take(MAX_TARGETS).map(str::to_owned).collect();
+        // `set-connection` with a part of the rows would delete the others.
+        if report.targets.len() == advice.targets.len() {
+            report.plain_targets = demand::without_tls(rows.targets(), port.port());
+        }
+    }
+    report
 }
 
-impl ShutOutWatch {
-    /// `is_closed` says whether the port lacks the keys that its rows ask for. Blocks.
-    pub fn report(
-        &mut self,
-        service: &Service,
-        port: &ServedPort,
-        rows: &TlsConfig,
-        authority: RowAuthority,
-        is_closed: bool,
-    ) -> ShutOutReport {
-        let advice = Advice {
-            targets: rows.targets().collect(),
-            port: port.port(),
-            authority,
-        };
-        let is_open_everywhere = port.addressing().is_left_to_rows && port.row_hosts().is_none();
-        let mut addresses = Vec::new();
-        if !is_open_everywhere {
-            addresses = host_addresses();
-        }
-        let mut report = ShutOutReport {
-            clients: self.excluded_clients(service, port, &advice),
-            only_loopback: only_loopback(port, &advice, &addresses),
-            unheard_targets: unheard_targets(port, &advice, &addresses),
-            ..ShutOutReport::default()
-        };
-        if is_closed || report != ShutOutReport::default() {
-            let shown = rows.targets().filter(|it| it.len() <= MAX_TARGET_LENGTH);
-            report.targets = shown.take(MAX_TARGETS).map(str::to_owned).collect();
-            // `set-connection` with a part of the rows would delete the others.
-            if report.targets.len() == advice.targets.len() {
-                report.plain_targets = demand::without_tls(rows.targets(), port.port());
-            }
-        }
-        report
-    }
+/// A client's last connection.
+struct Attempt<'a> {
+    host: &'a str,
+    address: SocketAddr,
+    /// `None` if that is unknown.
+    uses_tls: Option<bool>,
+    age: Duration,
+}
 
-    fn excluded_clients(
-        &mut self,
-        service: &Service,
-        port: &ServedPort,
-        advice: &Advice,
-    ) -> Vec<ExcludedClient> {
-        let now = Instant::now();
-        for session in service.open_sessions() {
-            if let Some(address) = session.behavior.server_address {
-                let attempt = Attempt {
-                    uses_tls: Some(session.uses_tls),
-                    time: now,
-                };
-                let host = session.host;
-                self.sessions.add(Dialer { host, address }, attempt);
-            }
+/// Blocks.
+fn excluded_clients(
+    service: &Service,
+    port: &ServedPort,
+    known: &KnownClients,
+    advice: &Advice,
+) -> Vec<ExcludedClient> {
+    let rejections = service.rejections();
+    let rejected = rejections.iter().map(|(dialer, it)| {
+        let of_session = || Some(known.get(&dialer.host, dialer.address)?.uses_tls);
+        Attempt {
+            host: &dialer.host,
+            address: dialer.address,
+            uses_tls: it.uses_tls.or_else(of_session),
+            age: it.time.elapsed(),
         }
-        let rejections = service.rejections();
-        let rejected = rejections.iter();
-        let rejected = rejected.filter(|(_, it)| now.duration_since(it.time) <= MAX_PAUSE);
-        // Where a socket listens, a client that still tries is among the rejected ones.
-        let unheard = self.sessions.iter().filter(|(dialer, _)| {
-            port.exclusion(dialer.address, true) == Some(Exclusion::NoListener)
-        });
-        let mut attempts = Vec::from_iter(rejected.chain(unheard));
-        attempts.sort_by_key(|(_, it)| std::cmp::Reverse(it.time));
-        let excluded = attempts.into_iter().filter_map(|(dialer, attempt)| {
-            let of_session = || self.sessions.get(dialer)?.uses_tls;
-            let uses_tls = attempt.uses_tls.or_else(of_session);
-            let exclusion = port.exclusion(dialer.address, uses_tls != Some(false));
-            let (cause, target) = advice.for_client(dialer.address, uses_tls, exclusion)?;
-            Some(ExcludedClient {
-                host: dialer.host.clone(),
-                address: dialer.address.to_string(),
-                cause,
-                target,
-                age: now.duration_since(attempt.time).as_secs(),
-            })
-        });
-        excluded.take(MAX_CLIENTS).collect()
-    }
+    });
+    let mut attempts = Vec::from_iter(rejected.filter(|it| it.age <= MAX_PAUSE));
+    attempts.extend(unheard_clients(port, known));
+    attempts.sort_by_key(|it| it.age);
+    let excluded = attempts.into_iter().filter_map(|it| {
+        let exclusion = port.exclusion(it.address, it.uses_tls != Some(false));
+        let (mut cause, target) = advice.for_client(it.address, it.uses_tls, exclusion)?;
+        let lacks_socket = exclusion == Some(Exclusion::NoListener);
+        if cause == Cause::Address
+            && lacks_socket
+            && is_listed_by_setting(port)
+            && it.address.port() == port.port()
+        {
+            cause = Cause::ListenSetting;
+        }
+        Some(ExcludedClient {
+            host: it.host.to_owned(),
+            address: it.address.to_string(),
+            cause,
+            target,
+            age: it.age.as_secs(),
+        })
+    });
+    excluded.take(MAX_CLIENTS).collect()
+}
+
+/// Returns the former clients of sockets that are closed. Where a socket listens, a client that still tries is among the
+/// rejected ones. Blocks.
+fn unheard_clients<'a>(port: &ServedPort, known: &'a KnownClients) -> Vec<Attempt<'a>> {
+    let (now, own) = (timestamp(), LazyCell::new(host_addresses));
+    let unheard = known.iter().filter(|it| {
+        let ip = it.address.ip();
+        // No row could open an address that the host has lost.
+        port.exclusion(it.address, true) == Some(Exclusion::NoListener)
+            && (ip.is_loopback() || own.contains(&ip))
+    });
+    let attempts = unheard.map(|it| Attempt {
+        host: &it.host,
+        address: it.address,
+        uses_tls: Some(it.uses_tls),
+        age: Duration::from_millis(now.saturating_sub(it.ended.unwrap_or(now))),
+    });
+    attempts.collect()
+}
+
+/// Returns whether a setting lists the addresses of the server's own port.
+fn is_listed_by_setting(port: &ServedPort) -> bool {
+    !port.addressing().is_left_to_rows && !port.is_opened_by_rows()
 }
 
 /// Returns the addresses at which other hosts may reach this one. Blocks.
@@ -127,15 +154,14 @@ fn only_loopback(port: &ServedPort, advice: &Advice, addresses: &[IpAddr]) -> Op
     if addresses.is_empty() || port.serves_any(addresses) {
         return None;
     }
-    let addressing = port.addressing();
-    let own = addressing.member_address.and_then(|it| it.ip());
+    let own = port.addressing().member_address.and_then(|it| it.ip());
     let addresses = match own.filter(|it| addresses.contains(it)) {
         Some(own) => &[own],
         None => addresses,
     };
     let addresses = addresses.iter().take(MAX_TARGETS);
     Some(OnlyLoopback {
-        is_by_setting: !addressing.is_left_to_rows && !port.is_opened_by_rows(),
+        is_by_setting: is_listed_by_setting(port),
         targets: addresses.map(|ip| advice.for_address(*ip)).collect(),
     })
 }

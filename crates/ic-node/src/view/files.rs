@@ -1,16 +1,19 @@
 //! The view's files, which are written in the background. While their disk hangs, the observer buffers the changes.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ic_observer::observer::Observer;
 use ic_observer::remembered::SavedState;
+use ic_schemas::IcDatabase;
 use ic_settings::directories::standard_directories::has_left_volume;
 use ic_view::view::Timestamp;
 
 use super::background::Background;
 use super::events_file::EventsFile;
 use crate::hold::Hold;
+use crate::observed_server::ObservedServer;
 use crate::zones_file::{ZonesFile, warn};
 
 /// Time after which a write that has not returned is logged, and the free space counts as unknown.
@@ -56,7 +59,14 @@ impl Files {
 
     /// Starts writing the changes, unless the last write is still in progress. `zones` selects when the zones file is
     /// written.
-    pub fn save(&mut self, now: Timestamp, observer: &mut Observer, hold: &Hold, zones: SaveZones) {
+    pub fn save(
+        &mut self,
+        now: Timestamp,
+        observer: &mut Observer,
+        hold: &Hold,
+        servers: &[(IcDatabase, Arc<ObservedServer>)],
+        zones: SaveZones,
+    ) {
         let Some((_, file)) = self.files.idle() else {
             if self.files.busy_for() >= HANG_TIME && !self.has_logged_hang {
                 self.has_logged_hang = true;
@@ -72,6 +82,11 @@ impl Files {
             || (zones == SaveZones::IfDue && (file.is_due(now) || hold.has_news()));
         let mut remembered = is_due.then(|| SavedState {
             transactions: hold.state_to_save(),
+            clients: Vec::from_iter(
+                servers
+                    .iter()
+                    .flat_map(|(_, it)| it.tls_check.clients_to_save()),
+            ),
             ..observer.remembered()
         });
         if let Some(new) = remembered.as_mut().and_then(|it| it.tunnels.as_mut())

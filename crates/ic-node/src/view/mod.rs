@@ -192,6 +192,11 @@ impl Driver {
         let host = reporter.host();
         let databases = config.databases.iter();
         let mut observer = Observer::new(host.clone());
+        if let Some(saved) = config.zones_file.contents() {
+            for (_, server) in &config.databases {
+                server.tls_check.restore_clients(&saved.clients);
+            }
+        }
         let files = Files::open(&config.directory, config.zones_file, &mut observer);
         Driver {
             hold: config.hold,
@@ -476,8 +481,9 @@ impl Driver {
         self.has_started |= has_data;
         if self.has_started {
             let zones = if has_data { zones } else { SaveZones::Never };
+            let observer = &mut self.handle.observer();
             self.files
-                .save(now, &mut self.handle.observer(), &self.hold, zones);
+                .save(now, observer, &self.hold, &self.servers, zones);
         }
     }
 }

@@ -54,6 +54,7 @@ impl SessionReader {
         let mut sessions = Vec::new();
         for (database, server, _) in &self.servers {
             let mut open = server.service.open_sessions();
+            server.tls_check.note_sessions(now, &open);
             open.retain(|session| is_ovn_ic(*database, &session.behavior));
             let instant = Instant::now();
             let recently = instant.checked_sub(MAX_COUNTED_TIME).unwrap_or(instant);

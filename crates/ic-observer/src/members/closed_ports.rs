@@ -11,7 +11,7 @@ use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Timestam
 
 use super::links::is_address_of;
 use super::phrases::issue;
-use super::{Members, raft_member, row_commands};
+use super::{Members, raft_member, shut_out};
 use crate::messages;
 use crate::reports::clients::Side;
 use crate::reports::member::MemberReport;
@@ -111,7 +111,7 @@ fn ways_out(members: &Members, report: &MemberReport) -> Vec<Command> {
             let copy = format!("copy-to {}  # if that node has keys", shell_argument(host));
             with_keys = Vec::from_iter(members.script_command("another node", &copy));
         }
-        without_tls.extend(row_commands::end_tls(side, host, &tls.shut_out));
+        without_tls.extend(shut_out::end_tls(side, host, tls));
     }
     [with_keys, without_tls].concat()
 }

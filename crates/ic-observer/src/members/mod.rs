@@ -21,7 +21,6 @@ mod open_files;
 mod other_cluster;
 mod phrases;
 mod quorum;
-mod row_commands;
 mod row_listeners;
 mod schemas;
 mod settings;

@@ -14,6 +14,7 @@ use super::phrases::issue;
 use crate::reports::clients::Side;
 use crate::reports::member::MemberReport;
 use crate::reports::row_listeners::RowListeners;
+use crate::row_commands;
 
 /// The rows of the two databases are changed one after the other, and may disagree for this long.
 const GRACE: Duration = Duration::from_secs(4);
@@ -104,7 +105,7 @@ fn without_port(host: &str, severity: Severity, what: Text, remedy: Text) -> Iss
 fn commands(host: &str, rows: &Rows, address: Option<&str>) -> Vec<Command> {
     let lines = rows
         .iter()
-        .map(|(side, it)| it.command_to_add(*side, address));
+        .map(|(side, it)| row_commands::add(*side, it.inactivity_probe, &[it.new_target(address)]));
     printable(lines.map(|it| Command::new(host, it)).collect())
 }
 

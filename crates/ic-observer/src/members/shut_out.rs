@@ -11,12 +11,13 @@ use ic_view::finding::{Issue, MAX_SENTENCES};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Subject, Timestamp, Zone};
 
-use super::{Members, row_commands};
+use super::Members;
 use crate::findings::disconnected_zones::listed;
 use crate::findings::failures::{self, Failures};
 use crate::reports::clients::Side;
 use crate::reports::shut_out::{Cause, ExcludedClient};
 use crate::reports::tls::{TlsMismatch, TlsReport};
+use crate::row_commands;
 use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
 
@@ -78,13 +79,14 @@ pub fn explain(
     let mut strangers = Vec::from_iter(by_host.keys().copied());
     strangers.retain(|it| !known.contains(it) && !members.servers.contains_key(*it));
     strangers.sort_unstable();
+    let has_tls_zones = ports.iter().any(|it| !it.tls.tls_hosts.is_empty());
 
     for issue in issues {
         let start = issue.since.unwrap_or(now).minus(MAX_LEAD);
         let advice_for = |hosts: &[&str]| {
             let all = hosts.iter().filter_map(|it| by_host.get(it)).flatten();
             let recent = all.filter(|(_, it)| last_seen(it) >= start);
-            admit_clients(members, &Vec::from_iter(recent.copied()))
+            admit_clients(members, &Vec::from_iter(recent.copied()), has_tls_zones)
         };
         match issue.kind {
             FindingKind::HostFailing => {
@@ -165,8 +167,20 @@ fn rows(port: &Port) -> Text {
 }
 
 /// Returns the advice for clients that are kept out, or `None` if there are none.
-fn admit_clients(members: &Members, exclusions: &[Exclusion]) -> Option<Advice> {
-    let (port, client) = exclusions.iter().min_by_key(|(_, it)| it.age)?;
+fn admit_clients(
+    members: &Members,
+    exclusions: &[Exclusion],
+    has_tls_zones: bool,
+) -> Option<Advice> {
+    let is_at_tls_socket =
+        |it: &ExcludedClient| it.cause == Cause::Plaintext && it.target.is_none();
+    // A `ptcp:` row in the place of the `pssl:` row could cut off the zones that use TLS.
+    let needs_setting = |(port, client): &Exclusion| {
+        client.cause == Cause::PlaintextSetting
+            || has_tls_zones && is_at_tls_socket(client) && port.tls.row_listeners.is_some()
+    };
+    let newest = exclusions.iter().min_by_key(|(_, it)| it.age)?;
+    let (port, client) = newest;
     let (host, address) = (&client.host, &client.address);
     let remedy = match client.cause {
         Cause::PlaintextSetting => text!(
@@ -175,9 +189,26 @@ fn admit_clients(members: &Members, exclusions: &[Exclusion]) -> Option<Advice> 
             port.member,
             host
         ),
+        Cause::Plaintext if needs_setting(newest) => text!(
+            "The Connection rows ({}) require TLS at {:address}, which shuts out {:address}. Give that client a \
+             certificate and `ssl:` addresses, or set `OVN_IC_DB_PLAINTEXT=allow` on all nodes, which keeps TLS for \
+             the other zones.",
+            rows(port),
+            address,
+            host
+        ),
         Cause::Plaintext => text!(
             "The Connection rows ({}) require TLS at {:address}, which shuts out {:address}. Give that client a \
              certificate and `ssl:` addresses, or admit clients without TLS by a `ptcp:` row.",
+            rows(port),
+            address,
+            host
+        ),
+        Cause::ListenSetting => text!(
+            "`OVN_IC_DB_LISTEN` on {:address} and the Connection rows ({}) leave out {:address}, to which {:address} \
+             connects. Add a row for that address, which needs no restart, or give the client an address that they \
+             name.",
+            port.member,
             rows(port),
             address,
             host
@@ -192,19 +223,16 @@ fn admit_clients(members: &Members, exclusions: &[Exclusion]) -> Option<Advice> 
     };
     let mut commands = Vec::new();
     for side in Side::BOTH {
-        let of_side = || exclusions.iter().filter(|(port, _)| port.side == side);
-        let needs_replacement =
-            |it: &&Exclusion| it.1.cause == Cause::Plaintext && it.1.target.is_none();
-        if let Some((port, _)) = of_side().find(needs_replacement) {
-            commands.extend(row_commands::end_tls(side, port.member, &port.tls.shut_out));
-        } else {
-            let targets = of_side().filter_map(|(_, it)| it.target.as_ref());
-            commands.extend(add_rows(port.member, side, targets));
+        let of_side = exclusions.iter();
+        let of_side = Vec::from_iter(of_side.filter(|it| it.0.side == side && !needs_setting(it)));
+        if let Some((port, _)) = of_side.iter().find(|it| is_at_tls_socket(it.1)) {
+            commands.extend(end_tls(side, port.member, port.tls));
+        } else if let Some((port, _)) = of_side.first() {
+            let targets = of_side.iter().filter_map(|it| it.1.target.as_ref());
+            commands.extend(add_rows(port, targets));
         }
     }
-    let by_setting = exclusions
-        .iter()
-        .filter(|it| it.1.cause == Cause::PlaintextSetting);
+    let by_setting = exclusions.iter().filter(|it| needs_setting(it));
     for member in BTreeSet::from_iter(by_setting.map(|(port, _)| port.member)) {
         let steps = ["set OVN_IC_DB_PLAINTEXT=allow", "start"];
         commands.extend(
@@ -254,7 +282,7 @@ fn open_ports(ports: &[Port], side: Side) -> Option<Advice> {
     for side in Side::BOTH.into_iter().filter(|it| is_local_only(*it)) {
         let limits = of_side(side).filter_map(|it| it.tls.shut_out.only_loopback.as_ref());
         let targets = limits.flat_map(|it| &it.targets);
-        commands.extend(add_rows(first.member, side, targets));
+        commands.extend(of_side(side).next().and_then(|it| add_rows(it, targets)));
     }
     Some(Advice { remedy, commands })
 }
@@ -277,9 +305,9 @@ fn mention_unheard_addresses(ports: &[Port], issue: &mut Issue) {
         issue.remedy
     );
     let commands = Side::BOTH.into_iter().filter_map(|side| {
-        let of_side = ports.iter().filter(|it| it.side == side);
-        let targets = of_side.flat_map(|it| &it.tls.shut_out.unheard_targets);
-        let mut command = add_rows(first.member, side, targets)?;
+        let of_side = || ports.iter().filter(|it| it.side == side);
+        let targets = of_side().flat_map(|it| &it.tls.shut_out.unheard_targets);
+        let mut command = add_rows(of_side().next()?, targets)?;
         command
             .line
             .push_str("  # leave out the addresses that no zone uses");
@@ -288,16 +316,23 @@ fn mention_unheard_addresses(ports: &[Port], issue: &mut Issue) {
     issue.commands.splice(..0, commands);
 }
 
-/// Returns the command that adds rows, or `None` if there are no targets.
-fn add_rows<'a>(
-    host: &str,
-    side: Side,
-    targets: impl Iterator<Item = &'a String>,
-) -> Option<Command> {
-    let targets = BTreeSet::from_iter(targets.map(String::as_str));
+/// Returns the command that adds rows to a port's database, or `None` if there are no targets.
+fn add_rows<'a>(port: &Port, targets: impl Iterator<Item = &'a String>) -> Option<Command> {
+    let targets = Vec::from_iter(BTreeSet::from_iter(targets).into_iter().take(MAX_ROWS));
     if targets.is_empty() {
         return None;
     }
-    let line = row_commands::add(side, targets.into_iter().take(MAX_ROWS));
+    let line = row_commands::add(port.side, port.tls.inactivity_probe, &targets);
+    Some(Command::new(port.member, line))
+}
+
+/// Returns the command that replaces the `pssl:` rows by `ptcp:` rows, or `None` if the report does not list them.
+pub(super) fn end_tls(side: Side, host: &str, tls: &TlsReport) -> Option<Command> {
+    let targets = &tls.shut_out.plain_targets;
+    if targets.is_empty() {
+        return None;
+    }
+    let line = row_commands::replace(side, tls.inactivity_probe, targets);
+    let line = format!("{line}  # admits any client without TLS");
     Some(Command::new(host, line))
 }

@@ -9,13 +9,14 @@ use ic_view::format::utc;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Severity, Subject, Timestamp};
 
-use super::{Members, closed_ports, phrases, row_commands};
+use super::{Members, closed_ports, phrases};
 use crate::findings::disconnected_zones::listed;
 use crate::reports::clients::Side;
 use crate::reports::member::MemberReport;
 use crate::reports::tls::TlsMismatch;
 use crate::reports::tls::TlsMismatch::*;
 use crate::reports::tls::TlsReport;
+use crate::row_commands;
 
 /// Rows and key files are changed one after the other. They may disagree for this long.
 const GRACE: Duration = Duration::from_secs(4);
@@ -233,7 +234,8 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
         format!("{tool} get-connection -- get-ssl"),
     )];
     if begins {
-        let line = row_commands::add(side, [&*format!("ptcp:{port}")]);
+        let probe = all.iter().find_map(|(_, it)| it.inactivity_probe);
+        let line = row_commands::add(side, probe, &[format!("ptcp:{port}")]);
         let line = format!("{line}  # keeps clients without TLS");
         issue.commands.push(Command::new("", line));
     }

@@ -1,9 +1,6 @@
 //! What a server that listens only where a row of `Connection` says reports about those rows.
 
-use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};
-
-use super::clients::Side;
 
 /// Maximum number of rows in a report. Further ones are omitted.
 pub const MAX_ROWS: usize = 128;
@@ -51,15 +48,5 @@ impl RowListeners {
             Some(host) if host.contains(':') => format!("{method}:{port}:[{host}]"),
             Some(host) => format!("{method}:{port}:{host}"),
         }
-    }
-
-    /// Returns the shell command that adds the [new target](Self::new_target). `set-connection` replaces all rows, so
-    /// the command reads them when it runs. A fixed list would drop those that were added since it was printed.
-    pub fn command_to_add(&self, side: Side, host: Option<&str>) -> String {
-        let tool = side.tool();
-        let probe = self.inactivity_probe;
-        let option = probe.map_or(String::new(), |it| format!(" --inactivity-probe={it}"));
-        let target = shell_word(self.new_target(host));
-        format!("{tool}{option} set-connection $({tool} get-connection) {target}")
     }
 }

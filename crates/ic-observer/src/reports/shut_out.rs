@@ -1,5 +1,8 @@
 //! What a server reports about the clients that the rows of a database, or its own settings, keep out.
 
+use std::net::SocketAddr;
+
+use ic_view::view::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The clients that one database does not serve at one server. It is empty if nothing shows any.
@@ -38,12 +41,25 @@ pub struct ExcludedClient {
     pub age: u64,
 }
 
+/// A client that is connected to this server, or whose session a change of the rows or the settings has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownClient {
+    pub host: String,
+    /// The server's address and port to which it has connected.
+    pub address: SocketAddr,
+    pub uses_tls: bool,
+    /// When its session ended. `None` while it is open.
+    pub ended: Option<Timestamp>,
+}
+
 /// Why a client is not served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
     /// No row names its address and port.
     Address,
+    /// Neither `OVN_IC_DB_LISTEN` nor a row names its address.
+    ListenSetting,
     /// The rows require TLS.
     Plaintext,
     /// `OVN_IC_DB_PLAINTEXT=refuse` requires TLS.

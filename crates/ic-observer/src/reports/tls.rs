@@ -24,6 +24,9 @@ pub struct TlsReport {
     /// `None` unless the server listens only where a row says.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub row_listeners: Option<RowListeners>,
+    /// The rows' inactivity probe in milliseconds. `None` if they set none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inactivity_probe: Option<u64>,
     /// Whether an `ovn-ic` is connected to the Unix socket.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_local_zone: bool,

@@ -5,11 +5,14 @@ use serde_json::{Value, json};
 use super::script;
 
 const REMOVAL: &str = "zone remove";
-const ADDITION: &str = "create Connection";
+const ADDITION: &str = "get-connection)";
 
 /// Returns the remedy and the commands for a zone that has left `host`. `last` is a further line of the script.
 fn advice(host: &str, shut_out: &Value, last: &str) -> String {
-    let tls = json!({"port": 6646, "shut_out": shut_out});
+    advice_for(host, &json!({"port": 6646, "shut_out": shut_out}), last)
+}
+
+fn advice_for(host: &str, tls: &Value, last: &str) -> String {
     let (_, findings) = script::run(&format!(
         "servers 10.0.0.1\n\
          12:00:00 switch ts\n\
@@ -64,4 +67,17 @@ fn tls_row_with_a_socket_of_its_own_is_replaced() {
     let advice = advice("10.1.0.1", &report, "");
     let words = ["pssl:6646", "set-connection", "ptcp:6646"];
     assert!(words.iter().all(|it| advice.contains(it)), "{advice}");
+}
+
+#[test]
+fn tls_row_that_other_zones_use_is_not_replaced() {
+    let tls = json!({"port": 6646, "tls_hosts": ["10.2.0.1"], "row_listeners": {"serves_other_hosts": true},
+        "shut_out": {"targets": ["pssl:6646"], "plain_targets": ["ptcp:6646"],
+        "clients": [{"host": "10.1.0.1", "cause": "plaintext"}]}});
+    let advice = advice_for("10.1.0.1", &tls, "");
+    assert!(advice.contains("OVN_IC_DB_PLAINTEXT=allow"), "{advice}");
+    assert!(
+        !advice.contains("set-connection") && !advice.contains(REMOVAL),
+        "{advice}"
+    );
 }

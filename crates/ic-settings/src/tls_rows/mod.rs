@@ -52,12 +52,13 @@ impl TlsConfig {
     }
 
     /// Returns the inactivity probe interval in milliseconds that a row sets, or `None` if none differs from the default.
-    pub fn inactivity_probe(&self) -> Option<u128> {
+    pub fn inactivity_probe(&self) -> Option<u64> {
         let is_set = |(name, options): &(&String, &SessionOptions)| {
             options.probe_interval != DefaultOptions::OVSDB_SERVER.of(name).probe_interval
         };
         let (_, options) = self.remotes.iter().find(is_set)?;
-        Some(options.probe_interval.map_or(0, |it| it.as_millis()))
+        let interval = options.probe_interval.unwrap_or_default();
+        interval.as_millis().try_into().ok()
     }
 
     /// Returns [where the client port admits plaintext](demand::plain_clients) after a start.

@@ -127,6 +127,42 @@ fn zone_at_an_address_without_a_row_is_announced_and_explained() -> Result<()> {
 }
 
 #[test]
+fn zone_of_a_closed_socket_is_explained_after_restarts() -> Result<()> {
+    let mut site = Site::start("rows")?;
+    set_rows(&site.node, &format!("ptcp:PORT:{NAMED}"))?;
+    let cause = format!("leave out {OTHER}");
+    site.finding("gone-az1", &cause)?;
+    site.restart("rows")?;
+    site.restart("rows")?;
+    let finding = site.finding("gone-az1", &cause)?;
+    site.follow(&finding)?;
+    ensure!(serves_plain("nb", connect(&site.network, NAMED, 6645)));
+    site.node.stop()
+}
+
+#[test]
+fn zone_that_a_start_with_other_addresses_shuts_out_is_explained() -> Result<()> {
+    let mut site = Site::start("::")?;
+    site.restart(NAMED)?;
+    let finding = site.finding("gone-az1", "OVN_IC_DB_LISTEN")?;
+    site.follow(&finding)?;
+    site.node.stop()
+}
+
+#[test]
+fn plaintext_zone_is_announced_before_a_tls_row_gets_its_socket() -> Result<()> {
+    let mut site = Site::start("::")?;
+    for (db, port) in PORTS {
+        let rows = ["ptcp", "pssl"].map(|it| format!("{it}:{port}"));
+        site.node.ctl(db, &["set-connection", &rows[0], &rows[1]])?;
+    }
+    let said = site.check("rows")?;
+    ensure!(said.contains("only a pssl: row would listen"), "{said}");
+    ensure!(!site.check("::")?.contains("would refuse"));
+    site.node.stop()
+}
+
+#[test]
 fn zone_beside_a_tls_row_for_another_port_is_explained() -> Result<()> {
     let mut site = Site::start("")?;
     let keys = site.node.path("keys");
@@ -148,8 +184,12 @@ fn zone_beside_a_tls_row_for_another_port_is_explained() -> Result<()> {
 fn zone_of_a_server_at_loopback_is_explained() -> Result<()> {
     let mut site = Site::start("")?;
     set_rows(&site.node, "ptcp:PORT:192.0.2.77")?;
-    site.restart("127.0.0.1")?;
-    let finding = site.finding("gone-az1", "OVN_IC_DB_LISTEN")?;
+    // As after a restore on a new host, the server does not know where the zone connects.
+    site.node.stop()?;
+    std::fs::remove_file(site.node.path("db/ovn_ic_zones.json"))?;
+    site.node.set_variable("OVN_IC_DB_LISTEN", "127.0.0.1");
+    site.node.start()?;
+    let finding = site.finding("gone-az1", "at no address that other hosts can reach")?;
     site.follow(&finding)?;
     site.node.stop()
 }

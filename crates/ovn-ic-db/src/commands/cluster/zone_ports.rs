@@ -1,4 +1,5 @@
-//! Decides whether zones still find a port without one member, if the nodes listen only where a row of `Connection` says.
+//! Decides whether zones still find a port without one member. The others may lack the keys that the rows of
+//! `Connection` ask for, or listen only where such a row says.
 //!
 //! A member without a row cannot be asked for its report. So the rows decide for the addresses by which the cluster knows
 //! its members, and a connection shows who has any other address.
@@ -9,6 +10,7 @@ use futures_util::future::join_all;
 use ic_client::database_status;
 use ic_node::row_listeners::side_of;
 use ic_observer::reports::row_listeners::{RowListener, RowListeners};
+use ic_observer::row_commands;
 use ic_schemas::IcDatabase;
 use ic_view::view::{FindingKind, Subject, View};
 use ovsdb_net::address::{Address, Host, Transport};
@@ -25,6 +27,7 @@ use super::quorum::is_answering;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The beginning of the key of the finding that a member lacks the keys for its port.
 const CLOSED_KEY: &str = "closed-";
+const NO_KEYS: &str = "no other member works and has its TLS keys";
 
 /// Why no zone could connect without a member.
 pub struct NoPort {
@@ -43,7 +46,7 @@ enum Holder {
     Other,
 }
 
-/// Returns `None` if a zone could connect to another member than `leaving`, or if this node has ports of its own.
+/// Returns `None` if a zone could connect to another member than `leaving`.
 pub async fn without(
     local: &LocalMembers,
     database: IcDatabase,
@@ -52,8 +55,17 @@ pub async fn without(
     leaving: ServerId,
 ) -> Option<NoPort> {
     let tls = local.tls_report(database).await?;
-    let rows = tls.row_listeners.filter(|it| !it.rows.is_empty())?;
     let host_of = |server: &ServerStatus| Host::of_address(&server.address);
+    let own = host_of(status.servers.iter().find(|it| it.id == leaving)?)?;
+    let working = status.servers.iter();
+    let working = working.filter(|it| it.id != leaving && is_answering(status, &view.members, it));
+    let working = Vec::from_iter(working.filter_map(host_of));
+    let Some(rows) = tls.row_listeners else {
+        return without_keys(&own, &working, |it| lacks_keys(view, it));
+    };
+    if rows.rows.is_empty() {
+        return None;
+    }
     let members = Vec::from_iter(status.servers.iter().filter_map(host_of));
     let named = Vec::from_iter(rows.rows.iter().filter_map(row_host));
     names::resolve_all(members.iter().chain(&named).collect(), PROBE_TIMEOUT).await;
@@ -61,10 +73,7 @@ pub async fn without(
         rows.covers(&host.to_string()) || named.iter().any(|it| names::is_same_host(it, host))
     };
 
-    let own = host_of(status.servers.iter().find(|it| it.id == leaving)?)?;
-    let working = status.servers.iter();
-    let working = working.filter(|it| it.id != leaving && is_answering(status, &view.members, it));
-    let mut remaining = Vec::from_iter(working.filter_map(host_of));
+    let mut remaining = working;
     remaining.retain(|it| !lacks_keys(view, it));
     // The advice for both databases must name the same member.
     remaining.sort();
@@ -89,6 +98,19 @@ pub async fn without(
     })
 }
 
+/// Decides for nodes that have ports of their own: objects if only the `leaving` member has its keys.
+fn without_keys(
+    leaving: &Host,
+    others: &[Host],
+    is_closed: impl Fn(&Host) -> bool,
+) -> Option<NoPort> {
+    let are_closed = !others.is_empty() && others.iter().all(&is_closed);
+    (are_closed && !is_closed(leaving)).then(|| NoPort {
+        is_served_now: true,
+        reason: NO_KEYS.to_owned(),
+    })
+}
+
 /// Decides by the holders of those addresses in the rows that are no member's. If the leaving member has them all, they
 /// are taken for virtual addresses, which move when it stops. Otherwise each node has one of its own.
 fn remains_reachable(holders: &[Holder]) -> bool {
@@ -98,9 +120,10 @@ fn remains_reachable(holders: &[Holder]) -> bool {
 
 fn reason(rows: &RowListeners, database: IcDatabase, candidate: Option<&Host>) -> String {
     let Some(host) = candidate.map(Host::to_string) else {
-        return "no other member works and has its TLS keys".to_owned();
+        return NO_KEYS.to_owned();
     };
-    let command = rows.command_to_add(side_of(database), Some(&host));
+    let target = rows.new_target(Some(&host));
+    let command = row_commands::add(side_of(database), rows.inactivity_probe, &[target]);
     format!("no Connection row opens a port on another working member; `{command}` adds one")
 }
 
@@ -152,6 +175,17 @@ async fn holder(host: Host, row: &RowListener, database: IcDatabase, leaving: Se
 mod tests {
     use super::Holder::{Leaving, Nobody, Other};
     use super::*;
+
+    #[test]
+    fn last_member_with_keys_is_needed() {
+        let hosts = ["a", "b", "c"].map(|it| Host::parse(it).expect("a host"));
+        for (closed, is_needed) in [("bc", true), ("b", false), ("abc", false), ("", false)] {
+            let found = without_keys(&hosts[0], &hosts[1..], |it| {
+                closed.contains(&it.to_string())
+            });
+            assert_eq!(found.is_some(), is_needed, "{closed}");
+        }
+    }
 
     #[test]
     fn addresses_that_one_member_has_alone_are_virtual() {

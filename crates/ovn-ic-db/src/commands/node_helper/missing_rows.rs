@@ -3,6 +3,7 @@
 use ic_node::row_listeners::{of_rows, side_of};
 use ic_observer::reports::clients::Side;
 use ic_observer::reports::row_listeners::RowListeners;
+use ic_observer::row_commands;
 use ic_settings::Settings;
 use ovsdb_net::address::Host;
 use ovsdb_net::{interfaces, names};
@@ -31,7 +32,8 @@ pub fn advice(all: &[(Side, RowListeners)], own: &Host) -> Option<String> {
         running::resolve_names(hosts.iter());
         let is_here = |it: &Host| names::is_same_host(it, own) || interfaces::has_host(it);
         if !rows.covers(&address) && !hosts.iter().any(is_here) {
-            let command = rows.command_to_add(*side, Some(&address));
+            let target = rows.new_target(Some(&address));
+            let command = row_commands::add(*side, rows.inactivity_probe, &[target]);
             commands += &format!("  {}\n", text::line(&command));
         }
     }

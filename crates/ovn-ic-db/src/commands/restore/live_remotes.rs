@@ -6,14 +6,14 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use ic_schemas::IcDatabase;
+use ic_node::row_listeners::side_of;
+use ic_observer::row_commands;
 use ic_settings::config::with_values;
 use ic_settings::startup::Setting;
 use ic_settings::tls_rows::TlsConfig;
 use ic_settings::tls_rows::demand::{self, PlainClients};
 use ic_settings::{RunFlags, Settings};
 use ic_view::finding::tool_argument;
-use ic_view::view::{IC_NBCTL, IC_SBCTL};
 use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
 use ovsdb_util::blocking::run_blocking;
@@ -99,18 +99,11 @@ pub fn describe_taken(backup: &BackupFile, done: bool) -> String {
          host, correct it in these commands, and run them on the server's host:\n",
         if done { "has" } else { "would get" }
     );
-    let tool = tool(backup.database);
+    let tool = side_of(backup.database).tool();
     for command in commands {
         let _ = writeln!(text, "    {tool} {}", text::line(&command));
     }
     text
-}
-
-fn tool(database: IcDatabase) -> &'static str {
-    match database {
-        IcDatabase::Northbound => IC_NBCTL,
-        IcDatabase::Southbound => IC_SBCTL,
-    }
 }
 
 /// Returns a warning if the rows of a backup close the port of the server that takes them, for lack of keys. It is
@@ -152,11 +145,11 @@ pub async fn closing_warning(backup: &BackupFile, server: &Address, limit: Durat
         return String::new();
     };
     let targets = demand::without_tls(rows.targets(), port);
-    let targets = Vec::from_iter(targets.iter().map(|it| tool_argument(it)));
+    let side = side_of(backup.database);
+    let command = row_commands::replace(side, rows.inactivity_probe(), &targets);
     format!(
         "! These rows require TLS, so port {port} closes, {condition}. To open it, {with_keys}. To admit clients \
-         without TLS instead, run this on the server's host:\n    {} set-connection {}\n",
-        tool(backup.database),
-        text::line(&targets.join(" "))
+         without TLS instead, run this on the server's host:\n    {}\n",
+        text::line(&command)
     )
 }

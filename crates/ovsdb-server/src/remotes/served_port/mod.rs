@@ -369,7 +369,7 @@ impl ServedPort {
                 .iter()
                 .all(|it| it.tls || it.address.is_loopback());
         let why = state.key_error.as_deref().unwrap_or(
-            "neither ENABLE_SSL=true nor a row SSL names any; to admit clients without TLS, add a ptcp: row",
+            "neither ENABLE_SSL=true nor a row SSL names any; to admit clients without TLS, use ptcp: rows instead",
         );
         let port = self.port;
         is_closed.then(|| {

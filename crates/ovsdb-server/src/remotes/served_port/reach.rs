@@ -69,20 +69,21 @@ impl ServedPort {
                 Some(Exclusion::Address)
             };
         }
-        let mut exclusion = Exclusion::NoListener;
+        let mut exclusion = Some(Exclusion::NoListener);
         for (target, _) in &state.targets {
             let Some(bound) = target.ip().filter(|_| target.port == Some(address.port())) else {
                 continue;
             };
             let has_socket = address.port() != self.port || !self.stands_for(&state, bound);
             if has_socket && includes(bound.to_canonical(), ip) {
-                if uses_tls || !target.is_tls {
-                    return None;
+                // Of two remotes for one address, the `pssl:` remote gets the socket at startup.
+                if target.is_tls && !uses_tls {
+                    return Some(Exclusion::TlsSocket);
                 }
-                exclusion = Exclusion::TlsSocket;
+                exclusion = None;
             }
         }
-        Some(exclusion)
+        exclusion
     }
 
     /// Returns whether a remote for this port and address needs no socket of its own.

@@ -242,6 +242,7 @@ async fn sockets_of_rows_serve_what_the_port_does_not() {
         ("ptcp:1:10.0.0.1", 1, Some(NoListener)),
         ("ptcp:1:10.0.0.2", 1, None),
         ("pssl:1:10.0.0.2", 1, Some(TlsSocket)),
+        ("pssl:2 ptcp:2", 2, Some(TlsSocket)),
         ("ptcp:2", 1, Some(NoListener)),
         ("ptcp:2", 2, None),
     ] {

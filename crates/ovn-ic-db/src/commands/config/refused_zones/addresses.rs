@@ -21,6 +21,8 @@ use crate::preflight::files::ExistingFile;
 pub struct AddressChange {
     running: Arc<ServedPort>,
     next: Arc<ServedPort>,
+    /// Whether the next settings make the sockets of `pssl:` rows admit plaintext.
+    is_tls_optional: bool,
 }
 
 impl AddressChange {
@@ -44,6 +46,7 @@ impl AddressChange {
         Some(AddressChange {
             running: build(running)?,
             next: build(next)?,
+            is_tls_optional: next.is_tls_optional_at_rows(),
         })
     }
 
@@ -55,10 +58,13 @@ impl AddressChange {
         if self.running.exclusion(address, true).is_some() {
             return None;
         }
-        match self.next.exclusion(address, true)? {
+        let passes_for_tls = self.is_tls_optional || session.peer.starts_with("ssl:");
+        match self.next.exclusion(address, passes_for_tls)? {
             Exclusion::NoListener => Some(Refusal::NoListener(address)),
             Exclusion::Address => Some(Refusal::AddressOutsideRows(address)),
-            Exclusion::Plaintext | Exclusion::TlsSocket => None,
+            Exclusion::TlsSocket => Some(Refusal::TlsSocket(address)),
+            // That depends on the protocol's settings, and not on the addresses.
+            Exclusion::Plaintext => None,
         }
     }
 }

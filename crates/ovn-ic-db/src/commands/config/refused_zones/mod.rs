@@ -53,7 +53,7 @@ pub fn warnings(starts: &Starts<'_>, files: &[ExistingFile], run_directory: &Pat
         if port.is_closed() {
             warnings.push(format!(
                 "port {} would be closed, as the rows of Connection ask for TLS only, and there are no usable keys; \
-                 provide them, add a ptcp: row, or set OVN_IC_DB_PLAINTEXT=allow",
+                 provide them, use ptcp: rows instead, or set OVN_IC_DB_PLAINTEXT=allow",
                 starts.next.port(file.database)
             ));
         }

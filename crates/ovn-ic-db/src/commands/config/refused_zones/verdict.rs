@@ -26,6 +26,8 @@ pub enum Refusal {
     /// Nothing would listen at the address to which it is connected.
     NoListener(SocketAddr),
     AddressOutsideRows(SocketAddr),
+    /// It uses plaintext at an address where a `pssl:` row would have a socket of its own.
+    TlsSocket(SocketAddr),
     NoKeys,
     Issuer {
         issuer: String,
@@ -55,6 +57,11 @@ impl fmt::Display for Refusal {
                 out,
                 "which is connected to {address}, an address that the Connection rows leave out; a row for that \
                  address keeps it"
+            ),
+            Refusal::TlsSocket(address) => write!(
+                out,
+                "which is connected without TLS to {address}, where only a pssl: row would listen; the running \
+                 OVN_IC_DB_LISTEN and OVN_IC_DB_PLAINTEXT keep it"
             ),
             Refusal::NoKeys => {
                 out.write_str("which is connected with TLS; ENABLE_SSL=true with the keys keeps it")
