@@ -29,6 +29,8 @@ pub(crate) const DIRECTORY_NOTE: &str = "derived-dbdir";
 const LISTEN: &str = "OVN_IC_DB_LISTEN";
 const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
 const RAFT_TLS: &str = "OVN_IC_DB_RAFT_TLS";
+/// The settings that make a server a node of a cluster. The first needs one of the others, and they need the first.
+const CLUSTER: [&str; 3] = ["NODE_IPS", "LOCAL_IP", "POD_IP"];
 const KEYS: [&str; 3] = [
     "OVN_IC_DB_PRIVATE_KEY",
     "OVN_IC_DB_CERTIFICATE",
@@ -47,8 +49,9 @@ pub const CLIENT_NOTES: [(&str, &str); 8] = [
     ("OVN_IC_DB_SB_PORT", "derived-sb-port"),
 ];
 /// The other recorded settings. Without `TS_NAME`, a node would add a switch that the old servers did not have.
-const OTHER_NOTES: [(&str, &str); 8] = [
+const OTHER_NOTES: [(&str, &str); 9] = [
     (DIRECTORY, DIRECTORY_NOTE),
+    ("NODE_IPS", "derived-node-ips"),
     ("POD_IP", "derived-pod-ip"),
     ("LOCAL_IP", "derived-local-ip"),
     ("ENABLE_BIND_LOCAL_IP", "derived-bind-local-ip"),
@@ -59,6 +62,8 @@ const OTHER_NOTES: [(&str, &str); 8] = [
 ];
 /// The note by which a stored file shows the take-over of a container that needed no setting for clients.
 const ADOPTED_NOTE: &str = "adopted-pod-ip";
+/// The record's note with the settings file whose change it has followed last.
+const SOURCE_NOTE: &str = "changed-with";
 
 fn notes() -> impl Iterator<Item = (&'static str, &'static str)> {
     CLIENT_NOTES.into_iter().chain(OTHER_NOTES)
@@ -175,8 +180,12 @@ impl Config {
                 !needs_tls && name != RAFT_TLS && !KEYS.contains(&name.as_str())
             });
         }
-        if !own.contains_key("NODE_IPS") {
-            // A member also starts without the list of nodes, but `POD_IP` then restricts nothing, and is an error.
+        // The record completes the settings of a cluster's node, but makes no server such a node.
+        if own.contains_key("POD_IP") {
+            values.remove("LOCAL_IP");
+        }
+        if !CLUSTER.iter().any(|it| own.contains_key(*it)) {
+            // A member also starts without these settings, but then only this one can restrict its address.
             let mut all = values.clone();
             all.extend(own);
             if let Some(address) = bound_address(&all)
@@ -184,9 +193,8 @@ impl Config {
             {
                 values.insert(LISTEN.to_owned(), address.clone());
             }
-            values.remove("POD_IP");
+            values.retain(|name, _| !CLUSTER.contains(&name.as_str()));
         }
-        values.remove("LOCAL_IP");
         values
     }
 
@@ -208,6 +216,11 @@ impl Config {
             );
         }
         Ok(())
+    }
+
+    /// Returns whether the file shows a take-over.
+    pub(crate) fn was_migrated(&self) -> bool {
+        self.has_notes() || self.file.note(ADOPTED_NOTE).is_some()
     }
 
     fn has_notes(&self) -> bool {
@@ -235,7 +248,13 @@ impl Config {
     /// Applies a change in memory. It keeps the note of each recorded setting, as the file has not been overwritten.
     pub fn change<T>(&mut self, change: impl FnOnce(&mut Config) -> T) -> T {
         let noted = Vec::from_iter(notes().filter(|(_, key)| self.file.note(key).is_some()));
+        let before = self.record.clone();
         let result = change(self);
+        if self.record != before
+            && let Record::Present(record) = &mut self.record
+        {
+            record.set_note(SOURCE_NOTE, &self.path.to_string_lossy());
+        }
         for (name, key) in noted {
             if self.has_recorded(name) && self.file.note(key).is_none() {
                 self.file.set_note(key, "");
@@ -276,6 +295,13 @@ impl Config {
         // The directory's other setting may remain.
         if recorded_name(name) == DIRECTORY {
             self.copy_to_record(DIRECTORY);
+        }
+        // The address may stand for the recorded one of a cluster's node.
+        if name == LISTEN
+            && self.recorded().contains_key(LISTEN)
+            && let Record::Present(record) = &mut self.record
+        {
+            record.set("ENABLE_BIND_LOCAL_IP", "false");
         }
     }
 
@@ -331,9 +357,12 @@ impl Config {
     }
 
     /// Replaces the derived settings for clients by the recorded ones. It is for a file that is older than the record,
-    /// as that of the container after the service has repeated the take-over.
+    /// as that of the container after the service has repeated the take-over. An earlier copy of the record's own file
+    /// stays as it is, as the operator has put it back.
     pub fn catch_up(&mut self) {
-        let Some(recorded) = self.record.file().map(set_values) else {
+        let is_of_other =
+            |it: &&SettingsFile| it.note(SOURCE_NOTE).map(Path::new) != Some(&self.path);
+        let Some(recorded) = self.record.file().filter(is_of_other).map(set_values) else {
             return;
         };
         let own = set_values(&self.file);
@@ -419,8 +448,7 @@ impl Config {
         if needs_name || is_in_place && !has_record {
             self.derive_directory(directory);
         }
-        let was_migrated = self.has_notes() || self.file.note(ADOPTED_NOTE).is_some();
-        if !has_record && (was_migrated || is_in_place) {
+        if !has_record && (self.was_migrated() || is_in_place) {
             self.create_record();
         }
         if is_in_place && let Record::Present(record) = &mut self.record {

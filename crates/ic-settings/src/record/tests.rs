@@ -30,6 +30,7 @@ fn after_template(config: &Config) -> String {
 #[test]
 fn record_supplies_only_what_the_file_has_lost() {
     const ADDRESS: &str = "OVN_IC_DB_LISTEN=::1";
+    const NODE: &str = "NODE_IPS=::1 LOCAL_IP=::1";
     const TLS: &str = "ENABLE_SSL=true OVN_IC_DB_CA_CERT=/a OVN_IC_DB_PLAINTEXT=refuse";
     for (file, record, expected) in [
         ("", ADDRESS, ADDRESS),
@@ -46,7 +47,11 @@ fn record_supplies_only_what_the_file_has_lost() {
         ("ENABLE_SSL=false", TLS, ""),
         ("ENABLE_SSL=false", "OVN_IC_DB_RAFT_TLS=true", ""),
         ("", "OVN_IC_DB_RAFT_TLS=false", "OVN_IC_DB_RAFT_TLS=false"),
-        ("NODE_IPS=::1", "POD_IP=::1 LOCAL_IP=::1", "POD_IP=::1"),
+        ("NODE_IPS=::1", "POD_IP=::1", "POD_IP=::1"),
+        ("NODE_IPS=::1,::2", NODE, "LOCAL_IP=::1"),
+        ("LOCAL_IP=::1", NODE, "NODE_IPS=::1"),
+        ("POD_IP=::1", NODE, "NODE_IPS=::1"),
+        ("", NODE, ""),
         ("", "POD_IP=::1", ADDRESS),
         ("OVN_IC_DB_LISTEN=::", "POD_IP=::1", ""),
         ("ENABLE_BIND_LOCAL_IP=false", "POD_IP=::1", ""),
@@ -70,6 +75,35 @@ fn set_and_unset_change_the_record_and_a_deleted_line_stays_deleted() {
     assert_eq!(after_template(&node), "ENABLE_SSL=true OVN_DBDIR=/b");
     node.file.unset("ENABLE_SSL");
     assert_eq!(words(&node.values()), "OVN_IC_DB_DB_DIR=/b TS_NUM=2");
+}
+
+#[test]
+fn address_that_stands_for_that_of_the_node_can_be_unset() {
+    let mut node = config("", "NODE_IPS=::1 POD_IP=::1");
+    assert_eq!(after_template(&node), "OVN_IC_DB_LISTEN=::1");
+    node.unset(LISTEN);
+    assert_eq!(after_template(&node), "ENABLE_BIND_LOCAL_IP=false");
+}
+
+#[test]
+fn older_file_follows_the_record_only_if_that_has_followed_the_other_file() {
+    for (changed, expected) in [(PACKAGE_FILE, "::1"), (DOCKER_FILE, "::")] {
+        let older = config(
+            "OVN_IC_DB_LISTEN=::1 #derived-listen=::1",
+            "OVN_IC_DB_LISTEN=::1",
+        );
+        let mut newer = Config {
+            path: changed.into(),
+            ..older.clone()
+        };
+        newer.change(|it| it.set(LISTEN, "::"));
+        let mut node = Config {
+            record: newer.record,
+            ..older
+        };
+        node.catch_up();
+        assert_eq!(node.values()[LISTEN], expected, "{changed}");
+    }
 }
 
 #[test]

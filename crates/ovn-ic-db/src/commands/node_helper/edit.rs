@@ -119,7 +119,12 @@ pub fn unset(host: &ThisHost, container: Option<&Container>, arguments: &[&str])
     let if_exists = names.len() < arguments.len();
     let edited = host.edit(|config| {
         add_container(config, container, &names)?;
-        let is_set = |name: &str| config.file.line_of(name).is_some() || config.has_recorded(name);
+        let applied = config.recorded();
+        let is_set = |name: &str| {
+            config.file.line_of(name).is_some()
+                || config.has_recorded(name)
+                || applied.contains_key(name)
+        };
         for name in &names {
             // `ts_num` or `TS_NUM=3` is a mistake, and not a setting that is gone.
             let is_known = is_set(name) || (if_exists && is_name(name));

@@ -133,6 +133,15 @@ impl ModelHost {
         self.has_forgotten |= !self.knows_settings && !self.knows_record;
     }
 
+    pub fn mount(&mut self) {
+        if self.disk.unmounted == Some(Path::new(DEFAULT_DIRECTORY)) {
+            // The volume's record counts as lost if other settings were derived or chosen in the meantime.
+            self.knows_record = self.promised_by_volume.take().as_ref() == Some(&self.promised);
+            self.lose(!self.is_service, false);
+        }
+        self.disk.mount();
+    }
+
     /// Installs the package, or creates the container.
     fn set_up(&mut self) -> Result<()> {
         self.status = Status::Refused(String::new());
@@ -156,7 +165,7 @@ impl ModelHost {
             }
             Event::Upgrade => {
                 self.is_earlier = false;
-                // Nothing shows that the previous release has had its databases on a volume that is missing now.
+                // The previous release has noted nowhere that its databases are on the volume that is missing now.
                 let has_name = self.choice().named().is_some();
                 self.has_forgotten |= self.disk.unmounted == Some(default) && !has_name;
                 if self.is_service {
@@ -170,7 +179,8 @@ impl ModelHost {
                 self.run_server()
             }
             Event::RollBack => {
-                // The previous release may not know the directory of a server that it cannot start.
+                // If only the record names the directory, the previous release leaves our files and the record there.
+                // They cannot be told from those of a node that was never rolled back, so the recorded values apply.
                 let is_complete = !self.is_earlier || self.status == Status::Serving;
                 self.roll_back()?;
                 self.old_access = (self.old_access + 1) % OLD_ACCESS.len();
@@ -208,6 +218,8 @@ impl ModelHost {
                 } else {
                     self.old_directory
                 });
+                self.promised_by_volume =
+                    (is_default && self.knows_record).then(|| self.promised.clone());
                 self.lose(is_default && !self.is_service, is_default);
                 self.run_server()
             }

@@ -3,7 +3,7 @@
 //! After each event, the node serves what it last served or what the operator chose, refuses with steps that work, or
 //! starts empty, which holds the zones. It admits no more clients than were derived, unless the operator has said so,
 //! and a node that served refuses no plain reboot. States in which the previous release runs are exempt, and so is a
-//! node that has lost both its settings and its record, or that lacks the volume for its first record.
+//! node that has lost both its settings and its record. `events.rs` names the three ways in which that is less obvious.
 
 mod disk;
 mod events;
@@ -14,6 +14,7 @@ use std::path::Path;
 
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY};
 use ic_settings::file::Values;
+use ic_settings::record::RECORD_FILE;
 
 use self::disk::Disk;
 use self::events::{EVENTS, Event};
@@ -61,6 +62,8 @@ struct ModelHost {
     knows_settings: bool,
     /// Whether the record should exist. This does not look at the disk, so that a missing record is no excuse.
     knows_record: bool,
+    /// What was promised when the default directory's volume went away with the record, if it did.
+    promised_by_volume: Option<Values>,
     /// Whether both were ever lost at one time.
     has_forgotten: bool,
     /// The first promise that was broken.
@@ -85,6 +88,7 @@ impl ModelHost {
             chosen: BTreeSet::new(),
             knows_settings: false,
             knows_record: false,
+            promised_by_volume: None,
             has_forgotten: false,
             fault: None,
         }
@@ -193,12 +197,70 @@ fn host_whose_old_service_has_its_own_directory_keeps_the_promises() {
     assert!(explore(&ModelHost::new("/srv/ic", false)) > 100);
 }
 
-#[test]
-fn host_whose_databases_were_copied_keeps_the_promises() {
+fn host_with_copied_databases() -> ModelHost {
     let mut host = ModelHost::new(DISTRIBUTION_DIRECTORY, false);
     host.disk
         .copy_databases(host.old_directory, Path::new(DEFAULT_DIRECTORY));
-    assert!(explore(&host) > 100);
+    host
+}
+
+#[test]
+fn host_whose_databases_were_copied_keeps_the_promises() {
+    assert!(explore(&host_with_copied_databases()) > 100);
+}
+
+/// Each host secretly loses its record and all but some lines of its settings, as if the decisions had not kept them.
+#[test]
+fn broken_promises_are_noticed() {
+    use Event::*;
+    let in_place = || ModelHost::new(DISTRIBUTION_DIRECTORY, false);
+    let copied = host_with_copied_databases;
+    let lose = |is_default| LoseMount { is_default };
+    for (host, settings, events, expected) in [
+        (copied(), "", &[Reboot][..], "it has ENABLE_SSL= instead of"),
+        (copied(), "", &[lose(true), Start], "it serves outdated"),
+        (
+            in_place(),
+            "OVN_DBDIR=/var/lib/ovn",
+            &[lose(false)],
+            "it starts empty",
+        ),
+        (in_place(), "", &[], "a reboot leads to Refused"),
+        (in_place(), "TS_NUM=x", &[Reboot], "no way leads out"),
+    ] {
+        let migrate = Migrate {
+            is_service: true,
+            is_earlier: false,
+        };
+        let mut host = host.after(migrate).expect("a possible event");
+        host.disk.remove(Path::new(RECORD_FILE));
+        host.disk.write(host.settings_file(), settings.as_bytes());
+        for event in events {
+            host = host.after(*event).expect("a possible event");
+        }
+        let fault = host.fault.clone().or_else(|| host.try_out());
+        assert!(
+            fault.as_ref().is_some_and(|it| it.starts_with(expected)),
+            "{fault:?} instead of {expected}"
+        );
+    }
+}
+
+/// In the sequences, the previous release would first start empty at the boot that loses the mount.
+#[test]
+fn upgrade_of_a_stopped_server_notices_the_missing_mount() {
+    for is_service in [true, false] {
+        let migrate = Event::Migrate {
+            is_service,
+            is_earlier: true,
+        };
+        let first = ModelHost::new(DISTRIBUTION_DIRECTORY, false);
+        let mut host = first.after(migrate).expect("a possible event");
+        host.disk.unmount(host.old_directory);
+        let host = host.after(Event::Upgrade).expect("a possible event");
+        assert!(matches!(host.status, Status::Refused(_)), "{host:?}");
+        assert_eq!(host.try_out(), None);
+    }
 }
 
 /// The promises above also allow a refusal, or exempt these sequences.

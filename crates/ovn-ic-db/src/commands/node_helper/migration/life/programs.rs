@@ -9,7 +9,7 @@ use ic_settings::RunFlags;
 use ic_settings::config::{Config, DOCKER_FILE, PACKAGE_FILE, with_values};
 use ic_settings::directories::choice::{Choice, choose};
 use ic_settings::directories::host_data::{
-    Contents, DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, Decision, Host, Starter,
+    Contents, DISTRIBUTION_DIRECTORY, Decision, Host, Starter,
 };
 use ic_settings::file::Values;
 use ic_settings::record::{CLIENT_NOTES, DIRECTORY, RECORD_FILE, Record};
@@ -380,12 +380,5 @@ impl ModelHost {
             }
             _ => panic!("the model does not know the command {command}"),
         }
-    }
-
-    pub fn mount(&mut self) {
-        let is_default = self.disk.unmounted == Some(Path::new(DEFAULT_DIRECTORY));
-        self.disk.mount();
-        // The volume's record lacks what has happened in the meantime.
-        self.lose(is_default && !self.is_service, is_default);
     }
 }
