@@ -10,6 +10,8 @@ const CURRENT: &str = "install /mnt/0.0.2.deb";
 const EARLIER: &str = "install --allow-downgrades /opt/earlier.deb";
 const RECORD: &str = "/etc/ovn/ovn-ic-db.derived";
 const TEMPLATE: &str = "echo '# Managed by a playbook' >/etc/default/ovn-ic-db";
+const DELETE_AT_PURGE: &str =
+    "echo ovn-ic-db-server ovn-ic-db-server/remove-databases boolean true | debconf-set-selections";
 const STOP_OLD_SERVERS: &str = "systemctl stop ovn-ic-db ovn-ovsdb-server-ic-{nb,sb}";
 const ROLL_BACK: &str = "migrate-service.md#return-from-the-package";
 
@@ -85,7 +87,7 @@ fn template_and_purge_neither_stop_nor_open_the_server() -> Result<()> {
         host.run("ovn-ic-db-node unset OVN_IC_DB_LISTEN && ovn-ic-db-node start")?;
         host.run("ovn-ic-nbctl --db=tcp:$(hostname -i):6645 ts-list")?;
 
-        host.run("echo ovn-ic-db-server ovn-ic-db-server/remove-databases boolean true | debconf-set-selections")?;
+        host.run(DELETE_AT_PURGE)?;
         host.apt("purge ovn-ic-db-server")?;
         host.run(&format!("test ! -e {RECORD}")).map(drop)
     })
@@ -177,7 +179,11 @@ fn own_directory_of_the_old_service_outlasts_a_template_and_a_purge() -> Result<
         host.run("mv /var/lib/ovn /srv/ic && echo OVN_DBDIR=/srv/ic >>/etc/default/ovn-ic")?;
         host.apt(CURRENT)?;
         add_newer_data(host)?;
+        // Deleting other databases than the node's leaves its record.
+        host.run("cp /srv/ic/ovn_ic_nb_db.db /etc/ovn/")?;
+        host.run(DELETE_AT_PURGE)?;
         host.apt("purge ovn-ic-db-server")?;
+        host.run(&format!("test -e {RECORD} && ! ls /etc/ovn/ovn_ic_*"))?;
         host.apt(CURRENT)?;
         host.run(&format!("{TEMPLATE} && ovn-ic-db-node start"))?;
         check_serves(host)?;
