@@ -328,20 +328,37 @@ fn silent_docker_refuses_only_a_take_over() -> Result<()> {
 #[test]
 fn container_at_another_address_than_the_derived_one_is_no_rival() -> Result<()> {
     let node = Node::new()?;
-    let settings = "OVN_DBDIR=.\n# derived-listen=127.0.0.2\nOVN_IC_DB_LISTEN=127.0.0.2\n";
-    std::fs::write(node.path("file"), settings)?;
-    for (address, status, part) in [("127.0.0.3", 0, ""), ("127.0.0.2", 1, "docker stop second")] {
-        let container = json!({"Id": "2", "Name": "/second", "Path": "bash", "Args": ["start-ic-db.sh"],
-            "State": {"Status": "running"},
-            "HostConfig": {"PortBindings": {"6645/tcp": [{"HostIp": address, "HostPort": "6645"}]}}});
-        judge(
-            &node,
-            "starters",
-            &format!("docker container \n{container}\0"),
-            status,
-            part,
-        )?;
+    for (db, port) in [("nb", 6645), ("sb", 6646)] {
+        let row = json!({"op": "insert", "table": "Connection", "uuid-name": "row",
+            "row": {"target": format!("ptcp:{port}:127.0.0.2")}});
+        let root = json!({"op": "insert", "table": format!("IC_{}_Global", db.to_uppercase()),
+            "row": {"connections": ["named-uuid", "row"]}});
+        old_database(&node.database(db)?, db, &format!("{row},{root}"))?;
     }
+    for listen in ["127.0.0.2", "rows"] {
+        let settings =
+            format!("OVN_DBDIR=db\n# derived-listen={listen}\nOVN_IC_DB_LISTEN={listen}\n");
+        std::fs::write(node.path("file"), settings)?;
+        for (address, status, part) in
+            [("127.0.0.3", 0, ""), ("127.0.0.2", 1, "docker stop second")]
+        {
+            let container = json!({"Id": "2", "Name": "/second", "Path": "bash", "Args": ["start-ic-db.sh"],
+                "State": {"Status": "running"},
+                "HostConfig": {"PortBindings": {"6645/tcp": [{"HostIp": address, "HostPort": "6645"}]}}});
+            let records = format!("docker container \n{container}\0");
+            judge(&node, "starters", &records, status, part)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn set_aside_follows_the_directory_of_the_unit() -> Result<()> {
+    let node = Node::new()?;
+    std::fs::create_dir(node.path("other"))?;
+    std::fs::write(node.path("other/ovn_ic_nb_db.db"), "")?;
+    let said = helper(&node, "set-aside OVN_DBDIR=other/")?;
+    ensure!(said.contains("/* other/ && "), "{said}");
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use ic_files::inspection::{Problem, inspect, recover};
 use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
 use ovsdb_daemon::program;
 use ovsdb_file::TornRecord;
 
@@ -51,7 +52,7 @@ fn check_directory(directory: &Path) -> u8 {
 
 /// Returns the name of the other database's file if a directory has only one of the two, which no backup may.
 fn missing_database(files: &[PathBuf]) -> Option<String> {
-    let names = IcDatabase::BOTH.map(|it| format!("ovn_ic_{}_db.db", it.short()));
+    let names = IcDatabase::BOTH.map(Directories::database_name);
     let is_missing = |name: &String| !files.iter().any(|it| it.ends_with(name));
     let mut missing = names.into_iter().filter(is_missing);
     missing.next().filter(|_| missing.next().is_none())

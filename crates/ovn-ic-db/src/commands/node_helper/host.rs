@@ -102,7 +102,8 @@ impl ThisHost {
     pub fn directory(&self) -> Result<PathBuf> {
         let config = self.config()?;
         config.check_syntax()?;
-        Ok(self.choose(&config)?.files.directory)
+        // The script compares the text, in which a final slash must not matter.
+        Ok(self.choose(&config)?.directory().components().collect())
     }
 
     /// Chooses the directory of the databases for a server with these settings.

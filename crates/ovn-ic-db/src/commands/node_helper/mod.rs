@@ -145,7 +145,7 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["revert", copy] => start::revert(host, Path::new(copy)),
         ["directory"] => reply(&[host.directory()?.display().to_string()]),
         ["formats"] => reply(&databases::formats(&host.directory()?)),
-        ["set-aside"] => databases::set_aside(host),
+        ["set-aside", variables @ ..] => databases::set_aside(&host.with_unit(variables)),
         ["send", keys] => reply(&[transfer::send(host, Path::new(keys))?]),
         ["receive", keys, flags @ ..] => transfer::receive(host, Path::new(keys), flags, &input()?),
         _ => bail!(OTHER_VERSION),

@@ -3,15 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use ic_settings::config::database_directory;
-use ic_settings::file::Values;
 use ovsdb_file::resolve;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text;
 
-use super::{ThisHost, edit};
+use super::{ThisHost, edit, migration};
 use crate::commands::config::Forecast;
-use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
 /// The files by which Docker and Podman mark a container.
@@ -28,33 +25,27 @@ pub fn explain(host: &ThisHost, forecast: &mut Forecast) {
     }
     if let (Ok(table), Some((files, are_of_rows))) = (
         std::fs::read_to_string("/proc/self/mountinfo"),
-        host.server_values().ok().and_then(|it| key_files(&it)),
+        key_files(host),
     ) {
         add_explanation(&files, are_of_rows, &mount_points(&table), forecast);
     }
 }
 
 /// Returns the files that the server needs for TLS, and whether the rows name them.
-pub fn key_files(values: &Values) -> Option<(Vec<PathBuf>, bool)> {
-    if let Some(tls) = edit::resolve(values).ok()?.tls {
+pub fn key_files(host: &ThisHost) -> Option<(Vec<PathBuf>, bool)> {
+    if let Some(tls) = edit::resolve(&host.server_values().ok()?).ok()?.tls {
         let files = tls.files;
         return Some((vec![files.key, files.certificate, files.authorities], false));
     }
     let mut files = Vec::new();
-    for file in ExistingFile::all(&database_directory(values).ok()?) {
-        let (Some(version), Some(config)) = (file.version(), file.tls_rows()) else {
-            continue;
-        };
-        if config
-            .targets()
-            .filter_map(NetworkTarget::parse)
-            .any(|it| it.is_tls)
+    for file in ExistingFile::all(&host.directory().ok()?) {
+        if let (Some(keys), Some(config)) = (migration::ssl_row(&file), file.tls_rows())
+            && config
+                .targets()
+                .filter_map(NetworkTarget::parse)
+                .any(|it| it.is_tls)
         {
-            for row in rows(version, "SSL") {
-                files.extend(
-                    ["private_key", "certificate", "ca_cert"].map(|it| PathBuf::from(row.text(it))),
-                );
-            }
+            files.extend(keys.paths().map(PathBuf::from));
         }
     }
     Some((files, true))

@@ -222,6 +222,15 @@ pub fn old_files(directory: &Path) -> Vec<ExistingFile> {
     files
 }
 
+/// Returns the files that the row `SSL` names, or `None` if there is no such row.
+pub fn ssl_row(file: &ExistingFile) -> Option<Keys> {
+    rows(file.version()?, "SSL").next().map(|row| Keys {
+        key: row.text("private_key"),
+        certificate: row.text("certificate"),
+        ca: row.text("ca_cert"),
+    })
+}
+
 fn old_servers(files: &[ExistingFile]) -> [OldServer; 2] {
     IcDatabase::BOTH
         .map(|database| old_server(database, files.iter().find(|it| it.database == database)))
@@ -239,11 +248,7 @@ fn old_server(database: IcDatabase, file: Option<&ExistingFile>) -> OldServer {
             .flat_map(|it| it.targets())
             .map(str::to_owned)
             .collect(),
-        ssl_row: table("SSL").next().map(|row| Keys {
-            key: row.text("private_key"),
-            certificate: row.text("certificate"),
-            ca: row.text("ca_cert"),
-        }),
+        ssl_row: file.and_then(ssl_row),
         // Kube-OVN gives each of its switches a subnet. A server that has yet to join may get such switches.
         is_plain_ovn: version.is_some()
             && !table("Transit_Switch").any(|it| it.pairs("external_ids").contains_key("subnet")),

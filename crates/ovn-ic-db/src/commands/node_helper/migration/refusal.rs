@@ -55,7 +55,7 @@ pub fn text(migration: &Migration) -> String {
 }
 
 /// Asks whether addresses belong to this host, if nothing else is in doubt. The keys and the policy for plaintext can then
-/// be derived at the next start.
+/// be derived at the next start. This takes Kube-OVN's script, as an option names a fixed address.
 fn question_about_rows(migration: &Migration) -> String {
     let (addresses, old) = (&migration.unconfirmed, &migration.old);
     // At an address that the old servers lacked, any sign of TLS would make the port require it.
@@ -83,17 +83,15 @@ fn question_about_rows(migration: &Migration) -> String {
     }
     choices.push(Choice::at(addresses, old));
     // Without the row's address, the script has the socket, which is usually one for all addresses.
-    if migration.options.script.is_some() {
-        let has_ipv6 = addresses
-            .iter()
-            .any(|it| it.ip.is_some_and(|ip| ip.is_ipv6()));
-        let all = if has_ipv6 {
-            Ipv6Addr::UNSPECIFIED.into()
-        } else {
-            Ipv4Addr::UNSPECIFIED.into()
-        };
-        choices.push(elsewhere(all));
-    }
+    let has_ipv6 = addresses
+        .iter()
+        .any(|it| it.ip.is_some_and(|ip| ip.is_ipv6()));
+    let all = if has_ipv6 {
+        Ipv6Addr::UNSPECIFIED.into()
+    } else {
+        Ipv4Addr::UNSPECIFIED.into()
+    };
+    choices.push(elsewhere(all));
     format!(
         "only rows Connection name {}, which may move between hosts, so the new server was not started.\n\
          Decide where it listens. Then run \"ovn-ic-db-node start\".\n{}",

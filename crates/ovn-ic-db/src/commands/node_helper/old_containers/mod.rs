@@ -19,11 +19,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
+use ic_schemas::IcDatabase;
 use ic_settings::directories::host_data::{Contents, DISTRIBUTION_DIRECTORY, HostFiles};
 use ic_settings::file::Values;
+use ic_settings::is_listen_by_rows;
 
 use self::server::{NAME, OLD_NAME, Port, Server};
 use super::container::Container;
+use super::migration::settings::LISTEN;
 use super::migration::{old_files, present_values, sockets};
 use super::old_units::survey::Record;
 use super::service::in_place::OldFiles;
@@ -104,7 +107,7 @@ impl<'a> Node<'a> {
         };
         Ok(Node {
             settings,
-            ports: Port::all_of(&host.server_values()?),
+            ports: ports(&host.server_values()?, &files.directory),
             is_service,
             identity: identity(&files.directory),
             contents: files.contents(),
@@ -148,6 +151,20 @@ impl<'a> Node<'a> {
                 && (was_node || self.has_databases(it) || self.has_ports(&it.ports))
         })
     }
+}
+
+/// Returns the client ports of a server with these settings and this directory. Blocks.
+fn ports(values: &Values, directory: &Path) -> Vec<Port> {
+    if !values.get(LISTEN).is_some_and(|it| is_listen_by_rows(it)) {
+        return Port::all_of(values);
+    }
+    let files = ExistingFile::all(directory);
+    let rows = Vec::from_iter(files.iter().filter_map(ExistingFile::tls_rows));
+    // Without the rows, any address may be ours.
+    if rows.len() < IcDatabase::BOTH.len() {
+        return Port::all_of(values);
+    }
+    Port::of_targets(rows.iter().flat_map(|it| it.targets()))
 }
 
 /// A bind mount has the numbers of its source, so they are the host's even if the helper runs in a container.

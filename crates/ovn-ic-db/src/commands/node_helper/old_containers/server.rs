@@ -53,6 +53,12 @@ impl Port {
         IcDatabase::BOTH.into_iter().flat_map(of_database).collect()
     }
 
+    /// Returns the ports that these remotes or targets of rows open.
+    pub fn of_targets<'a>(targets: impl Iterator<Item = &'a str>) -> Vec<Port> {
+        let targets = targets.filter_map(NetworkTarget::parse);
+        Vec::from_iter(targets.filter_map(|it| Some(Port::new(it.port?, it.ip()))))
+    }
+
     pub fn competes_with(&self, others: &[Port]) -> bool {
         let is_same = |other: &Port| self.address.zip(other.address).is_none_or(|(a, b)| a == b);
         others
@@ -86,9 +92,7 @@ pub fn ports_of_command(command: &str, variables: &Values, rows: Option<&str>) -
         return Port::all_of(variables);
     }
     let remotes = words(command).map(|it| it.trim_start_matches("--remote="));
-    let targets = remotes.chain(words(rows.unwrap_or_default()));
-    let targets = targets.filter_map(NetworkTarget::parse);
-    let mut ports = Vec::from_iter(targets.filter_map(|it| Some(Port::new(it.port?, it.ip()))));
+    let mut ports = Port::of_targets(remotes.chain(words(rows.unwrap_or_default())));
     let are_unknown = rows.is_none() && ports.is_empty();
     let mut options = Options::default();
     options.add_unread(String::new(), command);

@@ -84,7 +84,7 @@ fn lines(commands: impl Iterator<Item = String>) -> String {
 }
 
 impl Step {
-    /// Returns the command that an operator types for this step, or `None` if the old server does not depend on it.
+    /// Returns the command that an operator types for this step, or `None` if no server depends on it.
     fn by_hand(&self, engine: &str) -> Option<String> {
         Some(match self {
             Step::Stop => "ovn-ic-db-node stop".to_owned(),
@@ -100,6 +100,7 @@ impl Step {
                 "mkdir -p {DISTRIBUTION_DIRECTORY} && cp --backup=numbered -p {} {DISTRIBUTION_DIRECTORY}/",
                 shell_word(path)
             ),
+            Step::UnsetDirectory => "ovn-ic-db-node unset --if-exists OVN_DBDIR".to_owned(),
             Step::Move(pattern) => format!(
                 "mkdir -p {MOVED_DIRECTORY} && find {}/ -maxdepth 1 -name {} -exec mv --backup=numbered -t \
                  {MOVED_DIRECTORY} {{}} +",

@@ -32,7 +32,6 @@ use super::migration;
 use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
 use super::migration::settings::{ENABLE_SSL, KEYS};
 use super::{OTHER_VERSION, ThisHost, edit};
-use crate::commands::named_rows::rows;
 use crate::preflight::files::ExistingFile;
 
 /// Returns the steps, one on each line. Changes nothing.
@@ -128,9 +127,9 @@ fn with_keys_of_rows(mut values: Values, files: &[ExistingFile], requires_tls: b
     let southbound = files
         .iter()
         .find(|it| it.database == IcDatabase::Southbound);
-    let row = southbound.and_then(|it| rows(it.version()?, "SSL").next());
+    let row = southbound.and_then(migration::ssl_row);
     if let Some(row) = row.filter(|_| requires_tls && !values.contains_key(ENABLE_SSL)) {
-        let paths = ["private_key", "certificate", "ca_cert"].map(|it| row.text(it));
+        let paths = row.paths().map(str::to_owned);
         values.extend(KEYS.map(str::to_owned).into_iter().zip(paths));
         values.insert(ENABLE_SSL.to_owned(), "true".to_owned());
     }

@@ -18,7 +18,7 @@ pub fn directories(host: &ThisHost) -> Result<[PathBuf; 3]> {
     with_values(&values, |environment| {
         let named = Settings::for_this_machine(&RunFlags::default(), environment)?.directories;
         Ok([
-            Directories::look_for_databases(named.databases, environment),
+            host.directory()?,
             Directories::look_for_run(named.run, environment),
             named.logs.unwrap_or_else(|| "/var/log/ovn".into()),
         ])

@@ -5,7 +5,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use ic_settings::config::database_directory;
 use ic_settings::directories::choice::Origin;
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY};
 use ic_settings::directories::{Directories, DirectorySettings};
@@ -133,12 +132,12 @@ pub fn check(host: &ThisHost, forecast: &mut Forecast) {
         let (file, place) = (text::path(file), text::path(place));
         Some(format!("{file}: the service cannot read {place}; {remedy}"))
     };
-    let directory = database_directory(&values).ok();
+    let directory = host.directory().ok();
     let remedy = "move the databases to /etc/ovn, and unset OVN_DBDIR";
     let errors = directory.and_then(|it| explain(&it, remedy));
     forecast.errors.extend(errors);
 
-    let (files, are_of_rows) = unmounted_keys::key_files(&values).unwrap_or_default();
+    let (files, are_of_rows) = unmounted_keys::key_files(host).unwrap_or_default();
     let remedy = format!(
         "copy the keys to /etc/ovn/tls, and name the copies in {}{}",
         unmounted_keys::VARIABLES,
