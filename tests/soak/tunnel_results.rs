@@ -21,20 +21,24 @@ fn wait_ping(watched: &Watched, status: i32, phrase: &str) -> Result<()> {
 
 fn wrong_checksums(watched: &Watched) -> Result<()> {
     let world = watched.world;
-    world.run(
-        "internet",
-        "nft 'table bridge faults { chain links { type filter hook forward priority 0;
-            ip saddr 192.0.2.2 udp dport 6081 @th,48,16 set 0x1234; }; }'",
-    )?;
-    world.wait_cut_off("pod1", "10.17.0.2")?;
-    watched.wait_finding(
-        "path-down-az1-az2",
-        Severity::Critical,
-        &["wrong UDP checksum", "offload"],
-    )?;
-    wait_ping(watched, 1, "wrong UDP checksum")?;
-    world.run("internet", "nft flush ruleset")?;
-    watched.wait_all_answer()
+    // The second is the sum of a small answer's pseudo header, which a card sends if it does not complete the checksum.
+    for checksum in ["0x1234", "0x847b"] {
+        let rule = format!(
+            "nft 'table bridge faults {{ chain links {{ type filter hook forward priority 0;
+                ip saddr 192.0.2.2 udp dport 6081 @th,48,16 set {checksum}; }}; }}'"
+        );
+        world.run("internet", &rule)?;
+        world.wait_cut_off("pod1", "10.17.0.2")?;
+        watched.wait_finding(
+            "path-down-az1-az2",
+            Severity::Critical,
+            &["wrong UDP checksum", "offload"],
+        )?;
+        wait_ping(watched, 1, "wrong UDP checksum")?;
+        world.run("internet", "nft flush ruleset")?;
+        watched.wait_all_answer()?;
+    }
+    Ok(())
 }
 
 /// The link carries 1412 bytes, which is too little only once the pods at both ends send more.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use etherparse::{LaxSlicedPacket, TransportSlice};
 
-use crate::packet::{Encapsulation, addresses, has_wrong_checksum};
+use crate::packet::{ChecksumStatus, Encapsulation, addresses, has_wrong_checksum};
 
 /// What the payload of the inner frame begins with. It is no beginning of an IP packet.
 pub const MAGIC: [u8; 4] = *b"\x01icg";
@@ -68,7 +68,7 @@ impl Marked {
     }
 
     /// Reads what follows a device's Ethernet header.
-    pub fn read(packet: &[u8]) -> Option<(Marked, Sighting)> {
+    pub fn read(packet: &[u8], status: ChecksumStatus) -> Option<(Marked, Sighting)> {
         if let Some(marked) = Marked::of_payload(packet) {
             return Some((marked, Sighting::TunnelDevice));
         }
@@ -84,7 +84,7 @@ impl Marked {
         let sighting = Sighting::Card {
             source: addresses.0,
             udp_port: udp.destination_port(),
-            has_wrong_checksum: has_wrong_checksum(addresses, &udp),
+            has_wrong_checksum: has_wrong_checksum(addresses, &udp, status),
         };
         Some((Marked::of_payload(frame.strip_prefix(&FRAME)?)?, sighting))
     }
@@ -113,12 +113,10 @@ mod tests {
             to: u64::MAX,
             number: 70_000,
         };
+        let read = |packet: &[u8]| Marked::read(packet, ChecksumStatus::Unchecked);
         for encapsulation in Encapsulation::ALL {
             let payload = marked.packet(encapsulation);
-            assert_eq!(
-                Marked::read(&payload[22..]),
-                Some((marked, Sighting::TunnelDevice))
-            );
+            assert_eq!(read(&payload[22..]), Some((marked, Sighting::TunnelDevice)));
             for (builder, source, offset) in [
                 (
                     PacketBuilder::ipv4([1; 4], [2; 4], 64),
@@ -141,13 +139,13 @@ mod tests {
                     udp_port: 7000,
                     has_wrong_checksum: false,
                 };
-                assert_eq!(Marked::read(&packet), Some((marked, sighting)));
+                assert_eq!(read(&packet), Some((marked, sighting)));
                 let offset = offset as usize;
                 assert!(packet[offset..].starts_with(&MAGIC));
-                assert!((0..offset + 24).all(|end| Marked::read(&packet[..end]).is_none()));
+                assert!((0..offset + 24).all(|end| read(&packet[..end]).is_none()));
                 // With another key, it is a tenant's frame.
                 packet[offset - 16] = 1;
-                assert_eq!(Marked::read(&packet), None);
+                assert_eq!(read(&packet), None);
             }
         }
     }

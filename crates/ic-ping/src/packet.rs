@@ -216,24 +216,34 @@ pub(crate) fn addresses(header: &LaxNetSlice) -> Option<(IpAddr, IpAddr)> {
     }
 }
 
+/// What the kernel says of the checksum of a packet that has arrived.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ChecksumStatus {
+    Unchecked,
+    /// The card has verified it, or it was never computed, as between virtual cards. Its value then means nothing.
+    Trusted,
+}
+
 /// Returns whether a UDP checksum is wrong. That is not known of a large packet, of which only the beginning is read.
-pub(crate) fn has_wrong_checksum((source, destination): (IpAddr, IpAddr), udp: &UdpSlice) -> bool {
-    if udp.checksum() == 0 || udp.slice().len() != usize::from(udp.length()) {
+pub(crate) fn has_wrong_checksum(
+    (source, destination): (IpAddr, IpAddr),
+    udp: &UdpSlice,
+    status: ChecksumStatus,
+) -> bool {
+    let is_whole = udp.slice().len() == usize::from(udp.length());
+    if status == ChecksumStatus::Trusted || udp.checksum() == 0 || !is_whole {
         return false;
     }
-    let mut pseudo_header = Sum16BitWords::new()
+    let mut sum = Sum16BitWords::new()
         .add_2bytes([0, IpNumber::UDP.0])
         .add_2bytes(udp.length().to_be_bytes());
     for address in [source, destination] {
-        pseudo_header = match address {
-            IpAddr::V4(it) => pseudo_header.add_slice(&it.octets()),
-            IpAddr::V6(it) => pseudo_header.add_slice(&it.octets()),
+        sum = match address {
+            IpAddr::V4(it) => sum.add_slice(&it.octets()),
+            IpAddr::V6(it) => sum.add_slice(&it.octets()),
         };
     }
-    // Between virtual cards, the checksum is never completed, and has only the sum of the pseudo header.
-    let partial = (!pseudo_header.ones_complement()).to_ne_bytes();
-    partial != udp.checksum().to_be_bytes()
-        && pseudo_header.add_slice(udp.slice()).ones_complement() != 0
+    sum.add_slice(udp.slice()).ones_complement() != 0
 }
 
 /// Returns the keys of the switch and of the destination port in a UDP payload, and the inner frame.
@@ -256,7 +266,7 @@ fn read_tunnel(payload: &[u8]) -> Option<((u32, u16), &[u8])> {
 /// Returns the mark and the outer headers of an echo reply in an IP packet, which may be cut short.
 ///
 /// The reply may be in a tunnel or bare: with IPsec it is only visible after the kernel has taken it out.
-pub fn read_reply(packet: &[u8]) -> Option<(Mark, Option<OuterHeaders>)> {
+pub fn read_reply(packet: &[u8], status: ChecksumStatus) -> Option<(Mark, Option<OuterHeaders>)> {
     let packet = LaxSlicedPacket::from_ip(packet).ok()?;
     let (mut transport, mut outer) = (packet.transport?, None);
     if let TransportSlice::Udp(udp) = &transport {
@@ -266,7 +276,7 @@ pub fn read_reply(packet: &[u8]) -> Option<(Mark, Option<OuterHeaders>)> {
             source: addresses.0,
             udp_port: udp.destination_port(),
             keys,
-            has_wrong_checksum: has_wrong_checksum(addresses, udp),
+            has_wrong_checksum: has_wrong_checksum(addresses, udp, status),
         });
         transport = LaxSlicedPacket::from_ethernet(frame).ok()?.transport?;
     }
@@ -289,12 +299,13 @@ pub fn read_reply(packet: &[u8]) -> Option<(Mark, Option<OuterHeaders>)> {
 
 #[cfg(test)]
 mod tests {
+    use super::ChecksumStatus::{Trusted, Unchecked};
     use super::*;
 
     #[test]
-    fn checksum_is_wrong_unless_it_is_right_absent_or_left_to_the_card() {
+    fn checksum_is_wrong_unless_it_is_right_absent_or_trusted_by_the_kernel() {
         let (one, other) = ([192, 0, 2, 1], [192, 0, 2, 2]);
-        // The sums of the addresses, the protocol and the length.
+        // A card that does not complete a checksum sends the sum of the addresses, the protocol and the length.
         for (builder, partial) in [
             (PacketBuilder::ipv4(one, other, TTL), 0x8422),
             (PacketBuilder::ipv6([1; 16], [2; 16], TTL), 0x1836),
@@ -309,12 +320,16 @@ mod tests {
             for (checksum, is_wrong) in [
                 (right, false),
                 (0, false),
-                (partial, false),
+                (partial, true),
                 (right ^ 1, true),
                 (0x1234, true),
             ] {
                 packet[place..place + 2].copy_from_slice(&checksum.to_be_bytes());
-                for (length, expected) in [(packet.len(), is_wrong), (packet.len() - 1, false)] {
+                for (length, status, expected) in [
+                    (packet.len(), Unchecked, is_wrong),
+                    (packet.len(), Trusted, false),
+                    (packet.len() - 1, Unchecked, false),
+                ] {
                     let read = LaxSlicedPacket::from_ip(&packet[..length]).expect("IP");
                     let (Some(ip), Some(TransportSlice::Udp(udp))) = (read.net, read.transport)
                     else {
@@ -322,7 +337,7 @@ mod tests {
                     };
                     let addresses = addresses(&ip).expect("addresses");
                     assert_eq!(
-                        has_wrong_checksum(addresses, &udp),
+                        has_wrong_checksum(addresses, &udp, status),
                         expected,
                         "{checksum:x}"
                     );
@@ -357,7 +372,8 @@ mod tests {
                     .echo(mark, tunnel.largest_within(1500))
                     .expect("an echo");
                 udp.write(&mut packet, &echo).expect("a packet");
-                assert_eq!((packet.len(), read_reply(&packet)), (1500, None));
+                let read = |packet: &[u8]| read_reply(packet, Unchecked);
+                assert_eq!((packet.len(), read(&packet)), (1500, None));
                 let icmp = ip_header(outer) + encapsulation.overhead() + ip_header(inner);
                 packet[icmp] = reply;
                 assert!(token_offsets().contains(&((icmp + HEADER) as u32)));
@@ -367,8 +383,8 @@ mod tests {
                     keys: (7, 2),
                     has_wrong_checksum: false,
                 };
-                assert_eq!(read_reply(&packet[..256]), Some((mark, Some(headers))));
-                assert!((0..icmp + HEADER + 12).all(|end| read_reply(&packet[..end]).is_none()));
+                assert_eq!(read(&packet[..256]), Some((mark, Some(headers))));
+                assert!((0..icmp + HEADER + 12).all(|end| read(&packet[..end]).is_none()));
             }
         }
     }

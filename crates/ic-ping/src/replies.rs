@@ -54,8 +54,7 @@ impl ReplyCheck {
         };
         *state = match mismatch {
             None => EchoState::Answered,
-            // A card may vouch for a checksum that it has not kept. If the kernel believes it, the reply shows again on
-            // the tunnel device, and then counts.
+            // If the kernel accepts it nevertheless, the reply shows again on the tunnel device, and then counts.
             Some(Cause::WrongChecksum) => *state,
             Some(_) => EchoState::Rejected,
         };

@@ -11,6 +11,7 @@ use ovsdb_testkit::{Line, check_directory};
 use super::{rows, vswitch};
 use crate::host::Host;
 use crate::marked::{Marked, Sighting};
+use crate::packet::ChecksumStatus;
 use crate::peers::PeerTest;
 use crate::plan::plan_own_ports;
 
@@ -38,9 +39,11 @@ impl Scene {
     fn run(&mut self, line: Line) -> Vec<String> {
         let (mut lines, mut sent) = (Vec::new(), BTreeMap::<IpAddr, usize>::new());
         for second in 1..=line.number(1) {
+            let mut answers = Vec::new();
             for (ends, packet) in self.test.begin_round(self.now) {
                 *sent.entry(ends.far).or_default() += 1;
-                let (own, _) = Marked::read(&packet[22..]).expect("a marked packet");
+                let read = Marked::read(&packet[22..], ChecksumStatus::Unchecked);
+                let (own, _) = read.expect("a marked packet");
                 let answer = Marked {
                     from: own.to,
                     to: own.from + u64::from(line.has("for-another")),
@@ -55,10 +58,18 @@ impl Scene {
                     udp_port: line.value("port").map_or(ends.udp_port, |it| it as u16),
                     has_wrong_checksum: line.has("checksum"),
                 };
-                for (word, sighting) in [("card", card), ("device", Sighting::TunnelDevice)] {
-                    if line.has(word) {
-                        self.test.received(answer, sighting, self.now);
-                    }
+                answers.push((answer, card));
+            }
+            // The kernel takes a whole batch from the card before it passes any packet to the tunnel device.
+            if line.has("card") {
+                for (answer, card) in &answers {
+                    self.test.received(*answer, *card, self.now);
+                }
+            }
+            if line.has("device") {
+                for (answer, _) in &answers {
+                    self.test
+                        .received(*answer, Sighting::TunnelDevice, self.now);
                 }
             }
             self.now += Duration::from_secs(1);

@@ -13,7 +13,7 @@ use nix::net::if_::if_indextoname;
 use ovsdb_util::text::os_error_text;
 use tokio::time::{Instant, timeout_at};
 
-use super::sockets::{Arrival, Listener, SNAP_LENGTH, send_icmp, send_udp};
+use super::sockets::{Arrival, Listener, SNAP_LENGTH, UdpSenders, send_icmp};
 
 /// Number of packets that are sent without a pause.
 const BURST: usize = 10;
@@ -72,9 +72,10 @@ impl Wire {
         numbers: Range<usize>,
         timeout: Duration,
     ) -> io::Result<()> {
+        let mut senders = UdpSenders::default();
         for (count, number) in (1_usize..).zip(numbers) {
             let now = self.start.elapsed();
-            let error = self.send(round, number).err();
+            let error = self.send(&mut senders, round, number).err();
             round.sent(number, now, error.as_ref().map(os_error_text));
             // A near gateway answers before the burst is sent, which must not count as its round trip.
             self.take_queued(round);
@@ -82,6 +83,7 @@ impl Wire {
                 self.receive(round, PAUSE, |_| false).await?;
             }
         }
+        drop(senders);
         self.receive(round, timeout, R::is_complete).await?;
         // If this process was stalled, the answers may have come in time.
         self.take_queued(round);
@@ -94,14 +96,15 @@ impl Wire {
         for (marked, sighting) in self.marked.drain(..) {
             peers.received(marked, sighting, now);
         }
+        let mut senders = UdpSenders::default();
         for (ends, payload) in peers.begin_round(now) {
             // Each packet has another port, so that one dead link of many does not cut a gateway off.
             let port = FIRST_PORT + fastrand::u16(..8192);
-            let _ = send_udp((ends.source, ends.far), ends.udp_port, port, &payload);
+            let _ = senders.send((ends.source, ends.far), ends.udp_port, port, &payload);
         }
     }
 
-    fn send(&self, round: &impl Round, number: usize) -> io::Result<()> {
+    fn send(&self, senders: &mut UdpSenders, round: &impl Round, number: usize) -> io::Result<()> {
         let mark = Mark {
             token: self.token,
             number: number as u32,
@@ -113,7 +116,7 @@ impl Wire {
                 let payload = tunnel
                     .echo(mark, probe.size)
                     .ok_or(io::ErrorKind::InvalidInput)?;
-                send_udp(tunnel.outer, tunnel.udp_port, port, &payload)
+                senders.send(tunnel.outer, tunnel.udp_port, port, &payload)
             }
             (tunnel, None) => send_icmp(tunnel.outer, &mark.plain_echo(tunnel.outer.1.is_ipv4())),
         }
@@ -149,14 +152,14 @@ impl Wire {
     fn take(&mut self, round: &mut impl Round, buffer: &[u8], arrival: Arrival) {
         let packet = &buffer[..arrival.length];
         let is_of_tunnel =
-            |index| if_indextoname(index).is_ok_and(|it| is_tunnel_device(it.as_bytes()));
-        if let Some((mark, outer)) = read_reply(packet) {
+            || if_indextoname(arrival.device).is_ok_and(|it| is_tunnel_device(it.as_bytes()));
+        if let Some((mark, outer)) = read_reply(packet, arrival.checksum) {
             if mark.token == self.token {
                 round.received(mark.number as usize, outer, self.start.elapsed());
             }
-        } else if let Some((marked, sighting)) = Marked::read(packet)
+        } else if let Some((marked, sighting)) = Marked::read(packet, arrival.checksum)
             && self.marked.len() < MAX_QUEUED
-            && (sighting != Sighting::TunnelDevice || arrival.device.is_none_or(is_of_tunnel))
+            && (sighting != Sighting::TunnelDevice || is_of_tunnel())
         {
             self.marked.push((marked, sighting));
         }
