@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use ic_tunnels::pairs::{Hearing, Pairs, PeerReport, UNHEARD_AFTER};
+use ic_tunnels::publication::MAX_ADDRESSES;
 
 use crate::ends::{Ends, ends, preferred_type};
 use crate::host::Host;
@@ -22,8 +23,9 @@ struct Peer {
     since: Duration,
     due: Duration,
     heard: Option<Duration>,
-    /// The number of the last packet whose outer headers Open vSwitch would not accept.
-    rejected: Option<u32>,
+    /// The numbers of the last packets whose outer headers Open vSwitch would not accept. The card may show those for
+    /// all addresses of this gateway before the tunnel device shows the first.
+    rejected: [Option<u32>; MAX_ADDRESSES],
 }
 
 /// The exchange of marked packets. Times count from any one moment.
@@ -74,8 +76,8 @@ impl PeerTest {
                     preferred_type(host, plan.gateway, &gateways[far])
                 && let Ok(tunnels) = ends(plan.all, host, encapsulation, &addresses)
             {
-                // The peers take turns, so that no round has all packets.
-                let turn = Duration::from_secs(self.peers.len() as u64 % INTERVAL.as_secs());
+                // Each pair has its own second, so that neither the sender nor the listener has all packets in one round.
+                let turn = Duration::from_secs((self.own ^ pairs.id(far)) % INTERVAL.as_secs());
                 let kept = former
                     .remove(&pairs.id(far))
                     .filter(|it| it.tunnels == tunnels);
@@ -84,7 +86,7 @@ impl PeerTest {
                     since: now,
                     due: now + turn,
                     heard: None,
-                    rejected: None,
+                    rejected: [None; MAX_ADDRESSES],
                 });
                 self.peers.insert(pairs.id(far), peer);
             }
@@ -133,6 +135,7 @@ impl PeerTest {
         else {
             return;
         };
+        let rejected = &mut peer.rejected[marked.number as usize % MAX_ADDRESSES];
         let counts = match sighting {
             Sighting::Card {
                 source,
@@ -143,11 +146,11 @@ impl PeerTest {
                     .tunnels
                     .iter()
                     .any(|it| it.far == source && it.udp_port == udp_port);
-                peer.rejected = (!is_known).then_some(marked.number);
+                *rejected = (!is_known).then_some(marked.number);
                 // The kernel's datapath gets a packet only if the host's firewall lets it reach the tunnel device.
                 is_known && !has_wrong_checksum && !self.has_kernel_datapath
             }
-            Sighting::TunnelDevice => peer.rejected != Some(marked.number),
+            Sighting::TunnelDevice => *rejected != Some(marked.number),
         };
         if counts {
             peer.heard = Some(now);
