@@ -3,7 +3,9 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::fixtures::guard::{add_zone, stored, visible_routes, with_withheld_route};
+use test_harness::fixtures::zones::{client_from, ovn_ic_from, register, view_with_connected};
 use test_harness::node::Node;
+use test_harness::wait::eventually;
 
 #[test]
 fn rules_are_stored_in_both_databases_as_people_type_them() -> Result<()> {
@@ -289,4 +291,34 @@ fn change_of_a_rule_says_which_routes_it_withholds_or_publishes() -> Result<()> 
         "{said}"
     );
     Ok(())
+}
+
+#[test]
+fn previews_name_a_publisher_that_the_rules_shut_out_and_suggest_admits_it() -> Result<()> {
+    let mut program = Node::started()?;
+    let mut ovn_ic = ovn_ic_from("127.0.0.2", &program)?;
+    register(&mut ovn_ic, 2)?;
+    view_with_connected(&mut program, "az2")?;
+    let cli = program.cli();
+    cli.expect("guard zone az2 --from 127.0.0.2", 0, "")?;
+    let mut publisher = client_from("127.0.0.9", program.port("sb")?)?;
+    let mut publish = || {
+        let publication = json!([{"zone": "az2", "gateway": "gw2"}]);
+        publisher.call("ovn_ic_db.publish", publication)
+    };
+    let named = "the publisher of zone az2 at 127.0.0.9";
+    for (line, words) in [
+        ("guard enforce --dry-run", named),
+        ("guard report", named),
+        ("guard suggest", "127.0.0.9 runs a publisher"),
+        ("guard suggest | sh -e", "from=127.0.0.2,127.0.0.9"),
+    ] {
+        eventually(|| {
+            publish()?;
+            cli.expect(line, 0, words)
+        })?;
+    }
+    let said = cli.expect("guard enforce", 0, "")?;
+    ensure!(!said.contains("publisher"), "{said}");
+    publish().map(drop)
 }
