@@ -543,6 +543,9 @@ fn other_gateways_are_listed_with_the_worst_first_and_never_called_ready() {
         "{many}"
     );
     assert!(!tunnels_seen(&examples::tunnels_up()).contains("Other gateways"));
+    let page = render(&examples::standbys());
+    assert!(page.contains("12 up; a gateway is cut off"));
+    assert_eq!(page.matches("(a gateway is cut off)").count(), 1);
 }
 
 #[test]

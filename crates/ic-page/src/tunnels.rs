@@ -1,7 +1,7 @@
 //! What the gateways have measured: a table of the tunnels between all zones, and who publishes.
 
 use ic_view::tunnel_wording::{self, directions};
-use ic_view::view::{PathEnd, PathPair, PathState, Reach, Tunnels, View};
+use ic_view::view::{FindingKind, PathEnd, PathPair, PathState, Reach, Tunnels, View};
 use maud::{Markup, html};
 
 use crate::commands::code;
@@ -137,10 +137,16 @@ fn state_class(state: PathState) -> &'static str {
 pub fn fact(view: &View, tunnels: &Tunnels) -> Markup {
     let findings = view.findings.iter().chain(&view.pending);
     let severities = findings.filter(|it| is_about_tunnel(it));
-    let severity = severities.map(|it| it.severity).min();
+    let worst = severities.min_by_key(|it| it.severity);
     html! {
-        a class=[severity.map(class)] href="#tunnels" {
+        a class=[worst.map(|it| class(it.severity))] href="#tunnels" {
             @if tunnels.counts.total() == 0 { "none" } @else { (tunnel_wording::states(tunnels.counts)) }
+            // The paths may all be up, and then do not explain the colour.
+            @match worst.map(|it| it.kind) {
+                Some(FindingKind::GatewaySilent) => "; a gateway is silent",
+                Some(FindingKind::GatewayCutOff) => "; a gateway is cut off",
+                _ => {},
+            }
         }
     }
 }

@@ -136,11 +136,16 @@ fn gateways(zone: &Zone, marked: &ZoneMarks) -> Markup {
 /// Returns the words for the zone's worst finding about a tunnel. Nothing if it has none.
 fn tunnel(page: &Page, zone: &Zone, marked: &ZoneMarks) -> Markup {
     let findings = marked.own.iter().filter(|it| is_about_tunnel(it));
-    html! {
-        @if let Some(finding) = findings.min_by_key(|it| it.severity) {
-            " " b.tunnel.(class(finding.severity)) { (words(page.view, zone, finding).unwrap_or_default()) }
-        }
-    }
+    let Some(finding) = findings.min_by_key(|it| it.severity) else {
+        return Markup::default();
+    };
+    // The words follow the name of the active gateway, but these two findings are mostly about another one.
+    let words = match finding.kind {
+        FindingKind::GatewaySilent => html! { "(a gateway is silent)" },
+        FindingKind::GatewayCutOff => html! { "(a gateway is cut off)" },
+        _ => words(page.view, zone, finding).unwrap_or_default(),
+    };
+    html! { " " b.tunnel.(class(finding.severity)) { (words) } }
 }
 
 /// Returns a port's address, of which only the end is shown.
