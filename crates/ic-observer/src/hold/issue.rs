@@ -14,8 +14,8 @@ use crate::findings::disconnected_zones::listed;
 
 /// The key of the finding about held zones.
 pub const HELD_KEY: &str = "empty-database";
-/// The last sentence of the advice.
-const GUIDE: &str = "See docs/user/held-zones.md.";
+/// The page of the manual that each remedy names.
+const GUIDE: &str = "docs/user/held-zones.md";
 /// Time within which a hold ends by itself if nothing is missing.
 const GRACE: Duration = Duration::from_secs(10);
 /// Maximum number of switches that get a command. Further ones get theirs once these have been created.
@@ -100,22 +100,26 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
     let way_out = if hosts.silent.is_empty() {
         text!(
             "Otherwise restore a backup from before the loss, create {}, or, if no missing switch \
-             is needed, run `ovn-ic-db zone release`.",
-            missing
+             is needed, run `ovn-ic-db zone release`; see {}.",
+            missing,
+            GUIDE
         )
     } else {
         text!(
             "Otherwise restore a backup from before the loss. If zones stay held, create {}, check \
-             that each zone lists no other, and run `ovn-ic-db zone release`.",
-            missing
+             that each zone lists no other, and run `ovn-ic-db zone release`; see {}.",
+            missing,
+            GUIDE
         )
     };
     let remedy = if hosts.may_be_stray {
         text!(
             "That zone's host may belong to another interconnection: then lead it back to its own servers, and run \
              `ovn-ic-db zone release`. If it belongs here, this database has old data, so create {}, or restore a \
-             backup from before the loss. If zones stay held, check that each zone lists no other switch, and release them.",
-            missing
+             backup from before the loss. If zones stay held, check that each zone lists no other switch, and release them; \
+             see {}.",
+            missing,
+            GUIDE
         )
     } else {
         text!(
@@ -125,7 +129,7 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
         )
     };
     let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
-    let mut issue = Issue::critical(kind, key, what, text!("{} {}", remedy, GUIDE));
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(
         "The zones keep their ports, but get no updates. Once released, they delete every transit \
          switch that is missing here, along with their ports on it.",
@@ -164,7 +168,7 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
 pub fn founding(hosts: &[String]) -> Issue {
     let remedy = text!(
         "Start the other nodes. If they have the data of an earlier cluster, this node joins them. If there was no \
-         such cluster, and the zones cannot wait for them, run `ovn-ic-db zone release`. {}",
+         such cluster, and the zones cannot wait for them, run `ovn-ic-db zone release`; see {}.",
         GUIDE
     );
     let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());

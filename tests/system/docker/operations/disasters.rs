@@ -1,6 +1,6 @@
 //! Recovery from the loss of one node, of most nodes, and of all nodes.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use test_harness::container::writers::{Writers, wait_for_names};
 use test_harness::manual::Site;
 use test_harness::wait::wait_for;
