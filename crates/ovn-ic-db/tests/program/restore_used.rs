@@ -235,9 +235,11 @@ fn all_switches_stay_if_their_use_is_unknown() -> Result<()> {
     node.stop()?;
     std::fs::remove_file(node.file("sb"))?;
     node.start()?;
-    node.cli()
-        .expect("restore copy", 0, "the southbound database was lost")?;
-    assert_eq!(node.switches()?, "blue green");
+    for line in ["restore --only nb copy", "restore copy"] {
+        node.cli()
+            .expect(line, 0, "the southbound database was lost")?;
+        assert_eq!(node.switches()?, "blue green");
+    }
     Ok(())
 }
 

@@ -39,6 +39,12 @@ pub fn read_all(source: &Path, databases: &[IcDatabase]) -> anyhow::Result<Vec<B
     databases.iter().map(read).collect()
 }
 
+/// Returns the southbound rows that were saved next to a northbound backup, or `None` if there are none. Blocks.
+pub fn southbound_beside(northbound: &BackupFile) -> Option<Version> {
+    let path = backup_path(northbound.path.parent()?, IcDatabase::Southbound);
+    inspect(&path, &|_| {}).ok()?.version
+}
+
 /// Returns a hint for the error message if the directory contains a backup of the other database only, or else an empty
 /// text.
 fn hint(directory: &Path, missing: IcDatabase) -> String {

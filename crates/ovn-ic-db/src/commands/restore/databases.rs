@@ -9,7 +9,7 @@ use ic_schemas::IcDatabase::{self, Northbound, Southbound};
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 
-use super::backup_file::BackupFile;
+use super::backup_file::{BackupFile, southbound_beside};
 use super::held_zones::{self, HeldZones};
 use super::into_server::{LiveDatabase, RestoreTarget, find_leader, other_rows, restore_one};
 use super::live_rules::{RulesSource, rules_of};
@@ -49,6 +49,11 @@ impl Databases {
         source: Source,
         query: &ViewQuery,
     ) -> anyhow::Result<Databases> {
+        // These rows tell whether the server has lost bindings. They are read before a connection can time out.
+        let unrestored_southbound = match (&backups[..], source) {
+            ([only], Source::Backups(_)) if only.database == Northbound => southbound_beside(only),
+            _ => None,
+        };
         let (mut fetched, mut versions) = (Vec::new(), Vec::new());
         for backup in backups {
             let leader = if fetched.is_empty() {
@@ -84,6 +89,7 @@ impl Databases {
         let situation = Situation {
             northbound,
             southbound,
+            unrestored_southbound: unrestored_southbound.as_ref(),
         };
         let are_zones_held = situation.are_zones_held();
         let held = if are_zones_held {

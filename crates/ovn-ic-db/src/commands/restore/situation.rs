@@ -34,6 +34,8 @@ impl Rows<'_> {
 pub struct Situation<'a> {
     pub northbound: Rows<'a>,
     pub southbound: Rows<'a>,
+    /// The southbound rows of the backup, if they exist but are not restored.
+    pub unrestored_southbound: Option<&'a Version>,
 }
 
 impl<'a> Situation<'a> {
@@ -83,7 +85,8 @@ impl<'a> Situation<'a> {
 
     /// Returns why the bindings may not show all ports that the zones have, or `None` if they do.
     pub fn missing_evidence(&self) -> Option<MissingEvidence> {
-        let both = self.southbound.live.zip(self.southbound.saved);
+        let saved = self.southbound.saved.or(self.unrestored_southbound);
+        let both = self.southbound.live.zip(saved);
         let has_forgotten_zone = both.is_some_and(|(live, saved)| {
             changed_zones::is_replaced(live, saved)
                 && !registered_zones(saved).is_subset(&registered_zones(live))
