@@ -179,7 +179,8 @@ fn learn_unknown(
     if !known.unknown.is_subset(&unknown) {
         served_hosts.retain(|it| known.served_hosts.contains(it));
     }
-    let mut has_new = false;
+    // A member that has come from another cluster keeps its unknown IDs, but not the hosts that it served there.
+    let mut has_new = known.served_hosts.is_empty() && known.unknown == unknown;
     for transaction in unknown.into_iter().filter(|it| !own.contains(&it.id)) {
         has_new |= add_unknown(known, transaction);
     }
@@ -270,6 +271,11 @@ mod tests {
                 expected,
                 "{ids:?} {hosts}"
             );
+        }
+        for (ids, expected) in [(&[1][..], "ab"), (&[1, 2], "")] {
+            let mut own = member(ids, "");
+            learn_from(&mut own, member(&[1], "ab"));
+            assert_eq!(String::from_iter(own.served_hosts), expected, "{ids:?}");
         }
     }
 

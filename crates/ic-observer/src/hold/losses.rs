@@ -33,7 +33,6 @@ pub(crate) struct LossInput<'a> {
 pub(crate) struct LossWatch {
     /// See [`crate::remembered::SavedState::missing_datapaths`]. A zone that is served deletes those rows.
     pub(crate) datapaths: BTreeSet<String>,
-    pub(crate) lost: BTreeSet<String>,
     pub(crate) evidence: LossEvidence,
     /// Each host with a zone that has run there. Kube-OVN removes a zone before it starts the zone's next `ovn-ic`.
     zone_hosts: BTreeSet<(String, String)>,
@@ -41,45 +40,48 @@ pub(crate) struct LossWatch {
 
 impl LossWatch {
     pub(crate) fn update(&mut self, now: Timestamp, input: &LossInput<'_>) {
-        self.update_lost(input);
+        self.update_datapaths(input.report, input.contents);
+        let lost = self.lost(input.report, input.contents);
         let evidence = &mut self.evidence;
         evidence.time = now;
         evidence.is_southbound_served = input.is_southbound_served;
         evidence.has_majority = input.has_majority;
         evidence.has_earlier_zones = input.has_earlier_zones;
-        evidence.is_switch_lost = !self.lost.is_empty();
+        evidence.is_switch_lost = !lost.is_empty();
         evidence.unaffected_hosts.clear();
         // A first installation keeps its mark for long, and should not pay for it.
         if evidence.is_switch_lost || input.report.phase.is_new() {
             add_contacts(&mut evidence.first_contacts, input.sightings);
-            self.update_hosts(input);
+            self.update_hosts(input, &lost);
         } else {
             evidence.first_contacts.clear();
         }
     }
 
-    fn update_lost(&mut self, input: &LossInput<'_>) {
-        let (contents, switches) = (input.contents, &input.contents.switches);
-        let has_datapath = |name: &&str| {
-            // The datapath of a router has no name.
-            switches.datapaths(name).next().is_some()
-                || switches.has_router_ports(name) && switches.lacks_router()
-        };
+    fn update_datapaths(&mut self, report: &HoldReport, contents: &Contents) {
         let names = contents.missing_switches().map(|it| it.0);
-        let names = names
-            .filter(has_datapath)
-            .filter(|it| !input.report.has_deleted(it));
+        let names = names.filter(|it| has_datapath(contents, it) && !report.has_deleted(it));
         add_switches(&mut self.datapaths, names.map(str::to_owned));
-        self.datapaths
-            .retain(|it| input.report.misses(contents, it));
-        let used = contents.missing_switches().filter(|(_, ports)| *ports > 0);
-        let lost = used.map(|it| it.0).filter(|name| {
-            self.datapaths.contains(*name) || has_datapath(name) && !input.report.has_deleted(name)
-        });
-        self.lost = lost.map(str::to_owned).collect();
+        self.datapaths.retain(|it| report.misses(contents, it));
     }
 
-    fn update_hosts(&mut self, input: &LossInput<'_>) {
+    /// Returns the names of the lost switches.
+    pub(crate) fn lost<'a>(
+        &self,
+        report: &HoldReport,
+        contents: &'a Contents,
+    ) -> BTreeSet<&'a str> {
+        let mut lost = BTreeSet::new();
+        for (name, ports) in contents.missing_switches() {
+            let has_had_datapath = self.datapaths.contains(name) || has_datapath(contents, name);
+            if ports > 0 && has_had_datapath && !report.has_deleted(name) {
+                lost.insert(name);
+            }
+        }
+        lost
+    }
+
+    fn update_hosts(&mut self, input: &LossInput<'_>, lost: &BTreeSet<&str>) {
         if self.zone_hosts.len() >= MAX_ZONE_HOSTS {
             self.zone_hosts.clear();
         }
@@ -90,7 +92,11 @@ impl LossWatch {
             let hosts = presence.iter().flat_map(|it| &it.hosts).chain(tunnels);
             self.zone_hosts
                 .extend(hosts.map(|host| (host.clone(), zone.name.clone())));
-            if zone.ports.iter().any(|it| self.lost.contains(&it.switch)) {
+            if zone
+                .ports
+                .iter()
+                .any(|it| lost.contains(it.switch.as_str()))
+            {
                 affected_zones.insert(&zone.name);
                 // The zone may share one of these with another, as behind NAT.
                 affected_hosts.extend(presence.iter().flat_map(|it| &it.counted_hosts));
@@ -109,6 +115,13 @@ impl LossWatch {
             .cloned()
             .collect();
     }
+}
+
+fn has_datapath(contents: &Contents, name: &str) -> bool {
+    let switches = &contents.switches;
+    // The datapath of a router has no name.
+    switches.datapaths(name).next().is_some()
+        || switches.has_router_ports(name) && switches.lacks_router()
 }
 
 fn add_contacts(contacts: &mut HashMap<String, Timestamp>, sightings: &[Sighting]) {

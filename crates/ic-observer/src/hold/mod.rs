@@ -104,11 +104,14 @@ pub(crate) struct HoldWatch {
     pub(crate) quiet_since: Option<Timestamp>,
     /// Since when nothing has been missing.
     pub(crate) complete_since: Option<Timestamp>,
-    /// The last tick during the hold, or 0 before the first one.
-    pub(crate) last_tick: Timestamp,
 }
 
 impl HoldWatch {
+    /// Returns the time of the last tick during the hold, or 0 before the first one.
+    pub(crate) fn last_tick(&self) -> Timestamp {
+        self.losses.evidence.time
+    }
+
     /// Sets the server's report. The timers of an earlier mark do not count for a new one.
     pub(crate) fn set_report(&mut self, report: Option<HoldReport>) {
         if let Some(report) = report.as_ref().filter(|it| it.mark != self.mark) {
@@ -143,12 +146,12 @@ impl HoldWatch {
     }
 
     /// See [`ic_view::view::View::lost_switches`].
-    pub(crate) fn lost_switches(&self) -> Vec<String> {
-        self.own
-            .iter()
-            .flat_map(|_| &self.losses.lost)
-            .cloned()
-            .collect()
+    pub(crate) fn lost_switches(&self, contents: &Contents) -> Vec<String> {
+        let Some(report) = &self.own else {
+            return Vec::new();
+        };
+        let lost = self.losses.lost(report, contents);
+        lost.into_iter().map(str::to_owned).collect()
     }
 
     /// See [`ic_view::view::View::silent_hosts`].

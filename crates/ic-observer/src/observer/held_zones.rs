@@ -45,7 +45,7 @@ impl Observer {
     /// Returns why the hold is to end, as of the last tick. `None` if it continues, or if there is none.
     pub fn hold_end(&self) -> Option<HoldEnd> {
         let has_lasted = |start: Option<Timestamp>, time| {
-            start.is_some_and(|start| self.hold.last_tick.since(start) >= time)
+            start.is_some_and(|start| self.hold.last_tick().since(start) >= time)
         };
         let report: &HoldReport = self.hold.own.as_ref()?;
         // Another member's held hosts can be known before its unknown IDs are.
@@ -119,23 +119,32 @@ impl Observer {
         let trying = self.hold.hosts.values().filter(|it| it.is_trying);
         let trying = Vec::from_iter(trying.map(|it| it.held.host.clone()));
         // A zone that has just been held needs time to show its switches.
-        let has_newcomer = trying
+        let has_newly_held_host = trying
             .iter()
             .any(|host| former.get(host).is_none_or(|it| !it.is_trying));
         let has_last_left = trying.is_empty() && former.values().any(|it| it.is_trying);
-        if has_newcomer || is_of_backup && has_last_left {
+        if has_newly_held_host || is_of_backup && has_last_left {
             self.hold.quiet_since = None;
         }
         // A backup has switches from the start, so time alone proves nothing: the zones that know newer ones may not
         // have reached this database yet.
         let has_met_zones =
             !is_of_backup || !trying.is_empty() || is_visible && self.are_all_zones_connected();
-        keep_start(
-            &mut self.hold.quiet_since,
-            now,
-            is_served && has_met_zones && !is_founding,
-        );
+        let is_quiet =
+            is_served && has_met_zones && !is_founding && !self.any_rejects_southbound(&trying);
+        keep_start(&mut self.hold.quiet_since, now, is_quiet);
         self.hold_issue(trying)
+    }
+
+    /// Returns whether one of the sorted `hosts` keeps leaving the southbound leader, as it does if it has seen a higher
+    /// log index. Its zone cannot show its switches, however long it waits.
+    fn any_rejects_southbound(&self, hosts: &[String]) -> bool {
+        let own = self.visits.report();
+        let others = self.peers.clients().flat_map(|it| &it.visits);
+        own.iter().chain(others).any(|it| {
+            let has_left = it.is_at_leader && it.departures > 0;
+            it.side == Side::Southbound && has_left && hosts.binary_search(&it.host).is_ok()
+        })
     }
 
     /// Updates which switches are missing, and which of them are lost.
@@ -159,7 +168,7 @@ impl Observer {
         }
         // After the first tick, and without held zones, such rows may belong to a switch whose deletion this member has
         // yet to learn of.
-        if std::mem::replace(&mut hold.last_tick, now) == 0 || !hold.hosts.is_empty() {
+        if hold.last_tick() == 0 || !hold.hosts.is_empty() {
             let present = self.contents.missing_switches().map(|it| it.0.to_owned());
             add_switches(&mut hold.missing, present);
         }
@@ -259,7 +268,7 @@ impl Observer {
     }
 
     fn after_hold(&mut self, now: Timestamp) -> Option<Issue> {
-        if now.since(self.hold.last_tick) > RECONNECT_TIME || self.hold.last_tick == 0 {
+        if now.since(self.hold.last_tick()) > RECONNECT_TIME || self.hold.last_tick() == 0 {
             self.hold = HoldWatch::default();
         }
         self.released(self.hold.hosts.keys().chain(&self.hold.waiting))

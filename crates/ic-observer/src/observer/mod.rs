@@ -320,6 +320,8 @@ impl Observer {
     pub fn tick_hold(&mut self, now: Timestamp) -> Option<Issue> {
         self.started.get_or_insert(now);
         let sightings = self.update_zones(now);
+        let (databases, members) = (self.members.databases(now), self.members.members(now));
+        self.visits.tick(now, &self.host, &databases, &members);
         self.update_hold(now, &sightings)
     }
 
@@ -411,7 +413,7 @@ impl Observer {
             not_joined: self.members.not_joined(),
             switches: self.contents.switches(),
             missing_switches: self.missing_switches(),
-            lost_switches: self.hold.lost_switches(),
+            lost_switches: self.hold.lost_switches(&self.contents),
             silent_hosts: self.hold.silent_hosts(),
             awaits_zones: self.awaits_zones(),
             zones: self.zones.to_vec(),

@@ -13,8 +13,6 @@ use crate::hold::state::Attempt;
 
 /// Maximum time for which a sound zone is held, and for which any zone is held without a finding.
 const MAX_DELAY: u64 = 30 * SECOND;
-/// Time after a release in which a server takes any ID.
-const TRUST_TIME: u64 = 600 * SECOND;
 /// Time within which the hold acts on a new binding.
 const NOTICE_TIME: u64 = 2 * SECOND;
 
@@ -33,7 +31,7 @@ pub(super) struct Knowledge {
     /// The switches that were deleted or released, or lost in a way against which the manual promises nothing.
     pub(super) given_up: Switches,
     pub(super) has_lost: bool,
-    /// Whether the cluster was founded without files, and has had no majority since.
+    /// Whether the cluster was founded without files or zones, and has had no majority, restore or snapshot since.
     pub(super) lacks_majority: bool,
     /// The hosts that were being served when a foreign zone was last held anew. `None` if none has ever come.
     spared: Option<BTreeSet<String>>,
@@ -43,7 +41,6 @@ pub(super) struct Knowledge {
     pub(super) has_silent_witness: bool,
     /// The hosts that were being served while a zone was held for its ID.
     bystanders: BTreeSet<String>,
-    released: Option<Timestamp>,
     /// Since when a zone would be held after a restart.
     pub(super) restart_held_since: Option<Timestamp>,
 }
@@ -57,7 +54,6 @@ impl World {
 
     pub(super) fn note_release(&mut self) {
         self.give_up_absent_switches();
-        self.knowledge.released = Some(self.now);
         self.knowledge.has_silent_witness = false;
         self.knowledge.foreign_id = None;
         self.knowledge.lacks_majority = false;
@@ -74,12 +70,9 @@ impl World {
         self.knowledge.has_silent_witness = false;
     }
 
+    /// A snapshot of disks ends the time of trust after a release, so only that of a whole cluster is excused.
     pub(super) fn note_snapshot(&mut self) {
-        let follows_release = self
-            .knowledge
-            .released
-            .is_some_and(|it| self.now < it + TRUST_TIME);
-        if follows_release || !self.is_standalone {
+        if !self.is_standalone {
             self.give_up_absent_switches();
         }
     }
@@ -109,13 +102,8 @@ impl World {
             && known.spared.as_ref().is_none_or(|it| it.contains(host))
     }
 
-    /// Checks an instance that has got rows without a switch on which its zone has a port.
-    pub(super) fn check_lost_port(
-        &self,
-        index: usize,
-        switch: usize,
-        has_id: bool,
-    ) -> Result<(), Violation> {
+    /// Checks an instance that is about to get rows without a switch on which its zone has a port.
+    pub(super) fn check_lost_port(&self, index: usize, switch: usize) -> Result<(), Violation> {
         let instance = &self.instances[index];
         let zone = instance.zone;
         if zone == self.foreign_zone() || self.knowledge.given_up.contains(&switch) {
@@ -129,26 +117,58 @@ impl World {
         if self.stopped_cluster.is_some() {
             return violation("a second cluster costs a port", details);
         }
-        let is_marked = self.data.northbound.is_marked();
-        let is_excused = if has_id {
-            // A standby that has missed the switch shows nothing, and neither does an ID at a cluster without a mark.
-            let has_missed = instance
-                .copy
-                .as_ref()
-                .is_some_and(|it| !it.contains(&switch));
-            has_missed || !self.is_standalone && !is_marked
-        } else {
-            let binding = self.data.southbound.ports.get(&Port { zone, switch });
-            let is_shown = is_marked && binding.is_some_and(|it| self.now >= it + NOTICE_TIME);
-            // Such a host runs a standby that has missed the switch, or a second zone.
-            let is_bystander = self.knowledge.bystanders.contains(&instance.host);
-            !is_shown && (!self.knowledge.has_silent_witness || is_bystander)
-        };
-        if is_excused {
+        if self.is_unprotected(instance, switch) {
             Ok(())
         } else {
             violation("a zone loses a port", details)
         }
+    }
+
+    /// Returns whether the manual lists the loss of this switch at this instance.
+    fn is_unprotected(&self, instance: &Instance, switch: usize) -> bool {
+        let is_marked = self.data.northbound.is_marked();
+        if let Some(copy) = &instance.copy {
+            let is_standby_without_switch = !copy.contains(&switch);
+            let is_late_at_cluster = !self.is_standalone && !is_marked && instance.held.is_none();
+            return is_standby_without_switch || is_late_at_cluster;
+        }
+        // It has restarted. `check_end` makes sure that a mark stays while the rows show a loss.
+        let is_shown_by = |zone| {
+            let binding = self.data.southbound.ports.get(&Port { zone, switch });
+            is_marked && binding.is_some_and(|it| self.now >= it + NOTICE_TIME)
+        };
+        if is_shown_by(instance.zone) {
+            return false;
+        }
+        // Such a host runs a standby that has missed the switch, or a second zone.
+        if self.knowledge.bystanders.contains(&instance.host) {
+            return true;
+        }
+        if self.knowledge.has_silent_witness {
+            return false;
+        }
+        // Old rows can make a zone look unaffected by a loss that another has shown.
+        let mut at_host = self.instances.iter().filter(|it| it.host == instance.host);
+        let is_registered = at_host.any(|it| self.data.southbound.zones.contains(&it.zone));
+        is_registered || !(0..self.foreign_zone()).any(is_shown_by)
+    }
+
+    /// Checks a hold that has just ended by itself.
+    pub(super) fn check_end(&self) -> Result<(), Violation> {
+        let rule = "a hold ends despite a loss";
+        if self.knowledge.lacks_majority {
+            return violation(rule, "the cluster has had no majority".to_owned());
+        }
+        if self.knowledge.has_silent_witness {
+            return violation(rule, "a silent zone has seen other data".to_owned());
+        }
+        let southbound = &self.data.southbound;
+        for switch in self.lost_switches() {
+            if southbound.is_bound(switch) || southbound.datapaths.contains(&switch) {
+                return violation(rule, format!("{} has rows", switch_name(switch)));
+            }
+        }
+        Ok(())
     }
 
     /// Checks the switches that a restore deletes. It cannot know of a port that a served database has never had.
@@ -247,14 +267,14 @@ impl World {
             .filter(|it| self.now - it > MAX_DELAY)
             .map(|_| "a restarted ovn-ic"));
         match held {
-            Some(host) if self.finding().is_none() && self.data.northbound.is_marked() => {
+            Some(host) if self.finding().is_none() => {
                 violation("a hold has no finding", format!("{host} is held"))
             }
             _ => Ok(()),
         }
     }
 
-    /// Checks the end of a seed, at which the operator has run the commands of the finding.
+    /// Checks the result of the finding's commands.
     pub(super) fn check_that_nobody_is_held(&self) -> Result<(), Violation> {
         let held = self.instances.iter().find(|it| it.held.is_some());
         let held = held.map(|it| it.host.as_str());

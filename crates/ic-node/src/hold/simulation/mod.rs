@@ -31,12 +31,24 @@ fn play(world: &mut World) -> Result<(), Violation> {
         let (step, seconds) = world.choose();
         world.take(step, seconds)?;
     }
+    // The commands must also work while zones are away, a stray one is there, or a node is down.
+    if world.finding().is_some() && world.stopped_cluster.is_none() && world.rng.bool() {
+        follow_advice(world)?;
+    }
     world.take(Step::Mend, 45)?;
+    follow_advice(world)
+}
+
+fn follow_advice(world: &mut World) -> Result<(), Violation> {
     // A switch that is added can reveal further missing ones.
     for _ in 0..3 {
         if world.finding().is_some() {
             world.take(Step::FollowAdvice, 45)?;
         }
+    }
+    // A zone learns of the end at its next attempt.
+    if world.instances.iter().any(|it| it.held.is_some()) {
+        world.take(Step::Wait, 15)?;
     }
     world.check_that_nobody_is_held()
 }

@@ -303,7 +303,7 @@ impl World {
         Ok(())
     }
 
-    fn lost_switches(&self) -> Switches {
+    pub(super) fn lost_switches(&self) -> Switches {
         let all = Switches::from_iter(1..=self.last_switch);
         &(&all - &self.data.northbound.switches) - &self.knowledge.given_up
     }
@@ -387,6 +387,7 @@ impl World {
             self.data = data;
             self.publish(None);
             self.nodes[0].load(self.now, &self.data);
+            self.knowledge.has_silent_witness = false;
         }
         for node in 0..if self.is_standalone { 1 } else { 3 } {
             if self.nodes[node].process.is_none() {
@@ -438,7 +439,8 @@ impl World {
             (0..3).for_each(|node| self.wipe(node));
         }
         if northbound {
-            self.knowledge.lacks_majority = !self.is_standalone && self.members() < 2;
+            let is_alone = !self.is_standalone && self.members() < 2;
+            self.knowledge.lacks_majority = is_alone && self.data.southbound.zones.is_empty();
             self.start(0, None);
         } else {
             self.start_with_file(0);
@@ -478,6 +480,7 @@ impl World {
             self.nodes[node].saved = file;
             self.start_with_file(node);
         }
+        self.knowledge.lacks_majority = false;
         self.note_loss();
         self.note_snapshot();
     }
@@ -520,6 +523,7 @@ impl World {
         self.data.northbound.commit(id, version);
         self.data.northbound.switches = &backup.northbound.switches | &kept;
         self.knowledge.given_up.extend(deleted);
+        self.knowledge.lacks_majority = false;
         self.knowledge.has_silent_witness = false;
         Ok(())
     }

@@ -121,7 +121,11 @@ impl World {
             };
             self.now = end.min(self.now + pause * SECOND);
             self.run_zones()?;
+            let was_marked = self.data.northbound.is_marked();
             self.run_servers(self.now == end);
+            if was_marked && !self.data.northbound.is_marked() {
+                self.check_end()?;
+            }
             self.check_delays()?;
         }
         self.check_finding()

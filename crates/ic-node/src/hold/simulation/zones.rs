@@ -3,9 +3,11 @@
 //! Each keeps a copy of the northbound rows, and the ID of their last transaction. The active one of a zone writes the
 //! zone's rows from that copy. A silent one does so only while it has a northbound session.
 
+use std::time::Duration;
+
 use fastrand::Rng;
 use ic_observer::hold::admission::Reason;
-use ic_observer::reports::clients::{Session, Side};
+use ic_observer::reports::clients::{Session, Side, Visit};
 use ic_observer::reports::member::Origin;
 use ic_view::view::Timestamp;
 use ovsdb::Uuid;
@@ -226,6 +228,9 @@ impl World {
                 let is_stale =
                     !self.is_standalone && self.data.southbound.index < instance.southbound_index;
                 instance.southbound = if is_stale {
+                    let leader = self.leader.and_then(|it| self.nodes[it].process.as_mut());
+                    let visit = departure(self.now, &instance.host);
+                    leader.expect("a leader").observer.visits(vec![visit]);
                     retry(self.now, &mut self.rng)
                 } else {
                     Link::Up {
@@ -290,13 +295,12 @@ impl World {
             session: self.rng.u64(..),
             since: now,
         };
-        instance.held = None;
         instance.sent = northbound.log.len();
         instance.send(northbound.version.id(), true);
         self.log(format_args!(
             "  az{zone} at {host} is served; has an ID: {has_id}"
         ));
-        self.receive_rows(index, has_id)
+        self.receive_rows(index)
     }
 
     /// Sends the new commits to each session. Those to a zone that is cut off never arrive.
@@ -312,24 +316,25 @@ impl World {
             }
             instance.sent = log.len();
             if is_reached {
-                self.receive_rows(index, true)?;
+                self.receive_rows(index)?;
             }
         }
         Ok(())
     }
 
     /// Deletes the zone's ports on the switches that the server lacks. A standby would do so as soon as it takes over.
-    fn receive_rows(&mut self, index: usize, has_id: bool) -> Result<(), Violation> {
+    fn receive_rows(&mut self, index: usize) -> Result<(), Violation> {
         let (zone, switches) = (
             self.instances[index].zone,
             self.data.northbound.switches.clone(),
         );
         for switch in &self.zones[zone].ports - &switches {
-            self.check_lost_port(index, switch, has_id)?;
+            self.check_lost_port(index, switch)?;
             self.zones[zone].ports.remove(&switch);
         }
         let instance = &mut self.instances[index];
         instance.copy = Some(switches);
+        instance.held = None;
         if !self.is_standalone {
             instance.northbound_index = self.data.northbound.index();
         }
@@ -389,6 +394,19 @@ impl World {
             self.old_tool = Some(since);
         }
         self.check_old_tool(since, reason)
+    }
+}
+
+/// Returns the session of an `ovn-ic` that has rejected the southbound leader for its index.
+fn departure(time: Timestamp, host: &str) -> Visit {
+    Visit {
+        side: Side::Southbound,
+        host: host.to_owned(),
+        time,
+        duration: Duration::ZERO,
+        is_handed_over: false,
+        has_stayed: false,
+        is_other_client: false,
     }
 }
 
