@@ -55,7 +55,7 @@ impl<'a> Attachment<'a> {
     fn new(analysis: &'a Analysis, switch: &str, zone: RowId) -> Attachment<'a> {
         let topology = &analysis.topology;
         let ports = topology.routed_on(zone, switch);
-        let entrances = analysis.entrances(zone).filter(|it| it.switch == switch);
+        let entrances = analysis.entrances_on(zone, switch);
         let hops = entrances.filter_map(|entrance| topology.next_hop(zone, entrance).ok());
         let mut hops: Vec<_> = hops.map(|(port, address)| (address, port)).collect();
         let has_routes = !hops.is_empty();

@@ -73,13 +73,17 @@ pub struct SwitchPorts {
 
 /// The sets of several switches that one router has ports on. It learns the routes of all of them into one table.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct JoinedSwitches(BTreeMap<String, Vec<Arc<BTreeSet<String>>>>);
+pub struct JoinedSwitches {
+    sets: Vec<BTreeSet<String>>,
+    /// The positions of the sets that have each switch. A comparison thus reads each set only once.
+    positions: BTreeMap<String, Vec<usize>>,
+}
 
 impl JoinedSwitches {
     /// Returns `switch` and every switch that shares a router with it. The result can contain duplicates.
     pub fn with<'a>(&'a self, switch: &'a str) -> impl Iterator<Item = &'a str> {
-        let sets = self.0.get(switch).into_iter().flatten();
-        let others = sets.flat_map(|set| set.iter().map(String::as_str));
+        let positions = self.positions.get(switch).into_iter().flatten();
+        let others = positions.flat_map(|it| self.sets[*it].iter().map(String::as_str));
         std::iter::once(switch).chain(others)
     }
 }
@@ -190,15 +194,13 @@ impl Topology {
         }
         let sets: BTreeSet<_> = routers.into_values().filter(|set| set.len() > 1).collect();
         let mut joined = JoinedSwitches::default();
-        for set in sets {
-            let set: Arc<BTreeSet<String>> = Arc::new(set.into_iter().map(str::to_owned).collect());
-            for switch in set.iter() {
-                joined
-                    .0
-                    .entry(switch.clone())
-                    .or_default()
-                    .push(Arc::clone(&set));
+        for (position, set) in sets.into_iter().enumerate() {
+            let set = BTreeSet::from_iter(set.into_iter().map(str::to_owned));
+            for switch in &set {
+                let positions = joined.positions.entry(switch.clone()).or_default();
+                positions.push(position);
             }
+            joined.sets.push(set);
         }
         joined
     }

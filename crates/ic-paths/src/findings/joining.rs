@@ -165,7 +165,7 @@ fn networks_of(analysis: &Analysis, switch: &str) -> Vec<IpNet> {
 /// zones use, or that exists. `None` if the rows do not tell, as a guess could connect it to another tenant.
 fn switch_for<'a>(analysis: &'a Analysis, zone: &NamedZone) -> Option<&'a str> {
     let topology = &analysis.topology;
-    let has_routes = |switch: &str| analysis.entrances(zone.id).any(|it| it.switch == switch);
+    let has_routes = |switch: &str| analysis.advertises_on(zone.id, switch);
     let has_network = |switch: &str| {
         let mut own = topology
             .routed(zone.id)

@@ -60,9 +60,7 @@ fn has_spare(analysis: &Analysis, stray: &Stray, astray: &HashSet<(RowId, &str)>
         .filter(|it| it.router == port.router);
     spares.any(|spare| {
         let is_linked = |zone: RowId| {
-            let mut entrances = analysis
-                .entrances(zone)
-                .filter(|it| it.switch == spare.switch);
+            let mut entrances = analysis.entrances_on(zone, &spare.switch);
             let is_ipv6 = stray.network.addr().is_ipv6();
             !astray.contains(&(zone, spare.switch.as_str()))
                 && entrances.any(|it| it.next_hop.ip().is_some_and(|hop| hop.is_ipv6() == is_ipv6))

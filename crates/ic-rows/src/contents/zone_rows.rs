@@ -1,6 +1,7 @@
 //! The rows of a zone, and its summary.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ic_addresses::port_addresses;
@@ -9,7 +10,7 @@ use ic_view::view::{Gateway, Port, Subnet, Zone};
 use ipnet::IpNet;
 
 use super::Contents;
-use crate::network::Network;
+use crate::network::{Address, Network};
 use crate::routes::{Entrance, Origin, Route};
 use crate::row::{Row, RowId};
 
@@ -152,8 +153,21 @@ impl Contents {
         entrances.into_iter().flatten().map(AsRef::as_ref)
     }
 
+    /// Returns those on one switch, without reading the others.
+    pub fn entrances_on(&self, zone: RowId, switch: &str) -> impl Iterator<Item = &Entrance> {
+        let lowest = Entrance {
+            switch: switch.to_owned(),
+            table: String::new(),
+            next_hop: Address::Ip(Ipv4Addr::UNSPECIFIED.into()),
+        };
+        let rows = self.zones.get(&zone);
+        let rest = rows.map(|it| it.entrances.range::<Entrance, _>(lowest..));
+        let rest = rest.into_iter().flatten().map(|(entrance, _)| &**entrance);
+        rest.take_while(move |it| it.switch == switch)
+    }
+
     pub fn advertises_on(&self, zone: RowId, switch: &str) -> bool {
-        self.entrances(zone).any(|it| it.switch == switch)
+        self.entrances_on(zone, switch).next().is_some()
     }
 
     pub fn gateway(&self, id: RowId) -> Option<Gateway> {
