@@ -131,14 +131,14 @@ impl Observer {
         let has_met_zones =
             !is_of_backup || !trying.is_empty() || is_visible && self.are_all_zones_connected();
         let is_quiet =
-            is_served && has_met_zones && !is_founding && !self.any_rejects_southbound(&trying);
+            is_served && has_met_zones && !is_founding && !self.is_southbound_rejected_by(&trying);
         keep_start(&mut self.hold.quiet_since, now, is_quiet);
         self.hold_issue(trying)
     }
 
     /// Returns whether one of the sorted `hosts` keeps leaving the southbound leader, as it does if it has seen a higher
     /// log index. Its zone cannot show its switches, however long it waits.
-    fn any_rejects_southbound(&self, hosts: &[String]) -> bool {
+    fn is_southbound_rejected_by(&self, hosts: &[String]) -> bool {
         let own = self.visits.report();
         let others = self.peers.clients().flat_map(|it| &it.visits);
         own.iter().chain(others).any(|it| {
