@@ -35,6 +35,12 @@ impl<'a> Survey<'a> {
         self.layout.zones_of(path.from, path.to)
     }
 
+    /// Like [`Survey::zones_of`], in half the space, for the sets that have all paths of an outage.
+    pub(crate) fn zone_pair(&self, path: &Listed) -> (u32, u32) {
+        let (one, other) = self.zones_of(path);
+        (one as u32, other as u32)
+    }
+
     /// Returns each gateway of a path with its own zone and the other one.
     pub(crate) fn sides(
         &self,
@@ -52,13 +58,13 @@ impl<'a> Survey<'a> {
         paths: Vec<Listed<'a>>,
         memory: &mut Memory,
     ) -> Vec<Group<'a>> {
-        let paths = &self.without_latecomers(fault, paths, memory);
+        let mut paths = self.without_latecomers(fault, paths, memory);
         if paths.is_empty() {
             return Vec::new();
         }
-        let peers = self.peers(paths);
-        let mut evident = self.blamed(paths, &peers);
-        evident.extend(self.still_blamed(fault, paths));
+        let peers = self.peers(&paths);
+        let mut evident = self.blamed(&paths, &peers);
+        evident.extend(self.still_blamed(fault, &paths));
         let mut blamed = vec![false; peers.len()];
         for gateway in (0..peers.len()).filter(|it| !peers[*it].is_empty()) {
             let key = (fault, self.layout.gateway(gateway).chassis.clone());
@@ -70,13 +76,8 @@ impl<'a> Survey<'a> {
             }
         }
         let mut by_zone: BTreeMap<usize, Group> = BTreeMap::new();
-        let mut others = Vec::new();
-        for path in paths {
-            let mut sides = self.sides(path).filter(|it| blamed[it.0]).peekable();
-            if sides.peek().is_none() {
-                others.push(*path);
-            }
-            for (gateway, zone, _) in sides {
+        for path in &paths {
+            for (gateway, zone, _) in self.sides(path).filter(|it| blamed[it.0]) {
                 let group = by_zone.entry(zone).or_default();
                 group.gateways.insert(gateway);
                 group.is_evident |= evident.contains(&gateway);
@@ -84,10 +85,8 @@ impl<'a> Survey<'a> {
                 group.paths.push(*path);
             }
         }
-        by_zone
-            .into_values()
-            .chain(self.connected(others))
-            .collect()
+        paths.retain(|path| self.sides(path).all(|it| !blamed[it.0]));
+        by_zone.into_values().chain(self.connected(paths)).collect()
     }
 
     /// Returns the blamed gateways against which no evidence can be had, as their paths are no longer measured. They
@@ -125,8 +124,7 @@ impl<'a> Survey<'a> {
     }
 
     fn blamed(&self, paths: &[Listed], peers: &[Vec<u32>]) -> BTreeSet<usize> {
-        let pairs = paths.iter().map(|it| self.zones_of(it));
-        let failing = FxHashSet::from_iter(pairs.map(|(one, other)| (one as u32, other as u32)));
+        let failing = FxHashSet::from_iter(paths.iter().map(|it| self.zone_pair(it)));
         let mut faults = vec![0_usize; self.layout.of_zone.len()];
         for (one, other) in &failing {
             faults[*one as usize] += 1;
@@ -167,7 +165,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the groups of paths that are connected through their zones.
-    fn connected(&self, paths: Vec<Listed<'a>>) -> impl Iterator<Item = Group<'a>> {
+    fn connected(&self, mut paths: Vec<Listed<'a>>) -> impl Iterator<Item = Group<'a>> {
         let mut parents: Vec<usize> = (0..self.layout.of_zone.len()).collect();
         for path in &paths {
             let (one, other) = self.zones_of(path);
@@ -175,9 +173,18 @@ impl<'a> Survey<'a> {
             parents[one.max(other)] = one.min(other);
         }
         let mut groups: BTreeMap<usize, Group> = BTreeMap::new();
-        for path in paths {
-            let first = root(&mut parents, self.zones_of(&path).0);
-            groups.entry(first).or_default().paths.push(path);
+        let mut first_zone = |path: &Listed| root(&mut parents, self.zones_of(path).0);
+        // Most paths of a large outage are in one group, which takes over their list.
+        if let Some(first) = paths.first().map(&mut first_zone) {
+            let others = Vec::from_iter(paths.extract_if(.., |it| first_zone(it) != first));
+            for path in others {
+                groups
+                    .entry(first_zone(&path))
+                    .or_default()
+                    .paths
+                    .push(path);
+            }
+            groups.entry(first).or_default().paths = paths;
         }
         for zone in 0..parents.len() {
             if let Some(group) = groups.get_mut(&root(&mut parents, zone)) {

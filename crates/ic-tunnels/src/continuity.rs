@@ -4,6 +4,7 @@
 //! tested, such an event would raise an accepted finding again.
 
 use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 
 use ic_view::finding::Issue;
 use ic_view::text::Text;
@@ -27,7 +28,7 @@ pub(crate) struct Identity {
     what: Text,
     subjects: Vec<Subject>,
     extent: Vec<u32>,
-    paths: Vec<PathKey>,
+    paths: Arc<[PathKey]>,
     /// The hashes of the gateways at the ends of these paths.
     gateways: FxHashSet<u64>,
 }
@@ -56,6 +57,7 @@ impl<'a> Survey<'a> {
         mut paths: Vec<Listed<'a>>,
         memory: &mut Memory,
     ) -> Vec<Listed<'a>> {
+        memory.failing.reserve(paths.len());
         let starts = Vec::from_iter(paths.iter().map(|it| self.since(fault, it, memory)));
         let has_lasted =
             |it: &&Timestamp| u128::from(self.now.saturating_sub(**it)) >= GRACE.as_millis();
@@ -102,14 +104,9 @@ impl<'a> Survey<'a> {
             return groups.into_iter().map(|it| (it, None)).collect();
         }
         let keys = HashSet::<String>::from_iter(groups.iter().map(|it| self.key(fault, it)));
-        let pairs = Vec::from_iter(
-            groups
-                .iter()
-                .map(|it| FxHashSet::from_iter(it.paths.iter().map(|it| self.zones_of(it)))),
-        );
-        let mut places: FxHashMap<(usize, usize), usize> = FxHashMap::default();
-        for (place, pairs) in pairs.iter().enumerate() {
-            places.extend(pairs.iter().map(|it| (*it, place)));
+        let mut places: FxHashMap<(u32, u32), u32> = FxHashMap::default();
+        for (group, place) in groups.iter().zip(0..) {
+            places.extend(group.paths.iter().map(|it| (self.zone_pair(it), place)));
         }
         let mut groups = Vec::from_iter(groups.into_iter().map(Some));
         let mut merged = Vec::new();
@@ -117,16 +114,17 @@ impl<'a> Survey<'a> {
             let Some(own) = self.unrecovered_pairs(former) else {
                 continue;
             };
-            let parts: BTreeSet<usize> = own
-                .iter()
-                .filter_map(|it| places.get(it).copied())
-                .collect();
+            let mut parts = BTreeSet::new();
+            parts.extend(own.iter().filter_map(|it| Some(*places.get(it)? as usize)));
             let is_remnant = |place: &usize| {
                 groups[*place].as_ref().is_some_and(|group| {
                     let has_same_gateways =
                         || self.gateways(group).all(|it| former.gateways.contains(&it));
                     !group.is_evident
-                        && own.is_superset(&pairs[*place])
+                        && group
+                            .paths
+                            .iter()
+                            .all(|it| own.contains(&self.zone_pair(it)))
                         && (!fault.names_gateways() || has_same_gateways())
                 })
             };
@@ -140,7 +138,11 @@ impl<'a> Survey<'a> {
                 let mut whole = Group::default();
                 for part in parts.into_iter().filter_map(|it| groups[it].take()) {
                     whole.zones.extend(part.zones);
-                    whole.paths.extend(part.paths);
+                    if whole.paths.is_empty() {
+                        whole.paths = part.paths;
+                    } else {
+                        whole.paths.extend(part.paths);
+                    }
                 }
                 merged.push((whole, Some(former)));
             }
@@ -150,12 +152,17 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the pairs of zones of a former finding, or `None` if one of its paths has recovered or is gone.
-    fn unrecovered_pairs(&self, former: &Identity) -> Option<FxHashSet<(usize, usize)>> {
-        let pair = |key: &PathKey| {
+    fn unrecovered_pairs(&self, former: &Identity) -> Option<FxHashSet<(u32, u32)>> {
+        let mut pairs = FxHashSet::default();
+        pairs.reserve(former.paths.len());
+        for key in former.paths.iter() {
             let (from, to) = self.layout.ports_of(*key)?;
-            let has_recovered = former.fault.is_over(self.state(from, to));
-            (!has_recovered).then(|| self.layout.zones_of(from, to))
-        };
-        former.paths.iter().map(pair).collect()
+            if former.fault.is_over(self.state(from, to)) {
+                return None;
+            }
+            let (one, other) = self.layout.zones_of(from, to);
+            pairs.insert((one as u32, other as u32));
+        }
+        Some(pairs)
     }
 }

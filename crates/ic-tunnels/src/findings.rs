@@ -139,13 +139,16 @@ impl<'a> Survey<'a> {
         others: &[Issue],
         is_accepted: impl Fn(&str) -> bool,
     ) -> (Judgement, Memory) {
-        let causes = causes(others, is_accepted);
+        let causes = self.causes_of_ports(&causes(others, is_accepted));
         let mut explained: BTreeMap<usize, Vec<Listed>> = BTreeMap::new();
-        let mut own = Vec::new();
+        let mut own = Vec::with_capacity(self.failing().count());
         for path in self.failing() {
-            match self.cause_among(&causes, path) {
-                Some(place) => explained.entry(place).or_default().push(*path),
-                None => own.push(*path),
+            match causes[path.to].or(causes[path.from]) {
+                // No row can cause a small MTU.
+                Some(place) if path.result.state != PathState::SmallPackets => {
+                    explained.entry(place).or_default().push(*path);
+                }
+                _ => own.push(*path),
             }
         }
         let mut memory = Memory {
@@ -165,21 +168,23 @@ impl<'a> Survey<'a> {
         (Judgement { issues, evidence }, memory)
     }
 
-    fn cause_among(&self, causes: &HashMap<Subject, usize>, path: &Listed) -> Option<usize> {
-        // No row can cause a small MTU.
-        if causes.is_empty() || path.result.state == PathState::SmallPackets {
-            return None;
+    /// Returns for each port the place of the issue that explains its failures.
+    fn causes_of_ports(&self, causes: &HashMap<Subject, usize>) -> Vec<Option<usize>> {
+        let mut places = vec![None; self.layout.ends.len()];
+        if causes.is_empty() {
+            return places;
         }
-        let ports = [path.to, path.from].map(|it| self.layout.port(it));
-        let mut subjects = ports.into_iter().flat_map(|port| {
+        for (port, place) in places.iter_mut().enumerate() {
+            let port = self.layout.port(port);
             let (zone, switch) = (port.zone.clone(), port.switch.clone());
-            [
+            let subjects = [
                 Subject::Zone(zone.clone()),
                 Subject::Switch(switch.clone()),
                 Subject::Port { zone, switch },
-            ]
-        });
-        subjects.find_map(|it| causes.get(&it).copied())
+            ];
+            *place = subjects.iter().find_map(|it| causes.get(it).copied());
+        }
+        places
     }
 
     /// Returns the issues of some paths.
@@ -386,12 +391,16 @@ impl<'a> Survey<'a> {
 
     /// Returns `between az1 and az2, and between az1 and az3`.
     fn pairs_with(&self, group: &Group, end: impl Fn(&usize) -> Text) -> Text {
-        let mut pairs = Vec::from_iter(group.paths.iter().map(|it| self.zones_of(it)));
+        let mut pairs = Vec::from_iter(group.paths.iter().map(|it| self.zone_pair(it)));
         pairs.sort_unstable();
         pairs.dedup();
-        let pairs = pairs
-            .iter()
-            .map(|(one, other)| text!("between {} and {}", end(one), end(other)));
+        let pairs = pairs.iter().map(|(one, other)| {
+            text!(
+                "between {} and {}",
+                end(&(*one as usize)),
+                end(&(*other as usize))
+            )
+        });
         named(pairs, "pairs of zones")
     }
 
@@ -399,6 +408,7 @@ impl<'a> Survey<'a> {
     fn evidence(&self, paths: &[Listed]) -> Text {
         let ends = &self.layout.ends;
         let mut seen = FxHashSet::default();
+        seen.reserve(paths.len());
         let mut distinct = paths
             .iter()
             .filter(|it| seen.insert((ends[it.from].gateway_hash, ends[it.to].gateway_hash)));

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use ic_view::hashes::digest;
 use ic_zones::interconnection::{Gateway, Interconnection, TransitPort};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::entry::Record;
 use crate::findings::Fault;
@@ -36,6 +36,10 @@ impl PathKey {
     }
 }
 
+/// A fault between two zones, as a hash that stays the same when other rows change. A large outage has 100,000 of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct FaultKey(u64);
+
 /// A port with its places.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct End {
@@ -46,6 +50,7 @@ pub(crate) struct End {
     /// The number of paths that begin at it: one to each port of another zone on its switch.
     pub paths: usize,
     hash: u64,
+    zone_hash: u64,
     /// The hash of its gateway's chassis name. 0 without a gateway.
     pub gateway_hash: u64,
 }
@@ -104,6 +109,7 @@ impl Layout {
                 gateway,
                 paths: ports - own[&(&*port.switch, &*port.zone)],
                 hash: name_hash(&port.name),
+                zone_hash: name_hash(&port.zone),
                 gateway_hash: gateway.map_or(0, |it| name_hash(&layout.gateway(it).chassis)),
             });
         }
@@ -133,9 +139,9 @@ impl Layout {
     }
 
     /// Returns what stands for a fault between the zones of two ports.
-    pub(crate) fn fault_key(&self, fault: Fault, from: usize, to: usize) -> (Fault, u128, u128) {
-        let (one, other) = self.zones_of(from, to);
-        (fault, self.zone_hashes[one], self.zone_hashes[other])
+    pub(crate) fn fault_key(&self, fault: Fault, from: usize, to: usize) -> FaultKey {
+        let (one, other) = (self.ends[from].zone_hash, self.ends[to].zone_hash);
+        FaultKey(FxBuildHasher.hash_one((fault, one.min(other), one.max(other))))
     }
 
     /// Returns the zones of two ports, the lower one first.

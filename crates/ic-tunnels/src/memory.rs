@@ -9,15 +9,15 @@ use crate::continuity::Identity;
 use crate::cut_offs::CutOffs;
 use crate::entry::Record;
 use crate::findings::Fault;
-use crate::layout::PathKey;
+use crate::layout::{FaultKey, PathKey};
 
 /// The history of the present faults.
 #[derive(Debug, Default)]
 pub struct Memory {
     /// The silent hosts that are known to be up, by chassis name.
     pub(crate) witnesses: HashMap<String, Witness>,
-    /// Since when the paths between two zones have had a fault, by the hashes of their names.
-    pub(crate) failing: FxHashMap<(Fault, u128, u128), Timestamp>,
+    /// Since when the paths between two zones have had a fault.
+    pub(crate) failing: FxHashMap<FaultKey, Timestamp>,
     /// When there last was evidence against a gateway, by chassis name.
     pub(crate) blamed: HashMap<(Fault, String), Timestamp>,
     pub(crate) identities: Vec<Identity>,

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use ic_view::hashes::{digest, fnv};
 use ic_zones::interconnection::Interconnection;
+use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of a gateway's peers. Further far gateways are not tested.
@@ -119,7 +120,7 @@ struct ZoneFacts {
 pub struct Pairs {
     gateways: Vec<GatewayFacts>,
     zones: Vec<ZoneFacts>,
-    by_id: HashMap<u64, usize>,
+    by_id: FxHashMap<u64, usize>,
 }
 
 impl Pairs {

@@ -1,6 +1,7 @@
 //! What a gateway sends to a server, and what the members pass on. `docs/dev/methods.md` describes the JSON.
 
 use std::net::IpAddr;
+use std::ops::Not;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,12 +61,15 @@ pub struct PathResult {
     pub gateway: String,
     pub state: PathState,
     pub figures: Figures,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
     /// Whether the far port has ever answered this publisher, at any gateway.
     pub has_answered: bool,
     /// Whether the far host does not answer a plain ping.
+    #[serde(skip_serializing_if = "Not::not")]
     pub is_host_silent: bool,
     /// Whether echoes keep being lost. A path that keeps failing and returning has this while it is down too.
+    #[serde(skip_serializing_if = "Not::not")]
     pub is_lossy: bool,
     /// The tunnel addresses of the far gateway that do not answer. Empty if it has only one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -73,6 +77,12 @@ pub struct PathResult {
 }
 
 impl Publication {
+    /// Reads the parameters of a call, which have one publication or none. In a large outage this is most of a server's
+    /// work. The parser is generic, so it is called here, in a crate that is optimized for speed.
+    pub fn from_params(params: &str) -> serde_json::Result<Vec<Publication>> {
+        serde_json::from_str(params)
+    }
+
     /// Lists the worst paths of a gateway, and counts the others. `zones` is the number of all zones.
     pub fn new(
         zone: String,
@@ -136,4 +146,11 @@ pub struct Batch {
     /// The age and the chassis name of each publication that did not fit, so that its gateway does not count as silent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<(u64, String)>,
+}
+
+impl Batch {
+    /// Reads a member's reply. This is here for the same reason as [`Publication::from_params`].
+    pub fn from_reply(reply: &[u8]) -> serde_json::Result<Batch> {
+        serde_json::from_slice(reply)
+    }
 }

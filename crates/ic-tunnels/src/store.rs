@@ -158,10 +158,11 @@ impl Store {
         self.entries.is_empty()
     }
 
-    /// Returns the number of paths that a survey has to look at.
+    /// Returns the number of paths, and of lost directions between gateways, that a survey has to look at.
     pub fn size(&self) -> usize {
         let entries = self.entries.values();
-        entries.map(|it| it.results.len() + it.held.len()).sum()
+        let paths: usize = entries.map(|it| it.results.len() + it.held.len()).sum();
+        paths + self.memory.cut_offs.size()
     }
 
     /// Lets each silence that has no finding yet count from now, because this server may have missed publications.

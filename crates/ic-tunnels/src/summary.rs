@@ -88,9 +88,8 @@ impl Survey<'_> {
             .filter(|it| self.find_stale(it.from, it.to).is_none())
             .chain(&self.stale)
             .filter(|it| is_wanted(it.from) || is_wanted(it.to));
-        let mut shown: Vec<_> = listed
-            .map(|it| (it.result.state.rank(), it.from, it.to))
-            .collect();
+        let mut shown = Vec::with_capacity(self.listed.len() + self.stale.len());
+        shown.extend(listed.map(|it| (it.result.state.rank(), it.from, it.to)));
         if shown.len() > MAX_SHOWN {
             shown.select_nth_unstable(MAX_SHOWN);
             shown.truncate(MAX_SHOWN);

@@ -1,6 +1,7 @@
 //! Compares the publications with the present rows.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 
 use ic_view::text::Text;
 use ic_view::view::{Figures, PathCounts, PathState, Timestamp};
@@ -47,9 +48,10 @@ pub struct Survey<'a> {
     pub(crate) layout: &'a Layout,
     store: &'a Store,
     pub(crate) now: Timestamp,
+    /// The paths of each gateway are together, and sorted by their ports.
     pub(crate) listed: Vec<Listed<'a>>,
-    /// The places in `listed`, by the ports.
-    places: FxHashMap<(u32, u32), u32>,
+    /// The places of each gateway's paths in `listed`.
+    places: Vec<Range<usize>>,
     /// The lasting faults that are no longer measured, and that no answer has ended.
     pub(crate) stale: Vec<Listed<'a>>,
     /// See [`Memory::ended`].
@@ -74,8 +76,8 @@ impl Store {
             layout,
             store: self,
             now,
-            listed: Vec::with_capacity(self.size()),
-            places: FxHashMap::with_capacity_and_hasher(self.size(), Default::default()),
+            listed: Vec::with_capacity(self.entries.values().map(|it| it.results.len()).sum()),
+            places: vec![0..0; layout.of_gateway.len()],
             stale: Vec::new(),
             ended: FxHashMap::default(),
             publishers: BTreeMap::new(),
@@ -142,10 +144,7 @@ impl<'a> Survey<'a> {
         }
         // The order of the keys is random, but all members must name the same paths first.
         self.listed[first..].sort_unstable_by_key(|it| (it.from, it.to));
-        for (place, path) in self.listed.iter().enumerate().skip(first) {
-            self.places
-                .insert((path.from as u32, path.to as u32), place as u32);
-        }
+        self.places[gateway] = first..self.listed.len();
         let others = publication.unlisted;
         let missing = layout
             .paths_from(&layout.of_gateway[gateway])
@@ -220,8 +219,10 @@ impl<'a> Survey<'a> {
     }
 
     pub(crate) fn find(&self, from: usize, to: usize) -> Option<&Listed<'a>> {
-        let place = self.places.get(&(from as u32, to as u32))?;
-        self.listed.get(*place as usize)
+        let gateway = self.layout.ends[from].gateway?;
+        let paths = &self.listed[self.places[gateway].clone()];
+        let place = paths.binary_search_by_key(&(from, to), |it| (it.from, it.to));
+        paths.get(place.ok()?)
     }
 
     /// Returns the fault of a path that is no longer measured.

@@ -165,7 +165,8 @@ fn publish<'a>(
     call: &MethodCall,
     observer: impl FnOnce() -> Option<MutexGuard<'a, Observer>>,
 ) -> MethodResult {
-    let publication = parameter::<Publication>(call, "a publication")?;
+    let parameters = Publication::from_params(&call.params);
+    let publication = only_parameter(call, parameters, "a publication")?;
     let zone = publication.as_ref().map(|it| it.zone.clone());
     if let Some(publication) = publication {
         let mut observer = observer().ok_or(WOULD_BLOCK)?;
@@ -198,7 +199,14 @@ fn parameter<T: for<'a> Deserialize<'a>>(
     call: &MethodCall,
     expected: &str,
 ) -> Result<Option<T>, String> {
-    let parameters: Result<Vec<T>, _> = serde_json::from_str(&call.params);
+    only_parameter(call, serde_json::from_str(&call.params), expected)
+}
+
+fn only_parameter<T>(
+    call: &MethodCall,
+    parameters: serde_json::Result<Vec<T>>,
+    expected: &str,
+) -> Result<Option<T>, String> {
     match parameters {
         Ok(mut parameters) if parameters.len() <= 1 => Ok(parameters.pop()),
         _ => Err(format!(

@@ -285,7 +285,7 @@ impl PeerPort {
             self.last_publication = None;
         }
         let reply = reply.ok()?;
-        let batch: Batch = block_if_large(reply.len(), || serde_json::from_slice(&reply)).ok()?;
+        let batch = block_if_large(reply.len(), || Batch::from_reply(&reply)).ok()?;
         self.last_publication = Some(batch.last);
         (!batch.publications.is_empty()).then_some(batch)
     }

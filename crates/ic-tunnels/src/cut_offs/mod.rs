@@ -11,9 +11,10 @@ mod saved;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use ic_view::view::{PathState, Timestamp};
+use rustc_hash::FxHashMap;
 
 use self::reports::Direction;
 pub(crate) use self::reports::Reports;
@@ -49,8 +50,15 @@ struct Cut {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CutOffs {
     /// Since when each direction that is no cut yet has been reported as lost.
-    suspects: HashMap<Ids, Timestamp>,
+    suspects: FxHashMap<Ids, Timestamp>,
     cuts: BTreeMap<Ids, Cut>,
+}
+
+impl CutOffs {
+    /// Returns the number of lost directions.
+    pub fn size(&self) -> usize {
+        self.suspects.len() + self.cuts.len()
+    }
 }
 
 /// A cut with the places of its gateways.
