@@ -12,6 +12,7 @@ use ic_view::view::Timestamp;
 
 use super::background::Background;
 use super::events_file::EventsFile;
+use crate::clock::timestamp;
 use crate::hold::Hold;
 use crate::observed_server::ObservedServer;
 use crate::zones_file::{ZonesFile, warn};
@@ -37,10 +38,14 @@ pub struct Files {
 }
 
 impl Files {
-    /// Reads the events file at startup, and gives its history to the observer.
+    /// Reads the events file at startup, and gives the observer its history and the saved tunnels.
     pub fn open(directory: &Path, zones: ZonesFile, observer: &mut Observer) -> Files {
         let events = EventsFile::open(directory);
         observer.restore_history(events.history());
+        // Another member may ask before the databases are loaded. An empty reply would let its own older memory count.
+        if let Some(saved) = zones.contents() {
+            observer.restore_tunnels(timestamp(), saved.tunnels.clone());
+        }
         Files {
             directory: directory.to_owned(),
             remembered: zones.contents().cloned(),
@@ -78,8 +83,11 @@ impl Files {
             return;
         };
         self.has_logged_hang = false;
+        let change = observer.take_history_change();
+        // A finding about tunnels that has been shown must survive a crash, as nothing may measure it again.
+        let has_news = hold.has_news() || !change.findings.is_empty();
         let is_due = zones == SaveZones::Now
-            || (zones == SaveZones::IfDue && (file.is_due(now) || hold.has_news()));
+            || (zones == SaveZones::IfDue && (file.is_due(now) || has_news));
         let mut remembered = is_due.then(|| SavedState {
             transactions: hold.state_to_save(),
             clients: Vec::from_iter(
@@ -100,7 +108,6 @@ impl Files {
         if is_due {
             self.remembered.clone_from(&remembered);
         }
-        let change = observer.take_history_change();
         self.files.start(move |(events, zones)| {
             events.write(now, change);
             if let Some(remembered) = remembered {
@@ -148,4 +155,25 @@ pub enum SaveZones {
 fn disk_free(directory: &Path) -> Option<u64> {
     let disk = rustix::fs::statvfs(directory).ok()?;
     disk.f_bavail.checked_mul(disk.f_frsize)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn saved_tunnels_are_offered_before_the_databases_are_loaded() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let text = r#"{"version":1,"tunnels":{"time":7}}"#;
+        let saved = serde_json::from_str(text).expect("valid");
+        ZonesFile::new(directory.path()).write(1, saved);
+        let mut observer = Observer::new("10.0.0.1".to_owned());
+        Files::open(
+            directory.path(),
+            ZonesFile::open(directory.path()),
+            &mut observer,
+        );
+        let memory = observer.tunnel_memory(9);
+        assert_eq!(memory.saved.map(|it| it.time), Some(7));
+    }
 }

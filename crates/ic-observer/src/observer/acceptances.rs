@@ -1,13 +1,18 @@
 //! Tells the acceptances which of their findings are over.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use ic_view::acceptance::StoredAcceptance;
 use ic_view::view::{Connection, FindingKind, Timestamp};
 
 use super::Observer;
+use crate::time::Time;
 use crate::verdict::acceptances::AcceptanceChange;
 use crate::verdict::lapses::Sight;
+
+/// Time after a server's start within which all publishers are heard again.
+const RECONNECT_TIME: Duration = Duration::from_secs(15);
 
 impl Observer {
     /// Notes that the server has not run for a while, as after a stop signal or a freeze of its machine.
@@ -54,7 +59,14 @@ impl Observer {
             return Vec::new();
         }
         let silent = || self.tunnels.not_publishing(now);
-        self.acceptances
-            .changes(now, self.tracker.accepted(), silent)
+        // An acceptance without an extent gets that of its finding. With only the first publishers, that would be too
+        // small, and the finding would return when the others report.
+        let has_all_results = now.since(self.started.unwrap_or(now)) >= RECONNECT_TIME;
+        let accepted = if has_all_results {
+            self.tracker.accepted()
+        } else {
+            &[]
+        };
+        self.acceptances.changes(now, accepted, silent)
     }
 }

@@ -69,7 +69,7 @@ impl Observer {
         );
         self.deleted_switches.restore(remembered.deleted_switches);
         self.withdrawals.replace(remembered.withdrawals);
-        self.tunnels.restore(now, remembered.tunnels);
+        self.restore_tunnels(now, remembered.tunnels);
         self.acceptances.lapses.0 = remembered.absences;
     }
 

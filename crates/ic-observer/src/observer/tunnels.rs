@@ -87,13 +87,6 @@ impl TunnelResults {
         Some(self.store.saved(self.watched(), layout))
     }
 
-    pub fn restore(&mut self, now: Timestamp, saved: Option<SavedTunnels>) {
-        if let Some(saved) = &saved {
-            self.store.restore_answers(now, saved);
-        }
-        self.recall.own = saved;
-    }
-
     /// Returns the [`extent::part`] of each gateway that does not publish, or `None` if that is unknown.
     pub fn not_publishing(&self, now: Timestamp) -> Option<HashSet<u32>> {
         let layout = self.layout.as_ref().filter(|_| self.recall.is_current)?;
@@ -141,6 +134,14 @@ impl Observer {
         let TunnelResults { store, layout, .. } = &self.tunnels;
         let batch = layout.as_ref().map(|it| store.batch(now, it, after));
         batch.unwrap_or_default()
+    }
+
+    /// Takes what this server has saved. It counts once the other members have said what they remember.
+    pub fn restore_tunnels(&mut self, now: Timestamp, saved: Option<SavedTunnels>) {
+        if let Some(saved) = &saved {
+            self.tunnels.store.restore_answers(now, saved);
+        }
+        self.tunnels.recall.own = saved;
     }
 
     /// Returns whether this server needs the other members' [`Observer::tunnel_memory`].

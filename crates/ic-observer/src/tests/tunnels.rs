@@ -325,6 +325,30 @@ fn acceptance_of_silence_ends_for_each_gateway_that_publishes_again() {
 }
 
 #[test]
+fn acceptance_without_an_extent_outlasts_the_return_of_the_publishers() {
+    let mut cluster = Cluster::new();
+    cluster.cut = vec![(1, 2), (2, 3), (2, 4)];
+    cluster.pass(30);
+    let key = "gateway-down-az2";
+    cluster.accept(key, None);
+    let mut stored = StoredAcceptance::from_value(&cluster.acceptances[key]);
+    stored.fingerprint.pop();
+    cluster
+        .acceptances
+        .insert(key.to_owned(), stored.to_value());
+    for member in 0..3 {
+        cluster.restart(member);
+        cluster.observers[member].restore_tunnels(cluster.now, None);
+    }
+    cluster.publishing = vec![3, 4];
+    cluster.pass(6);
+    cluster.publishing = vec![1, 3, 4];
+    cluster.pass(40);
+    assert_eq!(cluster.keys(0), [""; 0]);
+    assert!(cluster.view(0).accepted[0].finding.is_some());
+}
+
+#[test]
 fn accepted_finding_of_a_gateway_returns_when_it_spreads() {
     for is_of_earlier_release in [false, true] {
         let mut cluster = Cluster::new();
