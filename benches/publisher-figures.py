@@ -8,6 +8,9 @@ size is measured with one gateway in each zone, and with two (GATEWAYS="1 2"). T
 publisher too, and the far gateways return each marked packet. An ovsdb-server has the rows of Open vSwitch. Times
 are those of the measured process alone. The kernel forwards between veth devices, which are so fast that the publisher's
 filter weighs more than on a real card.
+
+With one gateway in each zone, the played publishers then report all their paths as down. ZONES has the sizes,
+SECONDS_EACH the length of each measurement, and ROUNDS=0 leaves out the forwarding rate.
 """
 
 import asyncio
@@ -16,6 +19,7 @@ import itertools
 import json
 import multiprocessing
 import os
+import random
 import resource
 import socket
 import statistics
@@ -35,8 +39,10 @@ PACKETS = 200_000
 INTERVAL = 3
 IP_PKTINFO = 8
 MAX_PEERS = 200
+MAX_LISTED = 100
 VSWITCH_SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 PROGRAM = os.path.realpath(sys.argv[1])
+OUTAGE = multiprocessing.Value("b", False, lock=False)
 
 NETWORK = """
 mount -t tmpfs none /run; ip link set lo up
@@ -150,21 +156,33 @@ def add_zones(zones: int, gateways: int) -> None:
     assert b'"details"' not in reply, reply[-300:]
 
 
+def path_results(zone: int, zones: int, is_down: bool) -> dict[str, object]:
+    """Returns as many listed paths as a real publisher has. Their round trip changes from call to call."""
+    if is_down:
+        state, cause = "down", {"cause": {"kind": "silent_tunnel", "udp_port": 6081}}
+        figures = {"loss_percent": 100, "time_ms": None, "largest_packet": None}
+    else:
+        state, cause = "up", {}
+        figures = {"loss_percent": 0, "time_ms": round(random.uniform(1, 2), 3), "largest_packet": 1442}
+    others = (n for n in range(1, zones + 1) if n != zone)
+    listed = itertools.islice(others, MAX_LISTED if is_down else min(MAX_LISTED, 2000 // zones))
+    paths = [{"from": f"ts-az{zone}", "to": f"ts-az{n}", "gateway": f"gw{n}", "state": state, "figures": figures,
+              "has_answered": True} | cause for n in listed]
+    return {"paths": paths, "unlisted": {state: zones - 1 - len(paths)}, "unlisted_figures": figures}
+
+
 async def publish_as(zone: int, is_standby: bool, zones: int, peers: dict[str, object] | None) -> None:
-    """Plays a publisher whose paths are all up, with its monitor and as many listed paths as a real one."""
+    """Plays a publisher with its monitor. Its paths are up until OUTAGE is set."""
     await asyncio.sleep(INTERVAL * zone / zones)
     reader, writer = await asyncio.open_connection("127.0.0.1", 6646, limit=1 << 24)
     tables = {name: {} for name in ("Datapath_Binding", "Encap", "Gateway", "Port_Binding")}
     writer.write(request("monitor", "OVN_IC_Southbound", "ports", tables | {"Availability_Zone": {"columns": ["name"]}}))
-    figures = {"loss_percent": 0, "time_ms": 1.234, "largest_packet": 1442}
-    listed = [n for n in range(1, zones + 1) if n != zone][: min(100, 2000 // zones)]
-    paths = [{"from": f"ts-az{zone}", "to": f"ts-az{n}", "gateway": f"gw{n}", "state": "up", "figures": figures,
-              "cause": None, "has_answered": True, "is_host_silent": False, "is_lossy": False} for n in listed]
     results = {"zone": f"az{zone}", "gateway": chassis(zone, is_standby), "port_mtu": 1400, "peers": peers}
-    if not is_standby:
-        results |= {"paths": paths, "unlisted": {"up": zones - 1 - len(listed)}, "unlisted_figures": figures}
-    publication = request("ovn_ic_db.publish", results)
+    is_down = False
     while True:
+        if not is_down:
+            is_down = bool(OUTAGE.value)
+            publication = request("ovn_ic_db.publish", results | ({} if is_standby else path_results(zone, zones, is_down)))
         writer.write(publication)
         while b'"served"' not in await reader.read(1 << 24):
             assert not reader.at_eof()
@@ -198,14 +216,27 @@ def wait_until(is_done: Callable[[], object]) -> None:
     deadline = time.monotonic() + 120
     while not is_done():
         assert time.monotonic() < deadline, output(PROGRAM, "status")[:2000]
-        time.sleep(0.5)
+        time.sleep(1)
+
+
+def view() -> dict:
+    return json.loads(call("ovn_ic_db.interconnection"))["result"] or {}
 
 
 def is_sound(zones: int, gateways: int) -> bool:
-    """Returns whether all paths are up, and all standbys reachable."""
-    tunnels = json.loads(call("ovn_ic_db.interconnection"))["result"].get("tunnels", {})
-    states = [it["state"] for zone in tunnels.get("zones", []) for it in zone["other_gateways"]]
-    return tunnels.get("counts", {}).get("up") == zones * (zones - 1) and states == ["reachable"] * zones * (gateways - 1)
+    """Returns whether all paths are up, and all standbys reachable if the program tests them."""
+    tunnels = view().get("tunnels") or {}
+    if tunnels.get("counts", {}).get("up") != zones * (zones - 1):
+        return False
+    testing = [zone for zone in tunnels["zones"] if "other_gateways" in zone]
+    return all([it["state"] for it in zone["other_gateways"]] == ["reachable"] * (gateways - 1) for zone in testing)
+
+
+def has_outage(zones: int) -> bool:
+    """Returns whether all paths of the played publishers are down, and have their finding."""
+    now = view()
+    down = (now.get("tunnels") or {}).get("counts", {}).get("down")
+    return down == (zones - 1) ** 2 and any(it["kind"] == "tunnel_down" for it in now["findings"])
 
 
 def cpu_seconds(pid: int) -> float:
@@ -213,14 +244,23 @@ def cpu_seconds(pid: int) -> float:
         return sum(map(int, stat.read().split()[13:15])) / os.sysconf("SC_CLK_TCK")
 
 
+def resident_mib(pid: int) -> float:
+    with open(f"/proc/{pid}/status") as status:
+        return int(next(it for it in status if it.startswith("VmRSS")).split()[1]) / 1024
+
+
 def costs(*pids: int) -> list[str]:
-    before = [cpu_seconds(pid) for pid in pids]
-    time.sleep(SECONDS)
+    """Returns the CPU time of each process, and the median and the maximum of its memory."""
+    before, began = [cpu_seconds(pid) for pid in pids], time.monotonic()
+    memory: dict[int, list[float]] = {pid: [] for pid in pids}
+    while time.monotonic() < began + SECONDS:
+        time.sleep(0.25)
+        for pid in pids:
+            memory[pid].append(resident_mib(pid))
     lines = []
     for pid, start in zip(pids, before):
-        with open(f"/proc/{pid}/status") as status:
-            resident = int(next(it for it in status if it.startswith("VmRSS")).split()[1])
-        lines.append(f"{100 * (cpu_seconds(pid) - start) / SECONDS:.2f}% of a CPU, {resident / 1024:.0f} MiB")
+        share = 100 * (cpu_seconds(pid) - start) / (time.monotonic() - began)
+        lines.append(f"{share:.2f}% of a CPU, {statistics.median(memory[pid]):.0f} MiB (at most {max(memory[pid]):.0f})")
     return lines
 
 
@@ -267,6 +307,7 @@ def measure(zones: int, gateways: int) -> None:
             serve_vswitch(stack, work, zones)
         time.sleep(5)
         print(f"{zones} zones of {gateways} gateway{'s' * (gateways - 1)}\n  server without publishers: {costs(server)[0]}")
+        OUTAGE.value = False
         others = multiprocessing.Process(target=publish_as_others, args=(zones, gateways))
         others.start()
         stack.callback(others.terminate)
@@ -279,6 +320,11 @@ def measure(zones: int, gateways: int) -> None:
             for name, cost in zip(pids, costs(*pids.values())):
                 print(f"  {name}: {cost}", flush=True)
             assert is_sound(zones, gateways)
+        if gateways == 1:
+            OUTAGE.value = True
+            wait_until(lambda: has_outage(zones))
+            print(f"  server with all paths down: {costs(server)[0]}", flush=True)
+            assert has_outage(zones)
         others.terminate()
         if zones == 100 and gateways == 1 and ROUNDS:
             compare_forwarding(publisher)
