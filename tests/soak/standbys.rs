@@ -1,6 +1,8 @@
 //! The tunnels that a failover needs, in zones with two gateways under TLS and the enforcing guard. A real failover
 //! confirms what the marked packets have shown.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use ic_view::view::{Reach, Severity, View};
 use test_harness::packets::{Options, Ovn, World};
@@ -117,6 +119,16 @@ fn wait_state(watched: &Watched, gateway: &str, state: Reach, phrase: &str) -> R
     })
 }
 
+/// Returns the keys of the findings of all kinds, at any node.
+fn finding_keys(watched: &Watched) -> Result<BTreeSet<String>> {
+    let mut keys = BTreeSet::new();
+    for node in watched.nodes() {
+        let view: View = serde_json::from_value(watched.world.view(&node)?)?;
+        keys.extend(view.findings.iter().map(|it| it.key.clone()));
+    }
+    Ok(keys)
+}
+
 fn firewall_and_failovers(nodes: u8, underlay: Underlay) -> Result<()> {
     with_standbys(nodes, underlay, |watched| {
         let world = watched.world;
@@ -128,17 +140,23 @@ fn firewall_and_failovers(nodes: u8, underlay: Underlay) -> Result<()> {
         eventually(|| world.check_connections("pod1", "10.17.0.2", "all"))?;
         wait_state(watched, "az2-gw", Reach::Reachable, "2 of 2")?;
 
-        // The first gateway of az2 is the standby now.
-        world.run("internet", &underlay.firewall(&[2], &[1, 11]))?;
-        watched.wait_finding(
-            KEY,
-            Severity::Warning,
-            &["az2-gw", "packets from it do not"],
-        )?;
-        world.run("internet", "nft flush ruleset")?;
-        watched.wait_sound(ALL_ANSWER)?;
-        world.run("internet", &underlay.firewall(&[1, 11], &[2]))?;
-        watched.wait_finding(KEY, Severity::Warning, &["az2-gw", "packets to it do not"])?;
+        // The first gateway of az2 is the standby now. The failover meets the last firewall, so the order differs.
+        let mut firewalls = [
+            (underlay.firewall(&[2], &[1, 11]), "packets from it do not"),
+            (underlay.firewall(&[1, 11], &[2]), "packets to it do not"),
+        ];
+        if nodes > 1 {
+            firewalls.reverse();
+        }
+        for (firewall, direction) in firewalls {
+            world.run("internet", "nft flush ruleset")?;
+            watched.wait_sound(ALL_ANSWER)?;
+            let before = finding_keys(watched)?;
+            world.run("internet", &firewall)?;
+            watched.wait_finding(KEY, Severity::Warning, &["az2-gw", direction])?;
+            let after = finding_keys(watched)?;
+            ensure!(after.difference(&before).eq([KEY]), "{after:?}");
+        }
         wait_state(watched, "az1b-gw", Reach::Reachable, "1 of 2")?;
         world.run("db1", "ovn-ic-db status | grep 'cut off: az2-gw in az2'")?;
         world.run("db1", "ovn-ic-db zone show az2 | grep 'az2-gw  *cut off'")?;
@@ -153,6 +171,43 @@ fn firewall_and_failovers(nodes: u8, underlay: Underlay) -> Result<()> {
         world.check_connections("pod1", "10.17.0.2", "none")?;
         world.run("internet", "nft flush ruleset")?;
         eventually(|| world.check_connections("pod1", "10.17.0.2", "all"))?;
+        watched.wait_sound(ALL_ANSWER)
+    })
+}
+
+/// As with Kube-OVN, each gateway is active for another switch. The firewall admits only today's pairs.
+#[test]
+#[ignore = "waits for minutes of real time: make soak"]
+fn rotated_gateways_test_the_other_pairs() -> Result<()> {
+    World::start_production(&guarded(1))?.with_logs(|world| {
+        let watched = Watched {
+            world,
+            nodes: 1,
+            zones: 2,
+        };
+        world.run(
+            "internet",
+            "for host in az{1,2}{,b}; do on $host start_publisher; done",
+        )?;
+        watched.wait_sound(ALL_ANSWER)?;
+        for gateway in ["az1-gw", "az1b-gw", "az2-gw", "az2b-gw"] {
+            wait_state(&watched, gateway, Reach::Reachable, "1 of 1")?;
+        }
+        for (from, to) in [(1, 12), (12, 1), (11, 2), (2, 11)] {
+            world.run("internet", &Underlay::Geneve.firewall(&[from], &[to]))?;
+        }
+        watched.wait_finding(
+            KEY,
+            Severity::Warning,
+            &["az2-gw", "az2b-gw", "to and from"],
+        )?;
+        world.check_connections("pod1", "10.17.0.2", "all")?;
+        check_no_past_alarm(world)?;
+
+        world.run("az2", "demote_second_gateway")?;
+        world.run_until_ok("db1", "ovn-ic-db doctor | grep path-down-az1-az2")?;
+        eventually(|| world.check_connections("pod1", "10.17.0.2", "some"))?;
+        world.run("internet", "nft flush ruleset")?;
         watched.wait_sound(ALL_ANSWER)
     })
 }
