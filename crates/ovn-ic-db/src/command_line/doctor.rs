@@ -76,7 +76,7 @@ pub struct RevokeFlags {
 }
 
 fn parse_time(text: &str) -> Result<Duration, &'static str> {
-    let time = super::since::age(ic_addresses::unquoted(text));
+    let time = super::since::age(&ic_addresses::unquoted(text).to_ascii_lowercase());
     time.filter(|it| (Duration::from_secs(1)..=MAX_TIME).contains(it))
         .ok_or("must be a time span with a unit, from 1s to 36500d, such as 30m, 2h or 90d")
 }
@@ -90,5 +90,22 @@ fn parse_reason(text: &str) -> Result<String, String> {
         count => Err(format!(
             "has {count} characters; at most {MAX_REASON} are allowed"
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_of_an_acceptance_needs_a_unit_and_a_sensible_length() {
+        let seconds = |text| parse_time(text).ok().map(|it| it.as_secs());
+        for text in ["2h", "2H", "2 hours", "1h60m", " \"2h\"\r"] {
+            assert_eq!(seconds(text), Some(7200), "{text}");
+        }
+        assert_eq!(seconds("1w"), Some(604_800));
+        for text in ["", "2", "0s", "-1h", "2h ago", "1mo", "36501d"] {
+            assert_eq!(seconds(text), None, "{text}");
+        }
     }
 }
