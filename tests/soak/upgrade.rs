@@ -109,7 +109,7 @@ fn publish_dead_gateway(node: &Node) -> Result<Value> {
             json!([{"zone": format!("az{own}"), "gateway": format!("gw{own}"), "paths": paths}]);
         client.call("ovn_ic_db.publish", results)?;
     }
-    Ok(client.call("ovn_ic_db.interconnection", json!([]))?)
+    client.call("ovn_ic_db.interconnection", json!([]))
 }
 
 /// Waits until the acceptance of [`DEAD_GATEWAY`] covers its finding, and returns it.
