@@ -131,9 +131,10 @@ take_over() {
     done
 }
 
+# Keeps the schemas. A conversion would disconnect a command that happens to be connecting, as it does in ovsdb-server.
 start_new() {
     local n
-    for n in $NODES; do ic "$n" run &>>"n$n/new.log" & done
+    for n in $NODES; do OVN_IC_DB_SCHEMA_UPGRADE=false ic "$n" run &>>"n$n/new.log" & done
 }
 
 # Stops the servers of either program.

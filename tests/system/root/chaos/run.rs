@@ -123,12 +123,15 @@ impl ChaosRun {
             // Either end of the link can be the one that loses its leader.
             self.impaired.push((step.target + 1) % 3);
         }
-        match self.hosts.address_holder {
-            Some(holder) if self.sound_node(holder) != holder => {
-                self.hosts.move_address(self.sound_node(holder))
-            }
-            _ => Ok(()),
+        let Some(holder) = self.hosts.address_holder else {
+            return Ok(());
+        };
+        let node = self.sound_node(holder);
+        // If all nodes are impaired, the address stays. The router would refuse a route to an isolated one.
+        if node == holder || self.impaired.contains(&node) {
+            return Ok(());
         }
+        self.hosts.move_address(node)
     }
 
     pub fn send_outsiders(&mut self, node: usize) -> Result<()> {
