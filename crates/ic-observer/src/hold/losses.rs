@@ -50,11 +50,14 @@ impl LossWatch {
         evidence.is_switch_lost = !lost.is_empty();
         evidence.unaffected_hosts.clear();
         // A first installation keeps its mark for long, and should not pay for it.
-        if evidence.is_switch_lost || input.report.phase.is_new() {
+        let is_watching = evidence.is_switch_lost || input.report.phase.is_new();
+        if is_watching {
             add_contacts(&mut evidence.first_contacts, input.sightings);
-            self.update_hosts(input, &lost);
         } else {
             evidence.first_contacts.clear();
+        }
+        if is_watching || !input.report.held.is_empty() {
+            self.update_hosts(input, &lost);
         }
     }
 

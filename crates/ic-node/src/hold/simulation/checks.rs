@@ -231,6 +231,12 @@ impl World {
             };
             return violation(rule, format!("az{} at {}", instance.zone, instance.host));
         }
+        for index in 0..self.instances.len() {
+            let instance = &self.instances[index];
+            if instance.held.is_some() && self.next_reason(instance).is_none() {
+                self.instances[index].last_chance = self.now;
+            }
+        }
         let attempt = without_id("a new host", self.is_standalone);
         let reason = self
             .leading()
@@ -243,6 +249,15 @@ impl World {
         Ok(())
     }
 
+    /// Returns why the leader would hold the instance if it tried now.
+    fn next_reason(&self, instance: &Instance) -> Option<Reason> {
+        let attempt = Attempt {
+            since: instance.last_id,
+            ..without_id(&instance.host, self.is_standalone)
+        };
+        self.leading()?.state.judge(self.now, &attempt)
+    }
+
     /// Returns the leader's finding about the hold.
     pub(super) fn finding(&self) -> Option<&Issue> {
         self.leading()?.finding(self.now)
@@ -250,16 +265,10 @@ impl World {
 
     pub(super) fn check_finding(&self) -> Result<(), Violation> {
         let since = self.knowledge.restart_held_since;
-        // One whose hold has just ended has yet to try again.
+        // One whose hold has just ended has yet to try again. A new cause may arise before it does.
         let is_still_held = |instance: &&Instance| {
-            let attempt = Attempt {
-                since: instance.last_id,
-                ..without_id(&instance.host, self.is_standalone)
-            };
-            let reason = self
-                .leading()
-                .and_then(|it| it.state.judge(self.now, &attempt));
-            reason == instance.held.map(|it| it.reason)
+            self.next_reason(instance) == instance.held.map(|it| it.reason)
+                && self.now - instance.last_chance > MAX_DELAY
         };
         let held = self.long_held().find(is_still_held);
         let held = held.map(|it| it.host.as_str());

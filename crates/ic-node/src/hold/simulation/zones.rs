@@ -60,6 +60,8 @@ pub(super) struct Instance {
     northbound_index: u64,
     southbound_index: u64,
     pub(super) held: Option<HeldAttempts>,
+    /// The last time between two held attempts at which it would have been served.
+    pub(super) last_chance: Timestamp,
 }
 
 /// Consecutive attempts that were held.
@@ -129,6 +131,7 @@ impl Instance {
             northbound_index: 0,
             southbound_index: 0,
             held: None,
+            last_chance: 0,
         }
     }
 

@@ -73,6 +73,8 @@ pub(super) struct HoldState {
     /// See [`HoldReport::held`] and [`HoldReport::waiting`].
     held: BTreeMap<String, HeldHost>,
     waiting: BTreeMap<String, HeldHost>,
+    /// The IDs that count as known for their hosts alone. Those hosts showed no switches during the last hold.
+    standbys: BTreeSet<UnknownTransaction>,
     sessions: ServedSessions,
     evidence: LossEvidence,
     /// The version at the last report.
@@ -216,11 +218,11 @@ impl HoldState {
             return false;
         }
         self.has_news = true;
-        self.evidence = LossEvidence::default();
+        let evidence = std::mem::take(&mut self.evidence);
         self.waiting.clear();
         self.last_addition = None;
         if mark.is_empty() {
-            self.end_hold(now);
+            self.end_hold(now, &evidence);
             return false;
         }
         let has_other_contents = self.own_change != Some(MarkChange::Addition);
@@ -232,6 +234,7 @@ impl HoldState {
                 self.known.deleted_switches = former.deleted_switches;
             }
             self.held.clear();
+            self.standbys.clear();
             self.reported = None;
         }
         self.known.mark = mark.to_owned();
@@ -246,7 +249,7 @@ impl HoldState {
         has_other_contents
     }
 
-    fn end_hold(&mut self, now: Timestamp) {
+    fn end_hold(&mut self, now: Timestamp, evidence: &LossEvidence) {
         let held = std::mem::take(&mut self.held);
         if self.own_change == Some(MarkChange::Removal) {
             // A zone that has left may not have shown its switches. It starts the next hold when it returns.
@@ -254,6 +257,10 @@ impl HoldState {
             self.known
                 .unknown
                 .retain(|it| held.get(&it.host).is_some_and(is_trying));
+            // A standby writes no rows, so its ID says nothing of a zone that is away with the same one.
+            (self.known.unknown, self.standbys) = std::mem::take(&mut self.known.unknown)
+                .into_iter()
+                .partition(|it| evidence.unaffected_hosts.contains(&it.host));
             self.apply(now, Event::Unmarked);
         } else {
             // A release also covers the zones that have not made their first attempt.
@@ -264,11 +271,13 @@ impl HoldState {
 
     /// Returns why an `ovn-ic` must be held back, or `None` if it is served.
     pub(super) fn judge(&self, now: Timestamp, attempt: &Attempt<'_>) -> Option<Reason> {
+        let mut standbys = self.standbys.iter().filter(|it| it.host == attempt.host);
         let transaction = match attempt.since.map(short_id) {
             None => Transaction::Missing,
             Some(id) if known::has_had(&self.known, id) => Transaction::Known,
             // A zone can return before the server has noticed the end of its last session.
             Some(id) if self.sessions.all_ids().contains(&id) => Transaction::Known,
+            Some(id) if standbys.any(|it| it.id == id) => Transaction::Known,
             Some(_) => Transaction::Unknown,
         };
         let situation = Situation {

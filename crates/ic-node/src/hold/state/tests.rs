@@ -124,6 +124,24 @@ fn only_a_release_admits_zones_that_come_later() {
 }
 
 #[test]
+fn id_of_a_standby_admits_no_other_host() {
+    for is_writer in [false, true] {
+        let mut state = marked();
+        let held = Attempt {
+            is_silent: false,
+            ..attempt("a", FOREIGN)
+        };
+        assert!(state.admit(0, &held).reason.is_some());
+        let writers = is_writer.then(|| "a".to_owned());
+        state.evidence.unaffected_hosts.extend(writers);
+        state.own_change = Some(MarkChange::Removal);
+        catch_up(&mut state, 1, &empty());
+        assert_eq!(state.judge(1, &held), None);
+        assert_eq!(state.judge(1, &attempt("b", FOREIGN)).is_none(), is_writer);
+    }
+}
+
+#[test]
 fn served_host_is_spared_until_it_shows_an_unknown_id() -> anyhow::Result<()> {
     let mut state = HoldState::default();
     let sessions = ["a", "b"].map(|host| state.admit(1, &attempt(host, None)));
