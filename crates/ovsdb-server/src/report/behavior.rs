@@ -15,6 +15,8 @@ const MAX_COMMENTS: usize = 64;
 const MAX_COMMENT_BYTES: usize = 2 * MAX_TEXT;
 
 /// What a client has done in its session.
+///
+/// The registry also keeps this for many ended sessions, so the large parts that most sessions lack are boxed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Behavior {
     /// Host of the follower that handed the session over, or `None` if the client connected directly.
@@ -28,7 +30,7 @@ pub struct Behavior {
     pub moved_at: Option<Instant>,
     /// The common name of its certificate. `None` if it has shown none.
     pub certificate: Option<String>,
-    pub certificate_report: Option<CertificateReport>,
+    pub certificate_report: Option<Box<CertificateReport>>,
     /// The last monitor per database that was requested in the style of Open vSwitch's client library.
     pub monitors: Vec<LibraryMonitor>,
     /// Whether the client has enabled `set_db_change_aware`, as daemons do and commands do not.
@@ -43,7 +45,7 @@ pub struct Behavior {
     /// Recent comments, kept for every kind of client. Each applies to the commits after its sequence number.
     pub comments: VecDeque<(u64, String)>,
     /// Why its last writing transaction has failed. `None` if it has succeeded, or if there was none.
-    pub rejection: Option<Rejection>,
+    pub rejection: Option<Box<Rejection>>,
 }
 
 /// A monitor with the ID `["monid", DATABASE]`, which Open vSwitch's C library uses.
@@ -112,13 +114,13 @@ impl Behavior {
         };
         let former = self.rejection.take();
         let (count, first) = former.map_or((0, now), |former| (former.count, former.first));
-        self.rejection = Some(Rejection {
+        self.rejection = Some(Box::new(Rejection {
             error: text("error"),
             details: text("details"),
             count: count.saturating_add(1),
             first,
             last: now,
-        });
+        }));
     }
 }
 
@@ -220,6 +222,6 @@ mod tests {
             first,
             last,
         };
-        assert_eq!(behavior.rejection, Some(expected));
+        assert_eq!(behavior.rejection, Some(Box::new(expected)));
     }
 }

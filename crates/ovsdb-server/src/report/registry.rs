@@ -46,7 +46,7 @@ impl SessionStats {
     }
 
     pub(super) fn certificate(&self) -> Option<super::CertificateReport> {
-        self.behavior.lock().certificate_report.clone()
+        self.behavior.lock().certificate_report.as_deref().cloned()
     }
 
     pub(super) fn server_address(&self) -> Option<std::net::SocketAddr> {

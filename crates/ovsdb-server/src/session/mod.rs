@@ -283,7 +283,7 @@ pub(crate) async fn run(
         it.uid = identity.uid;
         it.server_address = identity.server_address;
         (it.via, it.certificate) = (identity.via, identity.certificate);
-        it.certificate_report = identity.certificate_report;
+        it.certificate_report = identity.certificate_report.map(Box::new);
     });
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
     let _guard = SessionGuard { service, id };
