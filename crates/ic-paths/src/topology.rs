@@ -105,6 +105,19 @@ pub struct Topology {
 }
 
 impl Topology {
+    /// Returns the routed ports of all zones on a switch.
+    pub fn routed_ports<'a>(
+        &'a self,
+        switch: &str,
+    ) -> impl Iterator<Item = &'a TransitPort> + Clone + use<'a> {
+        let zones = self
+            .switches
+            .get(switch)
+            .into_iter()
+            .flat_map(|switch| switch.routed.values());
+        zones.flatten().map(AsRef::as_ref)
+    }
+
     pub fn new(contents: &Contents) -> Topology {
         let mut topology = Topology::default();
         for (zone, rows) in &contents.zones {

@@ -6,11 +6,20 @@ use ic_addresses::parse_subnet;
 use ic_view::name_order::compare_names;
 use ic_view::view::{Platform, Switch};
 use ipnet::IpNet;
+use ovsdb::Uuid;
 
 use crate::claims::count;
 use crate::contents::platforms::{after_switch, has_random_mac};
 use crate::network::Network;
 use crate::row::RowId;
+
+/// Namespace of the UUIDs that are derived from the names of switches. It must never change.
+const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_6645_6646);
+
+/// Returns the UUID of the switch that a server generates under a name.
+pub fn generated_uuid(name: &str) -> Uuid {
+    Uuid::new_v5(&UUID_NAMESPACE, name.as_bytes())
+}
 
 /// Transit switches and routers, and what belongs to them in the southbound database.
 #[derive(Debug, Default)]
@@ -104,6 +113,15 @@ impl Switches {
         self.switches
             .get(name)
             .is_some_and(|it| !it.northbound.is_empty())
+    }
+
+    /// Returns whether a server has created a switch from its settings, as it also does after the loss of its files.
+    pub fn is_generated(&self, name: &str) -> bool {
+        let rows = self.switches.get(name);
+        rows.is_some_and(|rows| {
+            rows.northbound
+                .contains_key(&generated_uuid(name).as_u128())
+        })
     }
 
     /// Returns whether a row of either database names a switch or router.

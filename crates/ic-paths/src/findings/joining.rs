@@ -17,6 +17,10 @@ use crate::analysis::Analysis;
 use crate::reach::OneWay;
 use crate::topology::TransitPort;
 
+/// Prints the zone's router ports that have a gateway, but are on no switch. It fails if there are none.
+const LIST_DETACHED_PORTS: &str = "ovn-nbctl --bare --columns=name find Logical_Router_Port 'gateway_chassis!=[]' | \
+    grep -vxF -e '' -e \"$(ovn-nbctl show | sed -n 's/^ *router-port: //p')\" | sed 's/$/ has lost another switch/' | grep .";
+
 /// Returns an issue for each zone that has a gateway, but no port.
 pub fn no_port(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
     let zones = find(analysis, |_, zone| {
@@ -33,6 +37,10 @@ pub fn no_port(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
             text!("Check the zone's `ovn-ic-controller` log to see why no port is created.");
         let other = match platform {
             Platform::Incus => "Create a remote peer for one of the zone's networks.",
+            _ if may_be_after_loss(analysis) => {
+                "Connect one of the zone's routers to a transit switch. If the databases were lost, restore a backup \
+                 instead, as only that shows the switch of each router."
+            }
             _ => "Connect one of the zone's routers to a transit switch.",
         };
         let mut issue = Issue::critical(
@@ -133,6 +141,12 @@ pub fn alone(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
     issues
 }
 
+/// Returns whether the northbound database has no switch but those that a server has after the loss of its files.
+fn may_be_after_loss(analysis: &Analysis) -> bool {
+    let switches = &analysis.switches;
+    switches.wanted().all(|name| switches.is_generated(name))
+}
+
 /// Returns the transit switch with the most zones.
 fn main_switch(analysis: &Analysis) -> Option<&str> {
     let switches = analysis.switches.wanted();
@@ -162,7 +176,7 @@ fn networks_of(analysis: &Analysis, switch: &str) -> Vec<IpNet> {
 }
 
 /// Returns the switch that a zone belongs on: the only one that it has left routes on, whose network it has, that other
-/// zones use, or that exists. `None` if the rows do not tell, as a guess could connect it to another tenant.
+/// zones use, or that a client has created. `None` if the rows do not tell, as a guess could connect it to another tenant.
 fn switch_for<'a>(analysis: &'a Analysis, zone: &NamedZone) -> Option<&'a str> {
     let topology = &analysis.topology;
     let has_routes = |switch: &str| analysis.advertises_on(zone.id, switch);
@@ -174,11 +188,14 @@ fn switch_for<'a>(analysis: &'a Analysis, zone: &NamedZone) -> Option<&'a str> {
     };
     let is_used = |switch: &str| topology.zone_count(switch) > 0;
     let signs: [&dyn Fn(&str) -> bool; 4] = [&has_routes, &has_network, &is_used, &|_| true];
-    signs.into_iter().find_map(|sign| {
+    let switch = signs.into_iter().find_map(|sign| {
         let others = analysis.switches.wanted();
         let mut found = others.filter(|it| topology.routed_on(zone.id, it).is_empty() && sign(it));
         found.next().filter(|_| found.next().is_none())
-    })
+    })?;
+    // A server that has lost its files generates the same switches, whichever ones the zones had.
+    let has_sign = has_routes(switch) || has_network(switch) || is_used(switch);
+    (has_sign || !analysis.switches.is_generated(switch)).then_some(switch)
 }
 
 /// Returns the commands that connect the router of a zone to its switch. Empty if the rows lack a value.
@@ -230,6 +247,13 @@ fn connect_commands(
     let lrp = tool_argument(&format!("lrp-{}", name.replace('\n', "\\n")));
     let lsp = tool_argument(&format!("lsp-{name}"));
     let (mac, addresses) = (remedies::mac_for(&name), addresses.join(" "));
+    // Only the zone's own database shows whether it has lost another switch, which this one must not stand in for.
+    let unless_lost =
+        if analysis.switches.is_generated(switch) && !analysis.advertises_on(zone.id, switch) {
+            format!("{LIST_DETACHED_PORTS} || ")
+        } else {
+            String::new()
+        };
     let (switch, chassis) = (tool_argument(switch), tool_argument(&gateway.chassis));
     // The router may still have its port, which the rows do not show. A second one in that network would cut it off.
     let (show, has_network) = (
@@ -243,7 +267,7 @@ fn connect_commands(
     let find = format!("ovn-nbctl get Logical_Router_Port \"$({find})\" name");
     let lines = [
         format!(
-            "{show} | grep '{has_network}' || ovn-nbctl lrp-add {router} {lrp} {mac} {addresses} \
+            "{show} | grep '{has_network}' || {unless_lost}ovn-nbctl lrp-add {router} {lrp} {mac} {addresses} \
              -- lrp-set-gateway-chassis {lrp} {chassis}"
         ),
         format!(
@@ -324,4 +348,48 @@ pub fn no_way_back(analysis: &Analysis) -> Vec<Issue> {
         issue
     });
     issues.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_rows::switches::generated_uuid;
+    use ic_rows::testing::rows::changes;
+
+    use super::*;
+
+    /// Returns the advice for az1, which has no port, beside the switch `ts` and further rows.
+    fn advice(is_generated: bool, rows: &str) -> String {
+        let mut switch = changes("switch ts 169.254.100.0/24");
+        if is_generated {
+            switch[0].0 = generated_uuid("ts").as_u128();
+        }
+        let mut analysis = Analysis::default();
+        analysis.apply(switch);
+        analysis.apply(changes(&format!(
+            "datapath ts 1\nzone az1\ngateway az1 gw1 192.0.2.1\n{rows}"
+        )));
+        let issues = analysis.issues();
+        let issue = issues
+            .iter()
+            .find(|it| it.kind == FindingKind::NoPort)
+            .expect("an issue");
+        let lines = Vec::from_iter(issue.commands.iter().map(|command| command.line.as_str()));
+        format!("{} {}", issue.remedy, lines.join("\n"))
+    }
+
+    #[test]
+    fn generated_switch_is_proposed_only_with_a_sign() {
+        let joins = |advice: &str| {
+            ["lsp-add ts ", "lost another switch"].map(|words| advice.contains(words))
+        };
+        let alone = advice(true, "");
+        assert_eq!(joins(&alone), [false, false]);
+        assert!(alone.contains("restore a backup"), "{alone}");
+        assert_eq!(joins(&advice(false, "")), [true, false]);
+        assert_eq!(
+            joins(&advice(true, "route az1 ts 10.1.0.1/16 169.254.100.1")),
+            [true, false]
+        );
+        assert_eq!(joins(&advice(true, "join az2 2")), [true, true]);
+    }
 }

@@ -4,6 +4,7 @@ mod addresses;
 pub mod all;
 pub mod duplicate_routes;
 mod gateways;
+pub mod incus;
 mod invalid;
 mod joining;
 mod named_zones;

@@ -9,6 +9,7 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Command, IC_NBCTL};
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
+use serde_json::json;
 
 use crate::links::Clash;
 use crate::topology::{Topology, TransitPort};
@@ -108,17 +109,33 @@ pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
 
 /// Returns the command that makes a switch. Kube-OVN ignores one without its mark, and cannot join one without subnets.
 pub fn create_switch(name: &str, subnets: &str, is_marked: bool) -> Command {
+    create_switch_with(name, &switch_ids(subnets, is_marked))
+}
+
+/// Returns the `external_ids` of such a switch.
+pub(super) fn switch_ids(subnets: &str, is_marked: bool) -> Vec<(String, String)> {
+    let subnets = (!subnets.is_empty()).then_some(("subnet", subnets));
+    let ids = subnets
+        .into_iter()
+        .chain(is_marked.then_some(("vendor", "kube-ovn")));
+    ids.map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect()
+}
+
+/// Returns the command that makes a switch with these `external_ids`.
+pub(super) fn create_switch_with(name: &str, ids: &[(String, String)]) -> Command {
     let name = tool_argument(name);
     let mut line = format!("{IC_NBCTL} -- --may-exist ts-add {name}");
-    let subnets = (!subnets.is_empty()).then(|| column_argument("external_ids:subnet", subnets));
-    let mark = is_marked.then(|| "external_ids:vendor=kube-ovn".to_owned());
-    let columns = subnets
-        .into_iter()
-        .chain(mark)
-        .collect::<Vec<_>>()
-        .join(" ");
-    if !columns.is_empty() {
-        line += &format!(" -- set Transit_Switch {name} {columns}");
+    if !ids.is_empty() {
+        line += &format!(" -- set Transit_Switch {name}");
+    }
+    for (key, value) in ids {
+        let argument = if key.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+            column_argument(&format!("external_ids:{key}"), value)
+        } else {
+            shell_word(format!("external_ids:{}={}", json!(key), json!(value)))
+        };
+        line += &format!(" {argument}");
     }
     Command::new("", line)
 }

@@ -6,9 +6,9 @@ use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 use serde_json::json;
 
-use super::MISSING_GRACE;
 use super::named_zones::{NamedZone, text_key};
-use super::remedies::{MAX_FIXES, create_switch};
+use super::remedies::{MAX_FIXES, create_switch_with, switch_ids};
+use super::{MISSING_GRACE, incus};
 use crate::analysis::Analysis;
 
 /// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
@@ -99,6 +99,7 @@ fn without_switch(analysis: &Analysis, name: &str, ports: usize) -> Issue {
         _ => text!("The switch still has {} Port_Binding rows.", ports),
     };
     issue.effect = "Zones no longer use the switch.".into();
+    incus::add_caveat(&mut issue, analysis, &[name.to_owned()]);
     let condition = column_argument("transit_switch", name);
     issue.commands = vec![
         recreate_switch(analysis, name),
@@ -114,17 +115,13 @@ pub fn recreate_switch(analysis: &Analysis, name: &str) -> Command {
     if analysis.switches.has_router_ports(name) {
         return insert_command("Transit_Router", name);
     }
-    let (subnets, is_marked) = former_switch(analysis, name);
-    create_switch(name, &subnets, is_marked)
+    create_switch_with(name, &former_ids(analysis, name))
 }
 
 /// Returns one command that makes the switches among `names` again without `ovn-ic-nbctl`, or `None` if all are routers.
 pub fn reinsert_switches(analysis: &Analysis, names: &[String]) -> Option<Command> {
     let insertion = |name: &String| {
-        let (subnets, is_marked) = former_switch(analysis, name);
-        let subnets = (!subnets.is_empty()).then_some(["subnet", subnets.as_str()]);
-        let mark = is_marked.then_some(["vendor", "kube-ovn"]);
-        let ids = Vec::from_iter(subnets.into_iter().chain(mark));
+        let ids = former_ids(analysis, name);
         json!({"op": "insert", "table": "Transit_Switch", "row": {"name": name, "external_ids": ["map", ids]}})
     };
     let switches = names
@@ -134,17 +131,19 @@ pub fn reinsert_switches(analysis: &Analysis, names: &[String]) -> Option<Comman
     (!insertions.is_empty()).then(|| transact_command(insertions))
 }
 
-/// Returns the subnets of a switch's remaining ports, and whether it needs Kube-OVN's mark.
-fn former_switch(analysis: &Analysis, name: &str) -> (String, bool) {
-    let ports = analysis.topology.switches.get(name).into_iter();
-    let ports = ports.flat_map(|it| it.routed.values()).flatten();
+/// Returns the `external_ids` that the platform of a switch's remaining ports needs.
+fn former_ids(analysis: &Analysis, name: &str) -> Vec<(String, String)> {
+    // This comes first, as Incus names its ports as Kube-OVN does.
+    if incus::has_created(analysis, name) {
+        return incus::external_ids(analysis, name);
+    }
+    let ports = analysis.topology.routed_ports(name);
     let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());
     let networks = [false, true].into_iter().filter_map(network);
     let subnets: Vec<_> = networks.map(|it| it.trunc().to_string()).collect();
-    // Incus names its ports as Kube-OVN does.
     let mut zones = ports.clone().map(|it| NamedZone::new(analysis, it.zone));
-    let is_marked = !name.starts_with("ts-incus-") && zones.any(|it| it.platform.may_be_kube_ovn());
-    (subnets.join(","), is_marked)
+    let is_marked = zones.any(|it| it.platform.may_be_kube_ovn());
+    switch_ids(&subnets.join(","), is_marked)
 }
 
 fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Text) -> Issue {
@@ -170,6 +169,34 @@ mod tests {
     use ic_rows::testing::rows::changes;
 
     use super::*;
+
+    #[test]
+    fn switch_of_incus_gets_its_keys_also_under_another_pattern() {
+        for name in ["ts-incus-region-web", "peering"] {
+            let mut analysis = Analysis::default();
+            analysis.apply(changes(&format!(
+                "zone az1\ngateway az1 gw1 192.0.2.1\nport az1 {name} 169.254.7.17/28,fd42:7::1/64 gw1\n\
+                 zone a=b\ngateway a=b gw2 192.0.2.2\nport a=b {name} 169.254.7.18/28,fd42:7::2/64 gw2"
+            )));
+            let issues = analysis.issues();
+            let issue = issues
+                .iter()
+                .find(|it| it.kind == FindingKind::SwitchMismatch)
+                .expect("an issue");
+            let keys = r#"external_ids:incus-managed=true external_ids:incus-subnet-ipv4=169.254.7.16/28
+                'external_ids:incus-subnet-ipv6="fd42:7::/64"' 'external_ids:"incus-allocation-a=b"="169.254.7.18,fd42:7::2"'
+                'external_ids:incus-allocation-az1="169.254.7.17,fd42:7::1"'"#;
+            let words = Vec::from_iter(issue.commands[0].line.split(' ').skip(10));
+            assert_eq!(words, Vec::from_iter(keys.split_whitespace()));
+            assert!(issue.effect.to_string().contains("a backup is better"));
+            let insertion = reinsert_switches(&analysis, &[name.to_owned()]).expect("a command");
+            assert!(
+                insertion
+                    .line
+                    .contains(r#"["incus-allocation-a=b","169.254.7.18,fd42:7::2"]"#)
+            );
+        }
+    }
 
     #[test]
     fn missing_switches_read_each_port_once() {

@@ -7,18 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ic_guard::judge::protection;
+pub use ic_rows::switches::generated_uuid;
 use ic_schemas::IcDatabase;
 use ic_settings::switches::{DesiredSwitches, Families, MAX_SWITCHES};
 use ovsdb_net::client::quoted;
-use uuid::Uuid;
 
 /// Mark of generated switches in `external_ids`. Only marked switches are deleted, and Kube-OVN controllers since
 /// v1.15.3 ignore all others.
 const VENDOR: (&str, &str) = ("vendor", "kube-ovn");
 /// The `external_ids` key that holds the subnet for the routers attached to a switch.
 const SUBNET: &str = "subnet";
-/// Namespace of the UUIDs that are derived from the names of switches. It must never change.
-const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_6645_6646);
 const KEPT_FOR_OTHERS: &str = "keeping transit switches beyond TS_NUM: another member has a higher TS_NUM, announces none, or is not connected";
 
 /// The columns of a `Transit_Switch` row that a plan needs.
@@ -236,11 +234,6 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch], kept: u32) -> S
         }
     }
     plan
-}
-
-/// Returns the UUID of the switch that a plan creates under a name.
-pub fn generated_uuid(name: &str) -> Uuid {
-    Uuid::new_v5(&UUID_NAMESPACE, name.as_bytes())
 }
 
 /// Returns the name of switch number `i`: `ts`, `ts1`, `ts2`, ...
