@@ -278,6 +278,17 @@ tests:
           - { labels: '{alertname="OvnIcDbCompactionFails"}', value: 1 }
       - { expr: 'ALERTS{alertname="OvnIcDbDiskFailure"}', eval_time: 15m, exp_samples: [] }
 
+  - name: a backup fails once, and later for good
+    interval: 1m
+    input_series:
+      - { series: 'ovn_ic_db_findings{instance="a", kind="backup_failed", severity="warning"}', values: "0 1 0x5 1x10" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 7m, exp_samples: [] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbBackupFails"}', value: 1 }
+
   - name: a disk is slow
     interval: 15s
     input_series:

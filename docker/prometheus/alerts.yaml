@@ -275,6 +275,16 @@ groups:
           summary: "{{ $labels.instance }} cannot write {{ $labels.database }}"
           description: "The disk is full, read-only or broken. `ovn-ic-db doctor` and the log have the error."
 
+      # The age of the last backup says nothing, as a node makes none while its data stays the same.
+      - alert: OvnIcDbBackupFails
+        expr: max by (job, kind) (ovn_ic_db_findings{kind="backup_failed", severity="warning"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node cannot back up its databases"
+          description: "Its backups may lack the latest changes. `ovn-ic-db doctor` names the node and the error."
+
       - alert: OvnIcDbSlowDisk
         expr: histogram_quantile(0.99, rate(ovn_ic_db_fsync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

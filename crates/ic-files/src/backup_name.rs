@@ -40,7 +40,7 @@ pub fn keep(fs: &dyn FileSystem, file: &Path, word: &str, now: SystemTime) -> io
 }
 
 /// Returns date and time (UTC) in the basic format of ISO 8601, which has no special characters for file names.
-fn stamp(now: SystemTime) -> String {
+pub(crate) fn stamp(now: SystemTime) -> String {
     let now = Timestamp::try_from(now.max(UNIX_EPOCH)).unwrap_or(Timestamp::MAX);
     now.strftime("%Y%m%dT%H%M%SZ").to_string()
 }

@@ -4,6 +4,7 @@
 //! each database's Raft member. [`view`] tracks the databases and the other members, and [`http`] serves the status
 //! page, the API, metrics and probes.
 
+pub mod backups;
 mod blank_host;
 mod clock;
 pub mod guard;

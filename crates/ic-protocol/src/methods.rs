@@ -15,6 +15,8 @@ pub const REPORT: &str = "ovn_ic_db.report";
 pub const EXPECTED: &str = "ovn_ic_db.expected";
 /// Adds an event with a text, for commands of operators.
 pub const RECORD: &str = "ovn_ic_db.record";
+/// Takes `[[PORT, ...]]`, the ports that a restore has brought back.
+pub const RESTORED_PORTS: &str = "ovn_ic_db.restored_ports";
 /// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].
 pub const TRACE: &str = "ovn_ic_db.trace";
 /// Takes `[PUBLICATION]` from a gateway, and returns a `Receipt`. With `[]`, it only says whether the caller may publish.

@@ -77,6 +77,8 @@ pub struct Settings {
     pub hand_over: bool,
     /// Whether a northbound database that was created empty holds back the zones of an earlier one.
     pub protects_zones: bool,
+    /// Whether the node backs up its databases by itself.
+    pub makes_backups: bool,
     /// The TLS settings, or `None` without `ENABLE_SSL=true`.
     pub tls: Option<TlsSettings>,
     /// What the rows of the databases decide about TLS.
@@ -218,6 +220,7 @@ impl Settings {
             listen_source,
             cluster,
             protects_zones: protect.map_or(Ok(true), |given| given.boolean())?,
+            makes_backups: sources.boolean("OVN_IC_DB_BACKUPS")?.unwrap_or(true),
             hand_over: hand_over.map_or(Ok(true), |given| given.boolean())?,
             tls,
             row_authority: RowAuthority::resolve(flags, &sources)?,

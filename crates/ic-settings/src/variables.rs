@@ -61,6 +61,8 @@ pub const VARIABLES: &[Variable] = variables! {
     files: "OVN_IC_DB_DURABLE", Some("--durable"), "always",
         "When a standalone server syncs a write before replying: `always`, or only if the client has `asked`. With \
          `asked`, a power failure can lose the writes since the last sync.";
+    files: "OVN_IC_DB_BACKUPS", None, "true",
+        "Whether the node backs up its databases into `ovn_ic_backups`, in their directory.";
     files: "OVN_IC_DB_SCHEMA", Some("--schema"), "unset",
         "Schema version: an OVN release from `22.03` to `26.09`, `latest`, or `compatible` (also named `incus`). If \
          unset, `compatible` is used.";

@@ -11,7 +11,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use ic_protocol::methods::{INTERCONNECTION, MAX_TEXT, PORT_MTUS, RECORD, VIEW_STOPPED_PREFIX};
+use ic_observer::reports::backups::RestoredPort;
+use ic_protocol::methods::{
+    INTERCONNECTION, MAX_TEXT, PORT_MTUS, RECORD, RESTORED_PORTS, VIEW_STOPPED_PREFIX,
+};
 use ic_schemas::IcDatabase;
 use ic_settings::Environment;
 use ic_view::view::{View, is_starting};
@@ -338,6 +341,15 @@ pub async fn record(servers: &ServerAddresses, event: &str) {
     let event: String = event.chars().take(MAX_TEXT).collect();
     let servers = servers.of(IcDatabase::Southbound);
     for (_, call) in call_all(servers, RECORD, &json!([event]), RECORD_TIMEOUT) {
+        let _ = call.await;
+    }
+}
+
+/// Tells the servers which ports a restore has brought back, so that they notice if a zone lacks one. Errors are
+/// ignored, as the restore is complete, and other programs do not have the method.
+pub async fn report_restored_ports(servers: &ServerAddresses, ports: &[RestoredPort]) {
+    let servers = servers.of(IcDatabase::Southbound);
+    for (_, call) in call_all(servers, RESTORED_PORTS, &json!([ports]), RECORD_TIMEOUT) {
         let _ = call.await;
     }
 }

@@ -2,5 +2,6 @@
 
 pub mod before_conversion;
 pub mod copied;
+pub mod local;
 pub mod restored;
 pub mod write;

@@ -29,6 +29,7 @@ use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
+use crate::backups::{Backups, restored_ports};
 use crate::blank_host::Fence;
 use crate::clock::register_skip_time;
 use crate::guard::Guard;
@@ -193,9 +194,9 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
     // The HTTP server stops when this function returns.
     let _http_task = http_server.map(|server| {
         server.start(HttpContext {
-            databases,
+            databases: databases.clone(),
             tls: tls.clone(),
-            interconnection: Some(handle),
+            interconnection: Some(handle.clone()),
             names: settings.http_names.clone(),
         })
     });
@@ -212,12 +213,21 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
     let files = loading::open_files(settings, directories).await?;
     crate::guard::expect_rules(&guards, &files);
     crate::guard::read_replaced_members(&guards, directories);
+    let restored = restored_ports::of_file(&files[1]);
     loading::load(
         process, servers, files, &decisions, &schemas, &hold, &failed,
     )
     .await?;
     let delayed = DelayedConversion::new(&schemas, servers);
     servers[0].spawn(delayed.run());
+    let backups = Backups::new(
+        settings.makes_backups,
+        &directories.databases,
+        databases,
+        handle,
+        restored,
+    );
+    servers[0].spawn(backups.run());
     crate::service_manager::report_ready();
     if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
         let mut by_rows = servers.iter().filter_map(|server| {

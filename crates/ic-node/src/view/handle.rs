@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ic_observer::observer::Observer;
+use ic_observer::reports::backups::{BackupStatus, MAX_RESTORED_PORTS, RestoredPort};
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::VIEW_STOPPED_PREFIX;
 use ic_view::text::Text;
@@ -27,6 +28,9 @@ struct Shared {
     observer: Mutex<Observer>,
     current: Mutex<Current>,
     publishers: Publishers,
+    backups: Mutex<Arc<BackupStatus>>,
+    /// The ports of restores that the observer has yet to get.
+    restored_ports: Mutex<Vec<RestoredPort>>,
     /// The number of the current view.
     changes: watch::Sender<u64>,
     /// Notified when there is work to do before the next scheduled pass.
@@ -57,6 +61,8 @@ impl InterconnectionHandle {
                 report: MemberReport::default(),
             }),
             publishers: Publishers::default(),
+            backups: Mutex::default(),
+            restored_ports: Mutex::default(),
             changes: watch::Sender::new(0),
             wake: Notify::new(),
         }))
@@ -82,6 +88,31 @@ impl InterconnectionHandle {
     /// Returns the last view. See [`InterconnectionHandle::check_current`].
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.0.current.lock().view)
+    }
+
+    /// Returns the state of this node's own backups.
+    pub(crate) fn backups(&self) -> Arc<BackupStatus> {
+        Arc::clone(&self.0.backups.lock())
+    }
+
+    pub(crate) fn set_backups(&self, status: BackupStatus) {
+        *self.0.backups.lock() = Arc::new(status);
+    }
+
+    /// Keeps the ports of a restore for the next pass that has both databases.
+    pub(crate) fn add_restored_ports(&self, ports: Vec<RestoredPort>) {
+        let mut waiting = self.0.restored_ports.lock();
+        let room = MAX_RESTORED_PORTS - waiting.len();
+        waiting.extend(
+            ports
+                .into_iter()
+                .filter(RestoredPort::is_plausible)
+                .take(room),
+        );
+    }
+
+    pub(super) fn take_restored_ports(&self) -> Vec<RestoredPort> {
+        std::mem::take(&mut self.0.restored_ports.lock())
     }
 
     /// Returns a view with everything that belongs to one zone, or `None` if there is no zone of that name.

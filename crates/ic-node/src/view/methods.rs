@@ -10,7 +10,7 @@ use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::{
     ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PORT_MTUS, PUBLICATIONS, PUBLISH,
-    RECORD, REPORT, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply,
+    RECORD, REPORT, RESTORED_PORTS, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply,
 };
 use ic_settings::startup::StartupSettings;
 use ic_tunnels::publication::{Batch, Publication, Receipt};
@@ -31,6 +31,7 @@ pub const NAMES: &[&str] = &[
     EVENTS,
     REPORT,
     RECORD,
+    RESTORED_PORTS,
     ACCESS,
     GUARD,
     SETTINGS,
@@ -76,10 +77,10 @@ fn answer(
     records: &LogRateLimiter,
     call: &MethodCall,
 ) -> MethodResult {
-    if call.method != RECORD {
+    if ![RECORD, RESTORED_PORTS].contains(&&*call.method) {
         interconnection.check_current()?;
     }
-    if [RECORD, PUBLISH].contains(&&*call.method) && !call.may_write {
+    if [RECORD, RESTORED_PORTS, PUBLISH].contains(&&*call.method) && !call.may_write {
         return Err("not allowed: the client may only read".to_owned());
     }
     match &*call.method {
@@ -143,6 +144,11 @@ fn answer(
             interconnection.record(&call.host, Text::from(text), author);
             Ok(Bytes::from_static(b"{}"))
         }
+        RESTORED_PORTS => {
+            let ports = parameter(call, "[PORT, ...]")?;
+            interconnection.add_restored_ports(ports.unwrap_or_default());
+            Ok(Bytes::from_static(b"{}"))
+        }
         other => Err(format!("unknown method {other}")),
     }
 }
@@ -190,6 +196,7 @@ fn without_zones(report: MemberReport) -> MemberReport {
         },
         transactions_of_hold: None,
         blocked_deletion: None,
+        restore: None,
         ..report
     }
 }

@@ -286,6 +286,7 @@ impl Driver {
                 observer.server_started(now, time, program);
             }
             observer.set_rules(now, IcDatabase::BOTH.map(|it| self.guards.rules(it)));
+            observer.ports_restored(now, self.handle.take_restored_ports());
         }
         for commit in commits {
             observer.commit(commit);
@@ -298,6 +299,7 @@ impl Driver {
         observer.visits(visits);
         observer.set_hold_report(hold_report);
         observer.counters(now, counters);
+        observer.set_backups(self.handle.backups());
         if let Some(report) = report {
             self.handle.set_report(report.clone());
             observer.report(now, report);
@@ -444,6 +446,7 @@ impl Driver {
         let loopback = own.and_then(|own| own_name::loopback_address(&own, self.aliases.hosts()));
         report.loopback_address = loopback.map(|ip| ip.to_string());
         report.disk_free = disk_free;
+        report.backup_failure = self.handle.backups().failure.clone();
         report.has_left_volume = self.files.has_left_volume();
         report.guard = self.guards.report(&report);
         report.guard.publishers = Vec::from_iter(self.handle.publishers().list(now));

@@ -3,6 +3,9 @@
 //! Each `ovn-ic` deletes its zone's copy of the switch together with the ports on it, and does not recreate the ports
 //! when the switch returns. The router's own port remains. The rows show none of this afterwards, so it is remembered
 //! here.
+//!
+//! A zone also loses its ports if the server lacks the switch after a loss. Nothing is deleted then, but a restore brings
+//! back the rows of those ports, so they are watched in the same way.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -11,21 +14,24 @@ use ic_addresses::{parse_subnet, port_words};
 use ic_paths::findings::remedies::create_switch;
 use ic_rows::contents::Contents;
 use ic_rows::contents::platforms::has_random_mac;
-use ic_rows::contents::zone_rows::uuid;
-use ic_rows::row::{Row, RowChange};
+use ic_rows::row::{Row, RowChange, RowId};
 use ic_view::finding::{Issue, column_argument, key_of, tool_argument};
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Platform, Subject, Timestamp, Zone};
+use ic_view::view::{Command, Connection, FindingKind, Platform, Subject, Timestamp, Zone};
 use serde::{Deserialize, Serialize};
 
 use super::disconnected_zones::listed;
+use crate::reports::backups::{MAX_RESTORED_PORTS, RestoredPort};
 use crate::reports::clients::ClientChange;
+use crate::sessions::presence::{Northbound, Presence};
 use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
 use crate::wording::means;
 
-/// Maximum number of switches, and of the ports of each. Further ones are not remembered.
+/// Maximum number of deleted switches, of switches with restored ports, and of the ports of each. Further ones are not
+/// remembered.
 const MAX_SWITCHES: usize = 32;
+const MAX_RESTORED_SWITCHES: usize = 1_024;
 const MAX_PORTS: usize = 1_000;
 
 /// By how much the two databases, or the reports of members, may be out of step.
@@ -36,6 +42,9 @@ const REACTION_TIME: Duration = Duration::from_secs(30);
 
 /// A port is forgotten once it has not been missing for this long. A restore brings it back only for a moment.
 const MEMORY: Duration = Duration::from_secs(60);
+
+/// How long a restored port is watched at most, while its zone is not known to be served.
+const MAX_ABSENCE: Duration = Duration::from_secs(7 * 86_400);
 
 /// How long a zone's controller may take to recreate a port.
 const GRACE: Duration = Duration::from_secs(10);
@@ -48,13 +57,16 @@ pub struct DeletedSwitches {
     recent_ports: VecDeque<(String, LostPort)>,
 }
 
-/// A switch that was deleted. This is a storage format.
+/// A switch that was deleted, or whose ports were restored. This is a storage format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DeletedSwitch {
     name: String,
-    /// When it was deleted.
+    /// When it was deleted, or else when its ports were restored.
     pub time: Timestamp,
+    /// Whether it is only known that its ports were restored.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_restored: bool,
     /// Its subnets, as its row had them.
     subnets: String,
     platform: Platform,
@@ -75,19 +87,94 @@ struct LostPort {
     /// The addresses of the router's port behind it.
     mac: String,
     network: String,
+    /// The UUID of that router. Empty if it is unknown.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    router: String,
     /// When the port was deleted, or when it stopped being missing. 0 while it is missing.
     #[serde(skip)]
     since: Timestamp,
 }
 
+impl LostPort {
+    /// Returns `None` unless it is the port of a router: only that has a network address.
+    fn new(port: &RestoredPort, since: Timestamp) -> Option<LostPort> {
+        let mut words = port_words(&port.address);
+        Some(LostPort {
+            zone: port.zone.clone(),
+            name: port.name.clone(),
+            mac: words.next()?.to_owned(),
+            network: words.find(|it| parse_subnet(it).is_ok())?.to_owned(),
+            router: port.router.clone(),
+            since,
+        })
+    }
+
+    /// Returns whether its router is on a switch again, even under another name. The zone's other routers do not count.
+    fn is_back(&self, contents: &Contents, zone: &Zone, on: &str) -> bool {
+        let rows = contents
+            .zone_id(&zone.name)
+            .and_then(|id| contents.zones.get(&id));
+        let ports = rows.into_iter().flat_map(|rows| &rows.ports);
+        ports.filter_map(|id| contents.row(*id)).any(|port| {
+            matches!(port, Row::Port { switch, name, router, address, .. } if switch == on
+                && (*name == self.name
+                    || self.router.is_empty()
+                    || *router == self.router
+                    || port_words(address).any(|word| word == self.network)))
+        })
+    }
+}
+
 impl DeletedSwitches {
     /// Restores the state that was saved before a restart.
     pub fn restore(&mut self, mut switches: Vec<DeletedSwitch>) {
-        switches.truncate(MAX_SWITCHES);
+        switches.truncate(MAX_SWITCHES + MAX_RESTORED_SWITCHES);
         switches
             .iter_mut()
             .for_each(|switch| switch.ports.truncate(MAX_PORTS));
         self.switches = switches;
+    }
+
+    /// Watches the ports that a restore has brought back, until their zones have had the time to delete them.
+    pub fn watch_restored(&mut self, now: Timestamp, ports: &[RestoredPort]) {
+        let watched = self.switches.iter().filter(|switch| switch.is_restored);
+        let mut room =
+            MAX_RESTORED_PORTS.saturating_sub(watched.map(|switch| switch.ports.len()).sum());
+        for restored in ports.iter().take(MAX_RESTORED_PORTS) {
+            let Some(port) = LostPort::new(restored, now) else {
+                continue;
+            };
+            let Some(switch) = self.entry_for_restore(now, &restored.switch) else {
+                continue;
+            };
+            if let Some(known) = switch
+                .ports
+                .iter_mut()
+                .find(|known| known.name == port.name)
+            {
+                *known = port;
+            } else if room > 0 && switch.ports.len() < MAX_PORTS {
+                switch.ports.push(port);
+                room -= 1;
+            }
+        }
+    }
+
+    fn entry_for_restore(&mut self, now: Timestamp, name: &str) -> Option<&mut DeletedSwitch> {
+        let is_new = self.switches.iter().all(|switch| switch.name != name);
+        if is_new && self.switches.len() < MAX_RESTORED_SWITCHES {
+            self.switches.push(DeletedSwitch {
+                name: name.to_owned(),
+                time: now,
+                is_restored: true,
+                ..DeletedSwitch::default()
+            });
+        }
+        self.switches.iter_mut().find(|switch| switch.name == name)
+    }
+
+    fn deleted(&self) -> impl DoubleEndedIterator<Item = &DeletedSwitch> {
+        self.switches.iter().filter(|switch| !switch.is_restored)
     }
 
     /// Records changed rows. Must be called before they are applied to `contents`.
@@ -110,10 +197,11 @@ impl DeletedSwitches {
                     ..
                 }) if *platform != Platform::Incus && !kept.contains(name) => {
                     let former = self.switches.extract_if(.., |it| it.name == *name).next();
-                    if self.switches.len() < MAX_SWITCHES {
+                    if self.deleted().count() < MAX_SWITCHES {
                         self.switches.push(DeletedSwitch {
                             name: name.clone(),
                             time,
+                            is_restored: false,
                             subnets: subnets.clone(),
                             platform: *platform,
                             change: None,
@@ -122,30 +210,15 @@ impl DeletedSwitches {
                         });
                     }
                 }
-                Some(Row::Port {
-                    zone: Some(zone),
-                    name,
-                    switch,
-                    address,
-                    ..
-                }) if new.is_none() => {
-                    let mut words = port_words(address);
-                    // Only a router port has a network address.
-                    let (Some(mac), Some(network)) =
-                        (words.next(), words.find(|it| parse_subnet(it).is_ok()))
+                Some(row @ Row::Port { switch, .. }) if new.is_none() => {
+                    let Some(port) =
+                        RestoredPort::of_row(row).and_then(|port| LostPort::new(&port, time))
                     else {
                         continue;
                     };
                     if self.recent_ports.len() >= MAX_PORTS {
                         self.recent_ports.pop_front();
                     }
-                    let port = LostPort {
-                        zone: uuid(*zone),
-                        name: name.clone(),
-                        mac: mac.to_owned(),
-                        network: network.to_owned(),
-                        since: time,
-                    };
                     self.recent_ports.push_back((switch.clone(), port));
                 }
                 _ => {}
@@ -159,7 +232,7 @@ impl DeletedSwitches {
         &mut self,
         now: Timestamp,
         contents: &Contents,
-        list: &ZoneList,
+        (list, presence): (&ZoneList, &Presence),
         changes: impl Iterator<Item = &'a ClientChange> + Clone,
     ) -> Vec<Issue> {
         let zones = std::cell::LazyCell::new(|| {
@@ -172,32 +245,24 @@ impl DeletedSwitches {
             if !exists {
                 switch.missed = now;
             }
-            switch.take_ports(&self.recent_ports);
-            let mut deletions = changes.clone().filter(|change| {
-                change.deleted_switches.contains(&switch.name)
-                    && change.time.apart(switch.time) <= GRACE
-            });
-            switch.change = switch.change.take().or_else(|| deletions.next().cloned());
-            let mut lost = Vec::new();
-            switch.ports.retain_mut(|port| {
-                // If the switch was not recreated, assume that the deletion was intended, unless it cut the zone off.
-                let zone = zones.get(port.zone.as_str()).filter(|zone| {
-                    if exists {
-                        zone.ports.iter().all(|it| it.switch != switch.name)
-                    } else {
-                        zone.ports.is_empty()
-                    }
+            if switch.is_restored {
+                switch.platform = contents.switches.platform(&switch.name);
+                // The zones recreate the ports that the northbound database asks for.
+                switch
+                    .ports
+                    .retain(|port| !is_requested(contents, &port.name));
+            } else {
+                switch.take_ports(&self.recent_ports);
+                let mut deletions = changes.clone().filter(|change| {
+                    change.deleted_switches.contains(&switch.name)
+                        && change.time.apart(switch.time) <= GRACE
                 });
-                lost.extend(zone.map(|zone| (*zone, port.clone())));
-                port.since = match (zone, port.since) {
-                    (Some(_), _) => 0,
-                    (None, 0) => now,
-                    (None, since) => since,
-                };
-                zone.is_some() || now.since(port.since) <= MEMORY
-            });
+                switch.change = switch.change.take().or_else(|| deletions.next().cloned());
+            }
+            let lost = switch.update_ports(now, contents, &zones, presence);
             issues.extend(switch.issue(exists, lost));
-            has_none || !switch.ports.is_empty() || now.since(switch.time) <= MEMORY
+            let matters = has_none || now.since(switch.time) <= MEMORY;
+            !switch.ports.is_empty() || matters && !switch.is_restored
         });
         if has_none && issues.is_empty() {
             issues.extend(self.no_switch(list));
@@ -213,7 +278,7 @@ impl DeletedSwitches {
         zones
             .iter()
             .find(|it| it.gateways.is_empty() && it.platform.may_be_kube_ovn())?;
-        let last = self.switches.last()?;
+        let last = self.deleted().next_back()?;
         let what = text!(
             "Transit switch {:name} was deleted, leaving no transit switches",
             last.name
@@ -224,7 +289,7 @@ impl DeletedSwitches {
         let mut issue = Issue::critical(kind, key, what, remedy);
         issue.effect = text!("The zones cannot reach each other.");
         issue.evidence = last.evidence();
-        issue.commands = self.switches.iter().map(DeletedSwitch::creation).collect();
+        issue.commands = self.deleted().map(DeletedSwitch::creation).collect();
         issue.subjects = zones
             .iter()
             .map(|it| Subject::Zone(it.name.clone()))
@@ -234,7 +299,56 @@ impl DeletedSwitches {
     }
 }
 
+fn is_requested(contents: &Contents, port: &str) -> bool {
+    let rows = (port.to_owned(), RowId::MIN)..=(port.to_owned(), RowId::MAX);
+    contents.port_requests.range(rows).next().is_some()
+}
+
+/// Returns whether a zone has sessions at both databases, without which it deletes nothing.
+fn is_served(zone: &Zone, presence: &Presence) -> bool {
+    presence.get(&zone.name).is_some_and(|zone| {
+        matches!(zone.connection, Connection::Connected { .. })
+            && zone.northbound == Northbound::NotMissed
+    })
+}
+
 impl DeletedSwitch {
+    /// Forgets the ports that have been back for long enough, and returns those that are missing. `zones` are by ID.
+    fn update_ports<'a>(
+        &mut self,
+        now: Timestamp,
+        contents: &Contents,
+        zones: &HashMap<&str, &'a Zone>,
+        presence: &Presence,
+    ) -> Vec<(&'a Zone, LostPort)> {
+        let exists = contents.has_switch(&self.name);
+        let awaits_zones = self.is_restored && now.since(self.time) <= MAX_ABSENCE;
+        let mut lost = Vec::new();
+        self.ports.retain_mut(|port| {
+            let zone = zones.get(port.zone.as_str()).copied();
+            let lacking = zone.filter(|zone| {
+                if exists {
+                    !port.is_back(contents, zone, &self.name)
+                } else {
+                    // If the switch was not recreated, assume that the deletion was intended, unless it cut the zone off.
+                    !self.is_restored && zone.ports.is_empty()
+                }
+            });
+            if let Some(zone) = lacking {
+                port.since = 0;
+                lost.push((zone, port.clone()));
+                return true;
+            }
+            if port.since == 0
+                || awaits_zones && zone.is_some_and(|zone| !is_served(zone, presence))
+            {
+                port.since = now;
+            }
+            now.since(port.since) <= MEMORY
+        });
+        lost
+    }
+
     /// Adds the ports in `deleted` that were lost together with this switch.
     fn take_ports(&mut self, deleted: &VecDeque<(String, LostPort)>) {
         let times = self.time.minus(SKEW)..=self.missed.plus(REACTION_TIME);
@@ -254,6 +368,16 @@ impl DeletedSwitch {
         let names = listed(&zones, |it| text!("{:name}", it), "and");
         let what = match lost.len() {
             0 => return None,
+            1 if self.is_restored => text!(
+                "A restore brought back the port of {} on transit switch {:name}, but the zone has lost it",
+                names,
+                self.name
+            ),
+            _ if self.is_restored => text!(
+                "A restore brought back the ports of {} on transit switch {:name}, but their zones have lost them",
+                names,
+                self.name
+            ),
             1 => text!(
                 "Transit switch {:name} was deleted, along with the port of {}",
                 self.name,
@@ -265,7 +389,11 @@ impl DeletedSwitch {
                 names
             ),
         };
-        let remedy = if exists {
+        let remedy = if self.is_restored {
+            text!(
+                "In each zone, reconnect the switch to the existing router port. If a port was removed on purpose, accept this finding."
+            )
+        } else if exists {
             text!(
                 "The switch has been recreated. In each zone, reconnect the switch to the existing router port."
             )
@@ -286,12 +414,15 @@ impl DeletedSwitch {
         }
         issue.subjects = vec![Subject::Switch(self.name.clone())];
         issue.subjects.extend(zones.into_iter().map(Subject::Zone));
-        (issue.since, issue.grace) = (Some(self.time), GRACE);
+        (issue.since, issue.grace) = ((!self.is_restored).then_some(self.time), GRACE);
         Some(issue)
     }
 
     fn evidence(&self) -> Text {
         match &self.change {
+            _ if self.is_restored => text!(
+                "The backup has a Port_Binding row for each, which was deleted again. A zone does that if it lacks the port."
+            ),
             Some(it) => text!("A client at {:address} deleted it{}.", it.host, means(it)),
             None => text!(
                 "Its Transit_Switch row was deleted. No member has reported which client deleted it."

@@ -1,5 +1,5 @@
-//! Database files that another program has deleted or replaced, that a migration has left behind, or whose directory
-//! cannot be synced.
+//! Database files that another program has deleted or replaced, that a migration has left behind, whose directory
+//! cannot be synced, or whose backup fails.
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
@@ -67,6 +67,25 @@ pub(super) fn unsynced(members: &Members, now: Timestamp, member: &Member) -> Op
     Some(issue)
 }
 
+/// Returns an issue if a member cannot make a backup that is due.
+pub(super) fn backup_failed(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
+    let host = &member.host;
+    let report = members.fresh(now, host)?;
+    let failure = report.backup_failure.as_deref()?;
+    let what = text!("The automatic backup on {:address} has failed", host);
+    let remedy = text!(
+        "Free up disk space, or let the server's user write to `ovn_ic_backups`. The server tries again each minute."
+    );
+    let (kind, severity) = (FindingKind::BackupFailed, Severity::Warning);
+    let mut issue = issue(kind, severity, "backup", host, what, remedy);
+    issue.effect = Text::from("That node's backups may lack the latest changes.");
+    issue.evidence = text!("{}.", failure);
+    let commands =
+        ["df -h", "ls -la"].map(|line| with_path(host, line, &report.directory, "/etc/ovn"));
+    issue.commands = commands.into();
+    Some(issue)
+}
+
 /// Returns an issue if a rebuild of a member's host would bring back the databases from the day of its migration.
 pub(super) fn outdated_volume(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
     let host = &member.host;
@@ -93,7 +112,7 @@ pub(super) fn outdated_volume(members: &Members, now: Timestamp, member: &Member
 /// After a failed copy, the last command starts the server with its present files.
 const MOVE_BACK: [&str; 3] = [
     "ovn-ic-db-node stop",
-    "cp --backup=numbered -p /etc/ovn/ovn_ic_* /var/lib/ovn/ && sync && ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn && \
+    "cp --backup=numbered -pRH /etc/ovn/ovn_ic_* /var/lib/ovn/ && sync && ovn-ic-db-node set OVN_DBDIR=/var/lib/ovn && \
      mv /etc/ovn/ovn_ic_* $(mktemp -d /etc/ovn/moved-XXXX)",
     "ovn-ic-db-node start",
 ];

@@ -70,6 +70,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         issues.extend(super::slow_disk::issue_of(members, now, member, &databases));
         issues.extend(super::files::replaced(members, now, member));
         issues.extend(super::files::unsynced(members, now, member));
+        issues.extend(super::files::backup_failed(members, now, member));
         issues.extend(super::files::outdated_volume(members, now, member));
         issues.extend(super::open_files::issue_of(members, now, member));
         if !is_gone {

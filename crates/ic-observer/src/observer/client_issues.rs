@@ -86,10 +86,12 @@ impl Observer {
         }
         let others = self.peers.clients().flat_map(|report| &report.changes);
         let changes = self.own_changes.iter().chain(others);
-        issues.extend(
-            self.deleted_switches
-                .issues(now, &self.contents, &self.zones, changes),
-        );
+        issues.extend(self.deleted_switches.issues(
+            now,
+            &self.contents,
+            (&self.zones, &self.presence),
+            changes,
+        ));
         // Clusters under one name delete each other's routes.
         self.withdrawals
             .all

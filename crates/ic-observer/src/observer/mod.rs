@@ -8,6 +8,7 @@
 
 mod acceptances;
 mod announcements;
+mod backups;
 mod client_changes;
 mod client_issues;
 mod connections;
@@ -74,6 +75,7 @@ pub struct Observer {
     own_failures: Vec<HostFailure>,
     own_changes: Vec<ClientChange>,
     deleted_switches: deleted_switches::DeletedSwitches,
+    backups: backups::Backups,
     withdrawals: withdrawals::Withdrawals,
     former_subnets: former_subnets::FormerSubnets,
     registrations: registrations::Registrations,
@@ -222,6 +224,7 @@ impl Observer {
         if report.host == self.host {
             self.load.add(now, &report);
         } else {
+            self.take_restore(now, &mut report);
             let withdrawals = report.clients.as_mut().and_then(|it| it.withdrawals.take());
             if let Some(all) =
                 withdrawals.filter(|_| peers::southbound_role(&report) == Some(Role::Leader))
@@ -288,6 +291,8 @@ impl Observer {
             clients: Some(self.client_report()),
             findings: self.tracker.starts(),
             elections: self.elections.recent(now).collect(),
+            backup_to_restore: self.backup_to_restore().map(str::to_owned),
+            restore: self.restore_to_report(now),
             ..own
         })
     }
@@ -386,6 +391,7 @@ impl Observer {
         let mut issues = causes::without_symptoms(issues);
         members::shut_out::explain(&self.members, now, &self.zones, &failures, &mut issues);
         failures.add_to(now, &self.zones, &mut issues);
+        self.name_backup(now, &mut issues);
         // An issue that clears by itself needs a write or an election, and both wait for the disks.
         let delay = self.members.longest_disk_delay(now);
         for issue in issues.iter_mut().filter(|it| !it.grace.is_zero()) {

@@ -6,6 +6,7 @@ use ic_rows::row::RowChange;
 use ic_view::view::{Role, Timestamp, Writer};
 use serde::{Deserialize, Serialize};
 
+use super::backups::Restore;
 use super::clients::ClientReport;
 use super::guard::GuardReport;
 use super::syncs::SlowSyncs;
@@ -59,6 +60,15 @@ pub struct MemberReport {
     /// The directory that it cannot sync, and the error. `None` if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unsynced_directory: Option<(String, String)>,
+    /// Why the backup that is due has failed. `None` if none has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_failure: Option<String>,
+    /// The path of its backup that has the switches that the database lacks. `None` if it has no such backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_to_restore: Option<String>,
+    /// The restore that it was told of a moment ago, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
     /// The deletion of transit switches that it last found blocked as the northbound leader, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked_deletion: Option<BlockedDeletion>,

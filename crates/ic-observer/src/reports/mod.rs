@@ -1,5 +1,6 @@
 //! What a server tells its observer and the other members.
 
+pub mod backups;
 pub mod clients;
 pub mod guard;
 pub mod member;

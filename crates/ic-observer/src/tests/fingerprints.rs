@@ -294,6 +294,10 @@ fn all_findings(
             of_members(|it, _| it.unsynced_directory = Some(Default::default())),
         ),
         (
+            "backup",
+            of_members(|it, _| it.backup_failure = Some(String::new())),
+        ),
+        (
             "deletion",
             of_members(|it, _| {
                 it.blocked_deletion = Some(BlockedDeletion {

@@ -10,6 +10,7 @@ use ic_view::format::{age, utc};
 use ic_view::view::{Connection, Evidence, Finding, Timestamp, View, Zone};
 
 use super::scene::Scene;
+use crate::reports::backups::{BackupStatus, RestoredPort, UsableBackup};
 use crate::reports::member::Election;
 
 /// 2026-12-18, the day of all scripts.
@@ -156,6 +157,36 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             };
             scene.write(client, vec![(format!("{zone} zone"), Some(row))]);
             scene.rename(zone, name);
+        }
+        [
+            host,
+            "is",
+            "told",
+            "of",
+            "the",
+            "restored",
+            "ports",
+            "on",
+            switch,
+        ] => {
+            let keys = scene.keys("").into_iter();
+            let ports = keys.filter_map(|key| RestoredPort::of_row(scene.row(&key)?));
+            let ports = ports.filter(|port| port.switch == *switch).collect();
+            let server = scene.server(host);
+            scene.servers[server].observer.ports_restored(now, ports);
+        }
+        // `HOST has backups of a,b a` gives the server two backups, the oldest first.
+        [host, "has", "backups", "of", backups @ ..] => {
+            let usable = (1..).zip(backups).map(|(number, switches)| UsableBackup {
+                path: format!("/etc/ovn/ovn_ic_backups/{number}"),
+                switches: switches.split(',').map(str::to_owned).collect(),
+            });
+            let status = BackupStatus {
+                usable: usable.collect(),
+                ..BackupStatus::default()
+            };
+            let server = scene.server(host);
+            scene.servers[server].observer.set_backups(status.into());
         }
         ["server", host, rest @ ..] => change_server(scene, host, rest),
         ["leader", host] => {
@@ -311,6 +342,22 @@ fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 router: String::new(),
             };
             vec![(format!("{zone} port {switch}"), port)]
+        }
+        ["port", switch, address, "of", router] => {
+            let port = Row::Port {
+                zone: id,
+                name: format!("{switch}-{zone}-{router}"),
+                switch: (*switch).to_owned(),
+                kind: None,
+                gateway: Some(chassis(&zone.replace("az", "gw"))),
+                address: format!(
+                    "02:00:00:00:{}:01 {address}/24",
+                    address.rsplit('.').next().expect("an address")
+                ),
+                key: (ic_rows::testing::rows::id(address) as u32).into(),
+                router: (*router).to_owned(),
+            };
+            vec![(format!("{zone} port {switch} {router}"), port)]
         }
         ["check", "on", target] => {
             let check = Row::HealthCheck {

@@ -262,7 +262,7 @@ finding_kinds! {
     ///
     /// Fix: [Renew it](../tls.md#renew-the-certificates), and restart that `ovn-ic`.
     ZoneCertificateEnds,
-    /// Paths: Zones lost their ports when a transit switch was deleted.
+    /// Paths: Zones lost their ports when a transit switch was deleted, or lack ports that a restore has brought back.
     ///
     /// Fix: Reattach each zone's router port. Recreating the switch or restoring a backup is not enough.
     SwitchDeleted,
@@ -459,6 +459,10 @@ finding_kinds! {
     ///
     /// Fix: Move the databases to a local file system, or let the server's user read the directory. Then restart it.
     DirectoryUnsynced,
+    /// Nodes: An [automatic backup](../backup.md#automatic-backups) is due, and has failed.
+    ///
+    /// Fix: Free up disk space, or let the server's user write to `ovn_ic_backups`.
+    BackupFailed,
     /// Nodes: The databases are in `/etc/ovn`, while `/var/lib/ovn` is another file system and has outdated ones. A host
     /// that is rebuilt around that file system would serve those.
     ///

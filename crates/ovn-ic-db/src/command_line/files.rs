@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use ic_client::flags::ServerFlags;
 
-use super::DatabaseFilter;
+use super::{DatabaseFilter, Since};
 
 /// The flags of `backup`.
 #[derive(Debug, Clone, Args)]
@@ -55,9 +55,12 @@ pub struct RestoreFlags {
     /// Timeout in seconds for finding the leader, and for each reply
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub timeout: u64,
-    /// Backup directory, or the backup file of a single database
-    #[arg(value_name = "DIR|FILE")]
-    pub source: PathBuf,
+    /// Use this node's last automatic backup before a duration ago (30m, 2h, 1d) or a UTC time ('2026-12-25 13:30')
+    #[arg(long, value_name = "TIME", value_parser = Since::parse)]
+    pub at: Option<Since>,
+    /// Backup directory, or the backup file of a single database; with --at, a directory of automatic backups
+    #[arg(value_name = "DIR|FILE", required_unless_present = "at")]
+    pub source: Option<PathBuf>,
 }
 
 /// The flags of `compact`.

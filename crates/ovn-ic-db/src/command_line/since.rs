@@ -1,4 +1,4 @@
-//! The value of `events --since`.
+//! The value of `events --since` and `restore --at`.
 
 use std::time::Duration;
 

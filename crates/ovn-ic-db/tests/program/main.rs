@@ -30,6 +30,7 @@ mod new_cluster;
 mod no_room;
 mod node_helper;
 mod operator;
+mod own_backups;
 mod pod_labels;
 mod protection;
 mod recovery;

@@ -147,6 +147,8 @@ catalogue! {
             "Size of the file after its last compaction.";
         DISK_FREE: Gauge "ovn_ic_db_disk_free_bytes" []
             "Free space on the database disk.";
+        LAST_BACKUP: Gauge "ovn_ic_db_last_backup_timestamp_seconds" []
+            "When this node last backed itself up. It does so only after a change. Omitted if it has no backup.";
         FILE_WRITABLE: Gauge "ovn_ic_db_file_writable" ["database"]
             "1 if the file can be written.";
         FILE_UNWRITTEN: Gauge "ovn_ic_db_file_unwritten_transactions" ["database"]

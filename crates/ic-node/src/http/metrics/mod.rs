@@ -34,6 +34,13 @@ pub fn text(context: &HttpContext) -> prometheus::Result<String> {
         add_certificates(&mut exposition, &tls.current());
     }
     process::add(&mut exposition);
+    let backups = context
+        .interconnection
+        .as_ref()
+        .map(|handle| handle.backups());
+    if let Some(time) = backups.and_then(|backups| backups.last) {
+        exposition.number(&catalogue::LAST_BACKUP, &[], time / 1000);
+    }
     let current = context
         .interconnection
         .as_ref()

@@ -1,5 +1,6 @@
 //! `ovn-ic-db backup`: saves the databases of running servers to standalone files.
 
+mod container;
 mod last_transaction;
 mod old_backup;
 mod write;
@@ -98,6 +99,13 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
             export.version.row_count(),
             path.display(),
             export.remote
+        ));
+    }
+    if container::is_in_own_file_system(&flags.directory) {
+        program::notice(&format!(
+            "warning: {} is in the container's own file system, so the backup goes with the container; copy it out, \
+             or use a mounted directory",
+            flags.directory.display()
         ));
     }
     Ok(())

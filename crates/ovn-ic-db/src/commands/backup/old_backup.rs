@@ -9,15 +9,11 @@ use std::time::SystemTime;
 use anyhow::Context;
 use ic_files::inspection::inspect;
 use ic_files::{backup_name, hold_mark};
+use ic_node::backups::contents::has_data;
 use ic_node::hold::switch_names;
-use ic_node::transit_switches::plan::generated_uuid;
-use ic_protocol::external_ids::ROLL_CALL_KEY;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
-
-use crate::commands::named_rows::{NamedRow, rows};
-use crate::commands::restore::{NB_GLOBAL, SB_GLOBAL};
 
 /// Returns whether the backup at `path` has something that `new` lacks because its database is empty. Blocks.
 pub fn would_be_lost(path: &Path, new: &Version) -> bool {
@@ -50,19 +46,4 @@ pub fn keep(path: &Path, reason: &str, now: SystemTime) -> anyhow::Result<()> {
     );
     program::notice(&warning);
     Ok(())
-}
-
-/// Returns whether a database has more than a new server and its first clients create by themselves.
-fn has_data(version: &Version) -> bool {
-    let is_data = |row: NamedRow<'_>| match row.table_name() {
-        "Transit_Switch" => row.uuid() != generated_uuid(&row.text("name")),
-        NB_GLOBAL | SB_GLOBAL => {
-            let is_setting =
-                |key: &String| !hold_mark::KEYS.contains(&&**key) && key != ROLL_CALL_KEY;
-            row.pairs("external_ids").keys().any(is_setting) || !row.pairs("options").is_empty()
-        }
-        _ => true,
-    };
-    let mut tables = version.schema().tables.iter();
-    tables.any(|table| rows(version, &table.name).any(is_data))
 }

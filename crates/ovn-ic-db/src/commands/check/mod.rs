@@ -5,11 +5,12 @@ mod report;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use ic_files::backup::{copied, local};
 use ic_files::inspection::{Problem, inspect, recover};
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ovsdb_daemon::program;
-use ovsdb_file::TornRecord;
+use ovsdb_file::{Disk, TornRecord};
 
 use crate::command_line::CheckFlags;
 use crate::lock_file;
@@ -33,8 +34,16 @@ pub fn main(flags: &CheckFlags) -> ExitCode {
     ExitCode::from(statuses.max().unwrap_or(0))
 }
 
-/// Checks the files `*.db` of a directory. Returns the worst exit status.
+/// Checks the files `*.db` of a directory, or the automatic backups in it. Returns the worst exit status.
 fn check_directory(directory: &Path) -> u8 {
+    let backups = local::list(directory).unwrap_or_default();
+    if let Some(worst) = backups
+        .iter()
+        .map(|backup| check_directory(&backup.path))
+        .max()
+    {
+        return worst;
+    }
     let why = match database_files(directory) {
         Ok(files) => match files.iter().map(|file| check(file)).max() {
             Some(worst) => match missing_database(&files) {
@@ -75,7 +84,11 @@ fn check(path: &Path) -> u8 {
     let name = path.display();
     match inspected {
         Ok(inspected) => {
-            let summary = report::summary(&inspected);
+            let mut summary = report::summary(&inspected);
+            // A backup has one record after the schema.
+            if inspected.records == 2 && copied::is_unserved(&Disk, path).unwrap_or(false) {
+                summary += &format!("; backup of {}", inspected.last.date_text());
+            }
             match &inspected.torn {
                 None => {
                     program::print(&format!("{name}: ok: {summary}\n"));

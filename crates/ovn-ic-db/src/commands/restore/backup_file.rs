@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use ic_files::backup::copied;
+use ic_files::backup::{copied, local};
 use ic_files::hold_mark;
 use ic_files::inspection::inspect;
 use ic_schemas::IcDatabase;
@@ -34,6 +34,12 @@ pub struct BackupFile {
 pub fn read_all(source: &Path, databases: &[IcDatabase]) -> anyhow::Result<Vec<BackupFile>> {
     if !source.is_dir() {
         return Ok(vec![read_one(source.to_owned(), databases, "")?]);
+    }
+    if local::list(source).is_ok_and(|backups| !backups.is_empty()) {
+        bail!(
+            "{}: is a directory of automatic backups; name one of them, or select one with --at TIME; nothing was changed",
+            source.display()
+        );
     }
     let read = |it: &IcDatabase| read_one(backup_path(source, *it), &[*it], &hint(source, *it));
     databases.iter().map(read).collect()

@@ -2,9 +2,10 @@
 
 use anyhow::Context;
 use ic_client::LeaderRequirement;
-use ic_client::view_query::ViewQuery;
+use ic_client::view_query::{ViewQuery, report_restored_ports};
 use ic_files::hold_mark;
 use ic_guard::rules::Mode;
+use ic_node::backups::restored_ports;
 use ic_schemas::IcDatabase::{self, Northbound, Southbound};
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
@@ -212,10 +213,15 @@ impl Databases {
         }
         for target in &mut self.targets {
             let (database, name) = (target.backup().database, target.database_name());
+            let former = target.present().clone();
             let changes = restore_one(target, query, |present| before(database, present)).await;
             program::print(&changes.with_context(|| format!("{name} ({others})"))?);
             others = format!("{name} was restored");
             self.restored.push(database);
+            let ports = restored_ports::between(Some(&former), &target.plan().wanted);
+            if !ports.is_empty() {
+                report_restored_ports(&query.servers, &ports).await;
+            }
         }
         Ok(())
     }

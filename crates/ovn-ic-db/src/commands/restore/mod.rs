@@ -1,6 +1,7 @@
 //! `ovn-ic-db restore`: restores backups to running servers or to new files.
 
 mod backup_file;
+mod by_time;
 mod changed_zones;
 mod convert;
 mod counters;
@@ -27,6 +28,7 @@ mod unbound_ports;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::Context;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{ServerAddresses, exit};
 use ovsdb_daemon::program;
@@ -36,7 +38,7 @@ pub use backup_file::BackupFile;
 pub use databases::{Databases, Source};
 use into_files::restore_to_files;
 use live_rules::RulesSource;
-pub use live_values::{NB_GLOBAL, SB_GLOBAL};
+pub use live_values::NB_GLOBAL;
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
 pub fn main(flags: &RestoreFlags) -> Result<ExitCode, ExitCode> {
@@ -46,8 +48,12 @@ pub fn main(flags: &RestoreFlags) -> Result<ExitCode, ExitCode> {
 }
 
 fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
+    let source = match flags.at {
+        Some(at) => by_time::select(at, flags)?,
+        None => flags.source.clone().context("no backup is named")?,
+    };
     // All backups are checked before the first database is changed.
-    let backups = backup_file::read_all(&flags.source, &DatabaseFilter::databases(flags.only))?;
+    let backups = backup_file::read_all(&source, &DatabaseFilter::databases(flags.only))?;
     if let Some(to) = &flags.to {
         return restore_to_files(&backups, to, flags.dry_run);
     }

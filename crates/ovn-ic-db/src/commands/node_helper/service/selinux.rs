@@ -28,6 +28,8 @@ const OVN_SETTINGS: &str = "/etc/sysconfig/ovn";
 const OWN_USER: &str = "ovn-ic-db";
 /// Selects the server's files for `find`. An `ovn-ctl` that runs as root gives them to root at each start.
 const OWN_FILES: &str = "( -name *ovn_ic_* -o -name ovsdb-server-ic-* ) -links 1";
+/// Likewise selects the automatic backups with their directories.
+const OWN_BACKUPS: &str = "-path */ovn_ic_backups* ( -type d -o -links 1 )";
 
 /// Writes or updates the drop-in where it is needed. Fails, and leaves the service as it is, if its user lacks access.
 pub fn adapt(host: &ThisHost) -> Result<()> {
@@ -55,7 +57,8 @@ pub fn adapt(host: &ThisHost) -> Result<()> {
         "# Written by ovn-ic-db-node for SELinux. Never grant a capability without the unit's InaccessiblePaths.\n\
          [Service]\nUser={user}\nGroup={group}\nCapabilityBoundingSet=\nAmbientCapabilities=\nInaccessiblePaths=\n\
          ExecStartPre=+chown --from=0 {owner} {directories}\n\
-         ExecStartPre=-+find -H {directories} -maxdepth 1 {OWN_FILES} -exec chown -h --from=0 {owner} {{}} +\n",
+         ExecStartPre=-+find -H {directories} -maxdepth 1 {OWN_FILES} -exec chown -h --from=0 {owner} {{}} +\n\
+         ExecStartPre=-+find -H {directories} -maxdepth 3 {OWN_BACKUPS} -execdir chown -h --from=0 {owner} {{}} +\n",
         directories = directories.join(" ")
     );
     if present.as_deref() != Some(text.as_bytes()) {
