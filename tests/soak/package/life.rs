@@ -160,7 +160,7 @@ fn backup_is_restored_into_the_recorded_directory() -> Result<()> {
         host.apt(CURRENT)?;
         add_newer_data(host)?;
         host.run(&format!("{TEMPLATE} && ovn-ic-db backup /opt/saved"))?;
-        host.run("systemctl stop ovn-ic-db && rm /var/lib/ovn/ovn_ic_*")?;
+        host.run("systemctl stop ovn-ic-db && rm -r /var/lib/ovn/ovn_ic_*")?;
         let output = host.run("! ovn-ic-db restore --to /etc/ovn /opt/saved")?;
         ensure!(output.contains("use --to /var/lib/ovn"), "{output}");
         host.run("ovn-ic-db restore --to /var/lib/ovn /opt/saved && ovn-ic-db-node start")?;

@@ -11,7 +11,7 @@ pub const TO_SERVICE: &str = "migrate-service.md#return-from-the-container";
 
 /// Prints all that a command could change.
 const STATE: &str = "state() { systemctl is-enabled ovn-ic-db || :; docker inspect -f {{.State.StartedAt}} ovn-ic-db || :
-    find /etc/ovn /var/lib/ovn /var/backups -path '*/ovn_ic_*'; }";
+    find /etc/ovn /var/lib/ovn /var/backups -path '*/ovn_ic_*' ! -path '*/ovn_ic_backups*'; }";
 /// Runs the command that the last refusal has printed, and that contains a word.
 const FOLLOW: &str = r#"follow() { tr '`' '\n' </var/backups/said | grep -- "$1" | bash -e; }"#;
 

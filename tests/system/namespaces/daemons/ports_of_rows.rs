@@ -105,7 +105,7 @@ fn empty_server_has_no_port_before_its_restore() -> Result<()> {
     let nodes = Nodes::new(1)?;
     nodes.run("create_old_hosts '' ptcp:PORT:A; take_over; start_new")?;
     nodes.wait("ic 1 health")?;
-    nodes.run("ic 1 backup backup; stop; rm n1/ovn_ic_*; start_new")?;
+    nodes.run("ic 1 backup backup; stop; rm -r n1/ovn_ic_*; start_new")?;
     nodes.wait("ic 1 health")?;
     nodes.wait(&format!("{} | grep 'serves no zone.*restore'", doctor(1)))?;
     ensure!(nodes.run("print_clients")?.trim().is_empty());

@@ -116,7 +116,7 @@ fn inconvertible_database_is_served_unchanged() -> Result<()> {
         names.push(entry?.file_name().into_string().unwrap_or_default());
     }
     assert!(
-        !names.iter().any(|name| name.contains("backup")),
+        !names.iter().any(|name| name.contains(".backup")),
         "{names:?}"
     );
     // After the offending value is changed, the next start converts the database.
