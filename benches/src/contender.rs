@@ -84,6 +84,15 @@ impl Programs {
         })
     }
 
+    /// Lets ovn-ic-db run in the role of `ovsdb-server` too.
+    pub fn with_own_build_as_reference(self) -> Self {
+        Self {
+            ovsdb_server: self.ovn_ic_db.clone().unwrap_or(self.ovsdb_server),
+            compares_builds: true,
+            ..self
+        }
+    }
+
     /// Returns whether `ovsdb-server` runs in all roles.
     pub fn same(&self) -> bool {
         self.ovn_ic_db.is_none()

@@ -53,7 +53,10 @@ fn main() -> ExitCode {
 fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
     let chosen = chosen(options)?;
     allow_many_files()?;
-    let programs = Programs::find(options.reference.clone(), options.same, options.guard)?;
+    let mut programs = Programs::find(options.reference.clone(), options.same, options.guard)?;
+    if options.backups {
+        programs = programs.with_own_build_as_reference();
+    }
     if let Some(seconds) = options.endurance {
         let time = Duration::from_secs(seconds);
         return scenario::endurance::run(&programs, &options.dir(), &options.nodes, time);
@@ -96,6 +99,9 @@ fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
 }
 
 fn chosen(options: &Options) -> Result<Vec<&'static Scenario>> {
+    if options.backups {
+        return Ok(vec![&scenario::BACKUPS]);
+    }
     let names: Vec<&str> = ALL
         .iter()
         .chain(ON_REQUEST)

@@ -62,6 +62,10 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["only", "same", "unix"])]
     pub guard: bool,
 
+    /// Time new routes with ovn-ic-db in both roles: without backups, and while it backs itself up each second.
+    #[arg(long, conflicts_with_all = ["only", "same", "unix", "guard", "nodes", "endurance"])]
+    pub backups: bool,
+
     /// Run only ovn-ic-db under a steady load for this long, and fail unless memory, descriptors and files level off.
     #[arg(long, value_name = "SECONDS", conflicts_with_all = ["only", "same", "unix", "guard"])]
     pub endurance: Option<u64>,
@@ -123,6 +127,8 @@ impl Options {
     /// Returns the name of what runs in a role.
     pub fn name_of(&self, role: Role) -> &'static str {
         match (self.guard, role) {
+            (_, Role::OvsdbServer) if self.backups => "no backups",
+            _ if self.backups => "backups",
             (true, Role::OvsdbServer) => "guard off",
             (true, _) => "guard enforce",
             (false, Role::OvsdbServer) if !self.reference.ends_with("ovsdb-server") => "reference",

@@ -151,6 +151,8 @@ pub const ON_REQUEST: &[Scenario] = &[
     },
 ];
 
+pub use zones::backup::SCENARIO as BACKUPS;
+
 /// One scenario with one group of roles, in one round.
 pub struct Run<'a> {
     /// The programs for the roles.

@@ -8,6 +8,7 @@
 //! They do not simulate the northbound database, the second southbound connection that newer versions of `ovn-ic` use
 //! for a lock, the time that a zone needs to parse and apply rows, or network delay and bandwidth.
 
+pub mod backup;
 pub mod endurance;
 pub mod failover;
 mod faults;
