@@ -2,6 +2,8 @@
 //!
 //! The help of the flags, the man page of `run` and the tables of `docs/user/reference/settings.md` come from this list.
 
+use std::ffi::OsString;
+
 use crate::config::CONFIG;
 
 /// An environment variable that `run` reads.
@@ -157,6 +159,31 @@ pub const PROCESS_VARIABLES: &[&str] = &[
     "TZ",
     "_RJEM_MALLOC_CONF",
 ];
+
+/// The limits on TLS that Kube-OVN's installer gives the server's pod, from which a take-over inherits them. They have
+/// no effect on the servers of Kube-OVN v1.17, and their defaults would shut out zones with an older OpenSSL.
+const IGNORED_TLS_LIMITS: [&str; 4] = [
+    "TLS_MIN_VERSION",
+    "TLS_MAX_VERSION",
+    "TLS_CIPHER_SUITES",
+    "TLS_CURVE_PREFERENCES",
+];
+
+/// Returns the warning about Kube-OVN's limits on TLS, or `None` if `variables` has none of them.
+pub fn ignored_tls_limits(variables: &dyn Fn(&str) -> Option<OsString>) -> Option<String> {
+    let is_set = |name: &&str| variables(name).is_some_and(|value| !value.is_empty());
+    let names = Vec::from_iter(IGNORED_TLS_LIMITS.into_iter().filter(is_set));
+    let verb = match names.len() {
+        0 => return None,
+        1 => "is",
+        _ => "are",
+    };
+    Some(format!(
+        "Kube-OVN's {} {verb} ignored, so that older zones can still connect; only the SSL row limits TLS versions \
+         and ciphers",
+        names.join(", ")
+    ))
+}
 
 pub fn find(name: &str) -> Option<&'static Variable> {
     VARIABLES.iter().find(|it| it.name == name)

@@ -20,6 +20,17 @@ fn with_file(node: Node, text: &str) -> Result<(Node, Cli)> {
 }
 
 #[test]
+fn check_names_the_tls_limits_of_kube_ovn_as_ignored() -> Result<()> {
+    let node = Node::new()?
+        .set("TLS_MIN_VERSION", "TLS13")
+        .set("TLS_CIPHER_SUITES", "")
+        .set("TLS_CURVE_PREFERENCES", "X25519MLKEM768");
+    let words = "TLS_MIN_VERSION, TLS_CURVE_PREFERENCES are ignored";
+    node.container_cli().expect(CHECK, 0, words)?;
+    Ok(())
+}
+
+#[test]
 fn check_predicts_the_next_start_while_a_server_runs() -> Result<()> {
     let text = "\u{feff} export TS_NUM='2' # two\r\nOVN_IC_DB_LISTEN=overridden\r\nTZ=UTC\r\n";
     let (mut node, cli) = with_file(Node::new()?, text)?;

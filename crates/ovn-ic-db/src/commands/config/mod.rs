@@ -15,7 +15,7 @@ use ic_settings::directories::host_data::HostFiles;
 use ic_settings::file::Values;
 use ic_settings::misspelled::UnknownVariable;
 use ic_settings::startup::Setting;
-use ic_settings::variables::PROCESS_VARIABLES;
+use ic_settings::variables::{PROCESS_VARIABLES, ignored_tls_limits};
 use ic_settings::{Environment, RunFlags, SettingError, Settings};
 use ovsdb_daemon::program;
 use ovsdb_util::text;
@@ -137,6 +137,7 @@ impl NextStart<'_> {
         let of_file = self.config.into_iter().flat_map(Config::warnings);
         let of_variables = self.unknown.iter().map(UnknownVariable::warning);
         forecast.warnings.extend(of_file.chain(of_variables));
+        forecast.warnings.extend(ignored_tls_limits(self.variables));
         let settings = Settings::for_this_machine(self.flags, &environment).map_err(|error| {
             self.config
                 .map_or(error.to_string(), |it| it.locate(&error, &applied))
