@@ -75,6 +75,17 @@ fn pages_that_messages_alerts_and_comments_name_exist() -> Result<()> {
     Ok(())
 }
 
+/// Kube-OVN v1.17 has replaced all commands of its plugin, so none of them works with every release.
+#[test]
+fn no_page_or_message_has_a_command_of_kube_ovns_plugin() -> Result<()> {
+    for directory in ["crates", "docker", "docs", "packaging"] {
+        for (file, text) in texts(Path::new(directory), true)? {
+            ensure!(!text.contains("kubectl ko "), "{}", file.display());
+        }
+    }
+    Ok(())
+}
+
 #[test]
 fn each_procedure_is_followed_by_a_test() -> Result<()> {
     let mut tests = texts(Path::new("tests/system"), true)?;

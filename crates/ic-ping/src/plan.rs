@@ -193,8 +193,9 @@ fn not_a_gateway(all: &Interconnection, host: &Host) -> Text {
         )
     });
     text!(
-        "This host does not have the tunnel address of a gateway. Run the command on a gateway: {}. A container needs `--network=host`; with Kube-OVN, use the gateway's pod `kube-ovn-cni`.{}",
+        "This host does not have the tunnel address of a gateway. Run the command on a gateway: {}. A container needs `--network=host`; with Kube-OVN, use {}.{}",
         listed(names),
+        ic_view::kube_ovn::POD_FOR_PING,
         nat.unwrap_or_default()
     )
 }

@@ -211,7 +211,7 @@ pub fn tool_argument(name: &str) -> String {
 }
 
 /// Stands for a name that a program cannot be given. It cannot be printed, so [`printable`] drops its commands.
-pub const NO_ARGUMENT: &str = "\0";
+const NO_ARGUMENT: &str = "\0";
 
 /// Returns the commands, or none if printing would change one, and with it the name that it means. They are often steps
 /// that do harm without each other.

@@ -3,16 +3,23 @@
 //! If the ConfigMap changes while Kube-OVN's controller is running, the controller rebuilds the zone, using the old
 //! database addresses. A controller that has just started removes nothing and leaves existing ports unchanged, so those
 //! ports are fixed with OVN's own commands.
+//!
+//! Those run through `kubectl exec`. Kube-OVN's plugin for `kubectl` has no form that works both before and after v1.17.
 
 use std::fmt::Display;
 
 use ovsdb_util::text::{is_invisible, shell_word};
 
-use crate::finding::NO_ARGUMENT;
 use crate::view::{Command, Finding};
 
-/// `ovn-nbctl` in a zone.
-pub const NBCTL: &str = "kubectl ko nbctl";
+/// `ovn-nbctl` in a zone. `kubectl` chooses any of these pods, and a follower forwards writes to its leader.
+pub const NBCTL: &str =
+    "kubectl -n kube-system exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only";
+
+/// Where `ping` can run on a gateway without a shell. From v1.17 on, `kube-ovn-cni` does not run as root, so a program
+/// that is copied there gets no `CAP_NET_RAW`.
+pub const POD_FOR_PING: &str =
+    "the gateway's pod ovn-ic-db-publisher, or its pod kube-ovn-cni only before v1.17";
 
 /// The command that shows the static routes of the default VPC. The controller removes those that it lacks.
 pub const SHOW_ROUTES: &str = "kubectl get vpc ovn-cluster -o jsonpath={.spec.staticRoutes}";
@@ -29,13 +36,20 @@ pub fn note<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Option<&'sta
     )
 }
 
-/// Returns a node's name as a shell argument of `kubectl ko`, which passes it on where a flag could be.
-pub fn node_argument(name: &str) -> String {
-    if name.starts_with('-') {
-        NO_ARGUMENT.to_owned()
-    } else {
-        shell_word(name)
-    }
+/// Returns the command that runs one of Open vSwitch's tools for a node. They are only in that node's pod.
+pub fn on_node(at: &str, node: &str, line: &str) -> Command {
+    // A field selector gives these characters a meaning of their own.
+    let node = node
+        .replace('\\', r"\\")
+        .replace(',', r"\,")
+        .replace('=', r"\=");
+    let selector = shell_word(format!("spec.nodeName={node}"));
+    let pod =
+        format!("{KUBECTL} get pod -l 'app in (ovs,ovs-dpdk)' --field-selector {selector} -o name");
+    Command::new(
+        at,
+        format!("{KUBECTL} exec \"$({pod})\" -c openvswitch -- {line}"),
+    )
 }
 
 /// Returns a text as a value for the ConfigMap, in YAML's double quotes.

@@ -53,7 +53,7 @@ spec:
     matchLabels:
       app: ovn-ic-server
 ---
-# `kubectl ko icnbctl` looks for pods of this name.
+# Kube-OVN's plugin for `kubectl` looks for pods of this name.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

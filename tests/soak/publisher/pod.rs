@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, PodSpec, Volume};
 use test_harness::container::{Container, Sandbox};
 use test_harness::kubernetes::publisher_pod;
 use test_harness::manual::example;
+use test_harness::wait::eventually;
 
 use super::{Gateway, check_rights, with_gateway};
 use crate::docker::container::kubernetes::{command, security, strs};
@@ -109,6 +110,9 @@ fn container_publishes_and_outlasts_open_vswitch() -> Result<()> {
         check_rights(&container.exec(&["cat", "/proc/1/status"])?)?;
         let mounts = container.inspect("range .Mounts}}{{.RW}} {{end")?;
         ensure!(!mounts.contains("true"), "{mounts}");
+        // The manual sends users here who have no shell on the gateway.
+        let ping = r#"ovn-ic-db ping --host "$HOSTS""#;
+        eventually(|| container.exec(&["sh", "-c", ping]))?;
 
         gateway.stop_switch()?;
         node.probe(&container)?;

@@ -2,6 +2,7 @@
 
 use ic_view::finding::{Issue, key, key_name, shell_argument};
 use ic_view::format::age;
+use ic_view::kube_ovn;
 use ic_view::short_list::{Remainder, short_list};
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, Connection, FindingKind, Platform, Subject, Timestamp, Zone};
@@ -93,7 +94,12 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
     }
     if zone.possible_hosts.is_empty() && !is_northbound_only {
         let start = Command::new(name, "systemctl start ovn-ic  # if it does not run");
-        issue.commands.extend(zone.platform.commands([], [start]));
+        // Kube-OVN's controller does not start an `ovn-ic` again that was killed.
+        let mut restart = kube_ovn::restart(name);
+        restart.line += "  # if its ovn-ic does not run";
+        issue
+            .commands
+            .extend(zone.platform.commands([restart], [start]));
     }
     let remove = format!("ovn-ic-db zone remove --dry-run {}", shell_argument(name));
     issue.commands.push(Command::new("", remove));

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use ic_view::finding::Issue;
+use ic_view::kube_ovn;
 use ic_view::text::text;
 use ic_view::view::{Command, FindingKind, Zone};
 use ovsdb_util::text::shell_word;
@@ -71,11 +72,11 @@ impl GatewayMoves {
         issue.effect = text!("Other zones keep switching tunnels, and packets can be lost.");
         issue.evidence = text!("The gateway in the port's Port_Binding row keeps changing.");
         for host in &hosts {
-            let (node, host) = (ic_view::kube_ovn::node_argument(host), shell_word(host));
-            let at_zone = |line: String| [Command::new(&zone.name, line)];
+            let line = "ovs-appctl bfd/show";
+            let on_host = format!("{line}  # on {}", shell_word(host));
             issue.commands.extend(zone.platform.commands(
-                at_zone(format!("kubectl ko appctl {node} bfd/show")),
-                at_zone(format!("ovs-appctl bfd/show  # on {host}")),
+                [kube_ovn::on_node(&zone.name, host, line)],
+                [Command::new(&zone.name, on_host)],
             ));
         }
         Some(issue)

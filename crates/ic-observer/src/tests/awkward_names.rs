@@ -128,10 +128,27 @@ fn meaning(call: &[&str]) -> Vec<String> {
             ];
             Vec::from_iter(names.iter().filter_map(|it| it.as_str()).map(str::to_owned))
         }
+        ["kubectl", .., "--field-selector", selector, "-o", "name"] => {
+            vec![selected_node(selector)]
+        }
         _ => words
             .map(|it| column_value(it).unwrap_or_else(|| it.to_owned()))
             .collect(),
     }
+}
+
+/// Reads the value of a field selector like Kubernetes, for which a comma begins another condition.
+fn selected_node(selector: &str) -> String {
+    let value = selector.strip_prefix("spec.nodeName=").expect("a node");
+    let (mut characters, mut node) = (value.chars(), String::new());
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' => node.extend(characters.next().filter(|next| r"\,=".contains(*next))),
+            ',' | '=' => break,
+            _ => node.push(character),
+        }
+    }
+    node
 }
 
 /// Reads `COLUMN=VALUE` like OVN's tools, which end a value without quotes at some characters.
@@ -323,8 +340,7 @@ fn only_names_that_no_flag_expresses_lose_their_commands() {
     assert_eq!(check(&affixes("a 'b\" $(c)\\", " ü")), [true; 3]);
     assert_eq!(check(&affixes("\u{200b}", "\n")), [true, true, false]);
     assert_eq!(check(&affixes("a", ",")), [true, true, false]);
-    // `kubectl ko` would take such a node's name for a flag.
-    assert_eq!(check(&affixes("-", "a")), [false, false, true]);
+    assert_eq!(check(&affixes("-", "a")), [true; 3]);
 }
 
 proptest! {

@@ -185,11 +185,11 @@ fn zones_lack_something() {
           Check whether auto-route is off or the subnets have disableInterConnection set, and after fixing that, remove them from ic-route-blacklist unless they overlap another zone's subnets.
           Other zones cannot learn routes to it. Static routes still work.
           The other zones do advertise routes.
-          az9$ kubectl ko nbctl get NB_Global . options
+          az9$ kubectl -n kube-system exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only get NB_Global . options
           az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=0
           az9$ kubectl -n kube-system wait --for=delete pod -l app=ovn-ic-controller
           az9$ kubectl -n kube-system edit cm ovn-ic-config  # auto-route: \"true\"
-          az9$ kubectl ko nbctl set NB_Global . options:ic-route-blacklist=\"\\\"$(kubectl ko nbctl --if-exists get NB_Global . options:ic-route-blacklist | xargs | tr , '\\n' | grep -vxF -e SUBNET | paste -sd,)\\\"\"
+          az9$ kubectl -n kube-system exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only set NB_Global . options:ic-route-blacklist=\"\\\"$(kubectl -n kube-system exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only --if-exists get NB_Global . options:ic-route-blacklist | xargs | tr , '\\n' | grep -vxF -e SUBNET | paste -sd,)\\\"\"
           az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=1
           about az9";
     check(rows, expected);
@@ -222,7 +222,7 @@ fn routes_lead_to_addresses_of_ports() {
           No zone has a route to these subnets.
           These routes have a link-local next hop, so no ovn-ic learns them. The zone's own ovn-ic keeps deleting and reinserting them.
           $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'  # only with Kube-OVN v1.12 or later in all zones
-          az1$ kubectl ko nbctl add Logical_Router_Port \"$(kubectl ko nbctl --bare --columns=_uuid find Logical_Router_Port name=\"$(kubectl ko nbctl get Logical_Switch_Port ts-az1 options:router-port)\")\" networks '\"fd1c:4645:4e70::fe/64\"'
+          az1$ kubectl -n kube-system exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only add Logical_Router_Port \"$(kubectl -n kube-system exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only --bare --columns=_uuid find Logical_Router_Port name=\"$(kubectl -n kube-system exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only get Logical_Switch_Port ts-az1 options:router-port)\")\" networks '\"fd1c:4645:4e70::fe/64\"'
           about az1";
     check(rows, expected);
 }
@@ -260,8 +260,8 @@ fn tunnel_keys_and_addresses_are_used_twice() {
           Give the nodes different addresses, or change ovn-encap-ip on one of them.
           Traffic to one gateway can arrive at the other.
           They share 192.168.71.41.
-          az1$ kubectl ko vsctl az1-worker get Open_vSwitch . external_ids:ovn-encap-ip
-          az2$ kubectl ko vsctl w get Open_vSwitch . external_ids:ovn-encap-ip
+          az1$ kubectl -n kube-system exec \"$(kubectl -n kube-system get pod -l 'app in (ovs,ovs-dpdk)' --field-selector spec.nodeName=az1-worker -o name)\" -c openvswitch -- ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
+          az2$ kubectl -n kube-system exec \"$(kubectl -n kube-system get pod -l 'app in (ovs,ovs-dpdk)' --field-selector spec.nodeName=w -o name)\" -c openvswitch -- ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
           about az1, az2";
     check(rows, expected);
 }

@@ -205,8 +205,9 @@ finding_kinds! {
     ZoneTwice,
     /// Sessions: A zone has been disconnected for 30 s. Its routes remain.
     ///
-    /// Fix: Check its `ovn-ic` log. If the zone no longer exists, run `zone remove`. If the `Connection` rows or a
-    /// setting shut it out, run the command that `doctor` prints instead.
+    /// Fix: Check its `ovn-ic` log, and start it if it does not run; with Kube-OVN, restart `ovn-ic-controller`. If the
+    /// zone no longer exists, run `zone remove`. If the `Connection` rows or a setting shut it out, run the command that
+    /// `doctor` prints instead.
     ZoneGone,
     /// Sessions: A zone has been disconnected for 30 s, but the server cannot tell which one.
     ///

@@ -64,10 +64,10 @@ impl Platform {
 
     /// Returns the commands that run `ovs-vsctl` for a host of a zone. With Kube-OVN, the tool is only in a pod.
     pub fn vsctl(self, zone: &str, host: &str, words: &str) -> Vec<Command> {
-        let in_pod = format!("kubectl ko vsctl {} {words}", kube_ovn::node_argument(host));
+        let line = format!("ovs-vsctl {words}");
         self.commands(
-            [Command::new(zone, in_pod)],
-            [Command::new(host, format!("ovs-vsctl {words}"))],
+            [kube_ovn::on_node(zone, host, &line)],
+            [Command::new(host, &line)],
         )
     }
 

@@ -155,7 +155,7 @@ fn pod_labels_name_leaders() -> Result<()> {
         let metrics = get((address.parse::<IpAddr>()?, 6649).into(), "/metrics")?;
         ensure!(metrics.status == 200, "{metrics:?}");
     }
-    // `kubectl ko icnbctl` also finds a pod by its label and runs the tool in it.
+    // Kube-OVN's plugin for `kubectl` also finds a pod by its label and runs the tool in it.
     for (side, tool) in [(0, "ovn-ic-nbctl"), (1, "ovn-ic-sbctl")] {
         // The tool refuses a follower, and the label follows an election with a delay.
         Wait::new("one label, on the leader").until_ok(|| {

@@ -9,6 +9,7 @@ use ic_ping::marked::{Marked, Sighting, is_tunnel_device};
 use ic_ping::packet::{Mark, read_reply};
 use ic_ping::peers::PeerTest;
 use ic_ping::plan::Plan;
+use ic_view::kube_ovn::POD_FOR_PING;
 use nix::net::if_::if_indextoname;
 use ovsdb_util::text::os_error_text;
 use tokio::time::{Instant, timeout_at};
@@ -36,10 +37,9 @@ pub async fn run(plan: &Plan<'_>, size: Option<u16>) -> io::Result<Vec<Observati
 /// Returns the message for a failure of the packet socket.
 pub fn explain(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::PermissionDenied => {
-            "reading the answers needs the capability CAP_NET_RAW: run the command as root; with Kube-OVN, in the pod kube-ovn-cni"
-                .to_owned()
-        }
+        io::ErrorKind::PermissionDenied => format!(
+            "reading the answers needs the capability CAP_NET_RAW: run the command as root; with Kube-OVN, use {POD_FOR_PING}"
+        ),
         _ => format!("cannot use a packet socket: {}", os_error_text(error)),
     }
 }

@@ -65,7 +65,11 @@ kubectl() {
     local comment=${TYPED-}
     comment=${comment##*# }
     case $* in
-    "ko nbctl "*) ovn-nbctl "${@:3}" ;;
+    # Before v1.17, the plugin has only the forms without `exec`.
+    "ko "*) echo "no command of the plugin works with all releases: kubectl $*" >&2 && false ;;
+    *" exec deploy/ovn-central -c ovn-central -- ovn-nbctl --no-leader-only "*) "${@:8}" ;;
+    *" get pod -l app in (ovs,ovs-dpdk) --field-selector spec.nodeName="*" -o name") echo "pod/ovs-ovn-${8#*=}" ;;
+    *" exec pod/ovs-ovn-"*" -c openvswitch -- ovs-"*) on "${4#pod/ovs-ovn-}" "${@:8}" ;;
     *" scale deploy/ovn-ic-controller --replicas=0") stop_pod ;;
     *" scale deploy/ovn-ic-controller --replicas=1") start_pod ;;
     *" wait --for=delete pod -l app=ovn-ic-controller") not is_running controller ;;
