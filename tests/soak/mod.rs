@@ -5,6 +5,7 @@ mod catalogue;
 mod chaos;
 mod differential;
 mod engines;
+mod kube_ovn;
 mod kubernetes;
 mod large_database;
 mod node_script;

@@ -49,10 +49,11 @@ pub enum Manager {
     KubeOvn(&'static str),
 }
 
-const MANAGERS: [(&str, Manager); 3] = [
+const MANAGERS: [(&str, Manager); 4] = [
     ("plain", Manager::Operator),
-    ("kube-ovn", Manager::KubeOvn("master")),
+    ("kube-ovn", Manager::KubeOvn("1.16")),
     ("kube-ovn-1.14", Manager::KubeOvn("1.14")),
+    ("kube-ovn-1.17", Manager::KubeOvn("1.17")),
 ];
 
 /// A command line, and the host where it is typed.

@@ -90,19 +90,11 @@ fn each_zone_knows_another_member_with_tls_and_the_guard() -> Result<()> {
     play(Guard::Enforcing, Some(&keys))
 }
 
-/// Replaces the program of a node by two `ovsdb-server`s, on the same files and ports.
-const START_OVSDB_SERVERS: &str = r#"
-stop database
-for side in nb:6645 sb:6646; do
-    name=ovn_ic_${side%:*}_db
-    daemon $name ovsdb-server --remote=ptcp:${side#*:} --unixctl="$HOME/$name.ctl" $name.db
-done"#;
-
 #[test]
 fn zones_with_all_addresses_find_a_leader_that_is_an_ovsdb_server() -> Result<()> {
     World::start(&three_nodes(None))?.with_logs(|world| {
         let mut traffic = Traffic::start(world, Guard::Off)?;
-        world.run("db1", START_OVSDB_SERVERS)?;
+        world.run("db1", "stop database; start_ovsdb_servers")?;
         let transfer = format!("ovn-ic-db cluster transfer-leader {}", host_address(101));
         world.run_until_ok("db2", &transfer)?;
         // The zones try one member after the other, with their pauses.

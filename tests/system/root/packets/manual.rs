@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use test_harness::manual::{Step, example, steps};
-use test_harness::packets::{Options, World, in_parallel};
+use test_harness::packets::{Options, Ovn, World, in_parallel};
 
 use super::shut_out;
 
@@ -62,17 +62,18 @@ fn third_cluster_has_the_default_subnet(world: &World) -> Result<()> {
     world.run("az3", "ovn-nbctl lrp-del to-twin").map(drop)
 }
 
-#[test]
-fn kube_ovn_tutorial_ends_with_pings_and_the_guard() -> Result<()> {
+/// Follows the tutorial, and then the tasks for zones, under this line of the model of Kube-OVN.
+pub fn follow_kube_ovn_tutorial(line: &str, ovn: Ovn, nodes: u8) -> Result<()> {
     let options = Options {
-        nodes: 3,
+        ovn,
+        nodes,
         variables: vec![("TS_NUM", "1".to_owned())],
         ..Options::default()
     };
     World::start(&options)?.with_logs(|world| {
         let config_map = example("kube-ovn.md", "yaml")?;
         in_parallel(&["az1", "az2", "az3"], |zone| {
-            world.run(zone, "start_kube_ovn master")?;
+            world.run(zone, &format!("start_kube_ovn {line}"))?;
             reset(world, zone)?;
             let text = config_map.replace("az1", zone);
             world.save(zone, &format!("{zone}.yaml"), &text)
@@ -92,6 +93,11 @@ fn kube_ovn_tutorial_ends_with_pings_and_the_guard() -> Result<()> {
         world.follow("zones.md#change-a-zones-server-addresses")?;
         pings.check_none_lost()
     })
+}
+
+#[test]
+fn kube_ovn_tutorial_ends_with_pings_and_the_guard() -> Result<()> {
+    follow_kube_ovn_tutorial("1.16", Ovn::Installed, 3)
 }
 
 #[test]

@@ -8,7 +8,7 @@ mod guard_year;
 pub mod hand_over;
 pub mod hosts;
 mod judge;
-mod manual;
+pub mod manual;
 mod production;
 mod scenarios;
 mod sessions;

@@ -43,6 +43,20 @@ pub fn make_leader(world: &World, node: u8) -> Result<()> {
     world.run_until_ok(&format!("db{node}"), &line).map(drop)
 }
 
+/// Gives each zone a rule with its address and its subnet, and enforces the rules.
+pub fn enforce_guard(world: &World) -> Result<()> {
+    for zone in ZONES {
+        let (from, prefix) = (host_address(zone), 15 + zone);
+        let rule =
+            format!("ovn-ic-db guard zone az{zone} --from {from} --prefixes 10.{prefix}.0.0/16");
+        world.run("db1", &rule)?;
+    }
+    // The members need a moment to announce the guard to each other.
+    world
+        .run_until_ok("db1", "ovn-ic-db guard enforce")
+        .map(drop)
+}
+
 /// Running pings, and the subnets that were advertised so far.
 pub struct Traffic<'a> {
     world: &'a World,
@@ -57,15 +71,7 @@ impl<'a> Traffic<'a> {
     /// Sets the guard's mode, starts the pings, and waits until the zones are connected.
     pub fn start(world: &'a World, guard: Guard) -> Result<Traffic<'a>> {
         if guard == Guard::Enforcing {
-            for zone in ZONES {
-                let (from, prefix) = (host_address(zone), 15 + zone);
-                let rule = format!(
-                    "ovn-ic-db guard zone az{zone} --from {from} --prefixes 10.{prefix}.0.0/16"
-                );
-                world.run("db1", &rule)?;
-            }
-            // The members need a moment to announce the guard to each other.
-            world.run_until_ok("db1", "ovn-ic-db guard enforce")?;
+            enforce_guard(world)?;
         }
         let pings = [
             world.start_pings("pod1", "10.17.0.2")?,
@@ -112,9 +118,11 @@ impl<'a> Traffic<'a> {
         let setbacks = self.learn_subnet().with_context(context)?;
         println!("after {step}: {setbacks:?}");
         check_setbacks(&setbacks, stopped).with_context(context)?;
-        let mut pings = self.pings.iter_mut();
-        pings
-            .try_for_each(Pings::check_none_lost)
-            .with_context(context)
+        self.check_none_lost().with_context(context)
+    }
+
+    /// Checks only that no ping was lost.
+    pub fn check_none_lost(&mut self) -> Result<()> {
+        self.pings.iter_mut().try_for_each(Pings::check_none_lost)
     }
 }

@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2155 # The controller checks the exit statuses that matter.
 # A model of Kube-OVN's ovn-ic-controller, and of the `kubectl` commands in remedies and in the manual. It follows the
-# behaviour of the release lines `master` (v1.15.24 and later) and `1.14`, as far as remedies depend on it, for IPv4.
+# behaviour of the release lines `1.14`, `1.16` (from v1.15.24 on) and `1.17`, as far as remedies depend on it, for
+# IPv4. The first two run OVN's tools, and `1.17` has the sessions of libovsdb.py.
 #
 # The file `configmap` of a zone's host stands for ovn-ic-config, and `private` lists the subnets that have
 # disableInterConnection. The zone's subnets are the networks of its router's ports to-POD.
@@ -90,6 +91,63 @@ kubectl() {
     esac
 }
 
+### The servers
+
+# add_kube_ovn_switch NAME SUBNET: at a node.
+add_kube_ovn_switch() {
+    ovn-ic-nbctl --no-leader-only --may-exist ts-add "$1" \
+        -- set Transit_Switch "$1" external_ids:subnet="$2" external_ids:vendor=kube-ovn
+}
+
+# Adds the switches of TS_NUM, as Kube-OVN does beside ovsdb-server. Fails until this node serves both databases.
+check_switches() {
+    local index
+    for ((index = 0; index < TS_NUM; index++)); do
+        add_kube_ovn_switch "ts${index#0}" "169.254.$((100 + index)).0/24" || return
+    done
+    icsb show
+}
+
+### The sessions of v1.17
+
+libovsdb() {
+    python3 /run/world/libovsdb.py "$@"
+}
+
+# open_session nb|sb CONFIGMAP: keeps the session, unless the ConfigMap has other addresses.
+open_session() {
+    local hosts=$(setting ic-db-host "$2")
+    [ "$hosts" != "${session_hosts[$1]-}" ] || return 0
+    close_session "$1"
+    python3 /run/world/libovsdb.py follow "$1" "$hosts" &
+    session_pids[$1]=$! session_hosts[$1]=$hosts
+}
+
+# close_session nb|sb
+close_session() {
+    if [ "${session_pids[$1]-}" ]; then
+        kill "${session_pids[$1]}"
+        wait "${session_pids[$1]}"
+    fi
+    session_pids[$1]='' session_hosts[$1]=''
+    [ "$1" != nb ] || rm -f switches
+}
+
+# Prints the lines of Kube-OVN's switches. While the monitor is unanswered, the controller waits here, and does nothing.
+monitored_switches() {
+    local all
+    until all=$(cat switches 2>/dev/null); do sleep 0.2; done
+    grep -w vendor=kube-ovn <<<"$all" | sort
+    return 0
+}
+
+# is_stable NAMES: fails for an empty list, and for a new one until its third reading in a row.
+is_stable() {
+    [ "$1" = "$last_reading" ] || readings=0
+    last_reading=$1
+    [[ $1 && ($1 == "$known" || $((++readings)) -ge 3) ]]
+}
+
 ### The controller
 
 # setting KEY CONFIGMAP
@@ -112,12 +170,25 @@ remotes() {
     setting ic-db-host "$2" | sed -E "s/[^,]+/tcp:&:$port/g"
 }
 
-# transit_switches CONFIGMAP: in the order in which the tool lists them.
+# transit_switches CONFIGMAP: in the order in which the tool lists them, which v1.17 does not depend on.
 transit_switches() {
     local marked=
-    [ "$KUBE_OVN" != master ] || marked=external_ids:vendor=kube-ovn
+    if [ "$KUBE_OVN" = 1.17 ]; then
+        monitored_switches | cut -d' ' -f1 | xargs
+        return
+    fi
+    [ "$KUBE_OVN" = 1.14 ] || marked=external_ids:vendor=kube-ovn
     at_database nb "$1" --bare --columns=name find Transit_Switch $marked | xargs
     return "${PIPESTATUS[0]}"
+}
+
+# switch_subnet CONFIGMAP NAME
+switch_subnet() {
+    if [ "$KUBE_OVN" = 1.17 ]; then
+        monitored_switches | grep -oP "^$2 (.* )?subnet=\K\S+"
+    else
+        at_database nb "$1" get Transit_Switch "$2" external_ids:subnet | tr -d '"'
+    fi
 }
 
 # network ADDRESS/LENGTH [LENGTH]: prints the network of an address.
@@ -143,14 +214,14 @@ own_subnets() {
     done
 }
 
-# Master denies both sides of an overlap, and keeps each entry that overlaps an own subnet.
+# After 1.14, it denies both sides of an overlap, and keeps each entry that overlaps an own subnet.
 write_options() {
     local denied=$(<private) entries learned own other
     if [ "$(setting auto-route "$1")" != true ]; then
         ovn-nbctl remove NB_Global . options ic-route-{adv,learn,blacklist}
         return
     fi
-    if [ "$KUBE_OVN" = master ]; then
+    if [ "$KUBE_OVN" != 1.14 ]; then
         entries=$(ovn-nbctl --if-exists get NB_Global . options:ic-route-blacklist | tr '",' '  ')
         learned=$(ovn-nbctl --bare --columns=ip_prefix find Logical_Router_Static_Route 'external_ids:ic-learned-route!=""')
         for own in $(own_subnets); do
@@ -170,18 +241,22 @@ mark_gateway() {
 # establish CONFIGMAP: makes what is missing, and sets `known` to the switches.
 establish() {
     local zone=$(setting az-name "$1") chassis names switch subnet
+    if [ "$KUBE_OVN" = 1.17 ]; then
+        open_session nb "$1"
+        await test -e switches
+    fi
     ovn-nbctl set NB_Global . name="$zone"
     is_running ovn-ic || OVN_IC_NB_DB=$(remotes nb "$1") OVN_IC_SB_DB=$(remotes sb "$1") start_ic
     names=$(transit_switches "$1") || return
     chassis=$(ovn-sbctl --bare --columns=name find Chassis hostname="$(setting gw-nodes "$1")")
     if [ -z "$chassis" ]; then
-        [ "$KUBE_OVN" != master ] || mark_gateway false
+        [ "$KUBE_OVN" = 1.14 ] || mark_gateway false
         echo "no node has the name in gw-nodes" && return 1
     fi
     for switch in $names; do
         mark_gateway true
         [ -z "$(ovn-nbctl --if-exists get Logical_Switch_Port "$switch-$zone" name)" ] || continue
-        subnet=$(at_database nb "$1" get Transit_Switch "$switch" external_ids:subnet | tr -d '"') || return
+        subnet=$(switch_subnet "$1" "$switch") || return
         subnet=${subnet%%,*}
         # The real one draws the address, so that zones may collide.
         attach "$switch" "$switch-$zone" "$zone-$switch" "${subnet%.*}.$((100 + NUMBER))/${subnet#*/}" || return
@@ -193,6 +268,7 @@ establish() {
 # dismantle CONFIGMAP: removes the zone's ports, and its rows through the addresses of that ConfigMap.
 dismantle() {
     local zone=$(setting az-name "$1") name row table
+    echo "removing the zone"
     mark_gateway false
     ! is_running ovn-ic || stop ovn-ic
     for name in $(ovn-nbctl --bare --columns=name list Logical_Router_Port | sed -n "s/^$zone-//p"); do
@@ -201,6 +277,11 @@ dismantle() {
     for row in $(ovn-nbctl --bare --columns=_uuid find Logical_Router_Static_Route 'external_ids:ic-learned-route!=""'); do
         ovn-nbctl remove Logical_Router router static_routes "$row"
     done
+    if [ "$KUBE_OVN" = 1.17 ]; then
+        open_session sb "$1"
+        libovsdb remove "$zone" "$(setting ic-db-host "$1")"
+        return
+    fi
     zone=$(at_database sb "$1" --bare --columns=_uuid find Availability_Zone name="$zone") || return
     [ -n "$zone" ] || return 0
     for table in Route Port_Binding Gateway; do
@@ -215,16 +296,20 @@ dismantle() {
 reconcile() {
     local wanted=$(<configmap) names
     if [ "$(setting enable-ic "$wanted")" != true ]; then
-        [ -z "$applied" ] || { dismantle "$applied" && applied=; }
+        [ -z "$applied" ] || { dismantle "$applied" && applied= && close_session nb && close_session sb; }
         return
     fi
     write_options "$wanted"
+    if [[ $KUBE_OVN == 1.17 && (-z $applied || $wanted == "$applied") ]]; then
+        open_session nb "$wanted"
+        is_stable "$(transit_switches "$wanted")" || return
+    fi
     if [ "$wanted" = "$applied" ]; then
         names=$(transit_switches "$wanted") || return
         [ "$names" != "$known" ] || return 0
         dismantle "$applied" || return
     elif [ -n "$applied" ]; then
-        [[ $KUBE_OVN == master && $(grep -v ^gw-nodes <<<"$wanted") == "$(grep -v ^gw-nodes <<<"$applied")" ]] ||
+        [[ $KUBE_OVN != 1.14 && $(grep -v ^gw-nodes <<<"$wanted") == "$(grep -v ^gw-nodes <<<"$applied")" ]] ||
             dismantle "$applied" || return
     fi
     establish "$wanted" && applied=$wanted && touch settled
@@ -233,14 +318,15 @@ reconcile() {
 # Succeeds if the last round is over, and no file that it depends on has changed since it began.
 is_up_to_date() {
     local file
-    for file in configmap private ovnnb_db.db ../db*/ovn_ic_nb_db.db; do
+    for file in configmap private switches ovnnb_db.db ../db*/ovn_ic_nb_db.db; do
         [[ -e round && round-began -nt $file ]] || return
     done
 }
 
 # A round starts some twenty programs, so without a change or a failure there is only one in five seconds.
 controller() {
-    local applied='' known='' pauses
+    local applied='' known='' last_reading='' readings=0 pauses
+    local -A session_pids=() session_hosts=()
     while true; do
         while [ -e hold ]; do : >held && sleep 0.5; done
         echo >round-began

@@ -44,6 +44,8 @@ pub struct Options {
     pub variables: Vec<(&'static str, String)>,
     /// Whether zones and nodes use TLS, and an enforcing guard knows `az1` to `az3` by their certificates.
     pub is_guarded: bool,
+    /// Whether the nodes run `ovsdb-server` as Kube-OVN does, with the switches of `TS_NUM`, until a test replaces it.
+    pub starts_with_ovsdb_server: bool,
 }
 
 impl Default for Options {
@@ -53,6 +55,7 @@ impl Default for Options {
             nodes: 1,
             variables: Vec::new(),
             is_guarded: false,
+            starts_with_ovsdb_server: false,
         }
     }
 }
@@ -158,6 +161,11 @@ impl World {
     }
 
     fn start_nodes(&self, addresses: &[String], options: &Options) -> Result<()> {
+        let (start, wait) = if options.starts_with_ovsdb_server {
+            ("create_databases; start_ovsdb_servers", "check_switches")
+        } else {
+            ("start_database", "ovn-ic-db health")
+        };
         for (number, address) in (1..).zip(addresses) {
             let mut variables = vec![
                 ("OVN_IC_DB_HTTP", format!("127.0.0.1:{HTTP_PORT}")),
@@ -175,10 +183,10 @@ impl World {
             let node = format!("db{number}");
             self.add_host(&node, 100 + number)?;
             let variables = assignments(&variables).replace('\n', " ");
-            self.run(&node, &format!("remember {variables}; start_database"))?;
+            self.run(&node, &format!("remember {variables}; {start}"))?;
         }
         for number in 1..=addresses.len() {
-            self.run(&format!("db{number}"), "await ovn-ic-db health")?;
+            self.run(&format!("db{number}"), &format!("await {wait}"))?;
         }
         if options.is_guarded {
             let rules =

@@ -84,6 +84,7 @@ impl Sandbox {
         let sandbox = Self { namespace };
         sandbox.write("steps.sh", include_str!("steps.sh"))?;
         sandbox.write("kube_ovn.sh", include_str!("kube_ovn.sh"))?;
+        sandbox.write("libovsdb.py", include_str!("libovsdb.py"))?;
         sandbox.write("production.sh", include_str!("production.sh"))?;
         sandbox.link("nsenter", require("nsenter", "util-linux")?)?;
         Ok(sandbox)

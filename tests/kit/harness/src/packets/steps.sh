@@ -100,6 +100,38 @@ start_database() {
     echo $! >database.pid
 }
 
+# Creates a node's files with ovsdb-tool. The first of NODE_IPS creates the cluster, and the others join it.
+create_databases() {
+    local database side port name file schema first=${NODE_IPS-}
+    first=${first%%,*}
+    for database in nb:6647:OVN_IC_Northbound sb:6648:OVN_IC_Southbound; do
+        IFS=: read -r side port name <<<"$database"
+        file=ovn_ic_${side}_db.db schema=$SCHEMAS/ovn/ovn-ic-$side.ovsschema
+        if [ -z "$first" ]; then
+            ovsdb-tool create "$file" "$schema"
+        elif [ "$first" = "$LOCAL_IP" ]; then
+            ovsdb-tool --election-timer="$OVN_IC_DB_ELECTION_TIMER" create-cluster "$file" "$schema" "tcp:$first:$port"
+        else
+            ovsdb-tool join-cluster "$file" "$name" "tcp:$LOCAL_IP:$port" "tcp:$first:$port"
+        fi
+    done
+}
+
+# Starts two ovsdb-servers on the files and ports of a node.
+start_ovsdb_servers() {
+    local side name
+    for side in nb:6645 sb:6646; do
+        name=ovn_ic_${side%:*}_db
+        daemon "$name" ovsdb-server --remote="ptcp:${side#*:}" --remote="punix:$HOME/$name.sock" \
+            --unixctl="$HOME/$name.ctl" "$name.db"
+    done
+}
+
+stop_ovsdb_servers() {
+    stop ovn_ic_nb_db
+    stop ovn_ic_sb_db
+}
+
 # The debug lines of `ovsdb_cs` tell the tests how far each session has got.
 start_ic() {
     # shellcheck disable=SC2086 # IC_KEYS is a list of options.
