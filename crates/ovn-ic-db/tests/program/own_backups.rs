@@ -169,7 +169,7 @@ fn failure_is_a_warning_until_a_backup_succeeds() -> Result<()> {
     node.add_switch("blue")?;
     eventually(|| {
         skip(&node, MINUTE)?;
-        node.cli().expect("doctor --json", 1, "backup_failed")
+        node.cli().expect("doctor --json", 3, "backup_failed")
     })?;
     node.add_switch("green")?;
     fs::remove_file(folder(&node))?;
