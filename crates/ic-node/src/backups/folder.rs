@@ -259,3 +259,50 @@ fn entries(backups: Vec<LocalBackup>, known: &[Entry]) -> Vec<Entry> {
     entries.reverse();
     entries
 }
+
+#[cfg(test)]
+mod tests {
+    use ic_files::{hold_mark, json_record};
+    use ic_rows::testing::databases::version;
+    use ic_schemas::SchemaPolicy;
+    use ovsdb::Uuid;
+    use serde_json::json;
+
+    use super::*;
+
+    /// Backs up a northbound database with one more switch.
+    fn add(folder: &mut Folder, northbound: &Version, switch: &str) -> Result<PathBuf> {
+        let record = json!({"Transit_Switch": {Uuid::new_v4().to_string(): {"name": switch}}});
+        let northbound = json_record::apply(northbound.clone(), &record)?;
+        let versions = [northbound, version(Southbound, SchemaPolicy::Newest)];
+        let path = folder.add(&versions, Digest::of(&versions))?;
+        folder.prune()?;
+        Ok(path)
+    }
+
+    #[test]
+    fn backups_of_a_new_database_leave_the_last_one_of_the_lost_database() -> Result<()> {
+        let directory = tempfile::tempdir()?;
+        let mut folder = Folder::new(directory.path());
+        let new = || hold_mark::renewed(&version(Northbound, SchemaPolicy::Newest));
+        let (lost, later) = (new()?, new()?);
+        let good = add(&mut folder, &lost, "blue")?;
+        for number in 0..30 {
+            add(&mut folder, &later, &format!("ts{number}"))?;
+        }
+        assert_eq!(folder.own[0].backup.path, good);
+        // A midnight during the test adds one.
+        assert!((25..=26).contains(&fs::read_dir(&folder.path)?.count()));
+        Ok(())
+    }
+
+    #[test]
+    fn missing_directory_of_the_databases_is_not_created() -> Result<()> {
+        let parent = tempfile::tempdir()?;
+        let mut folder = Folder::new(&parent.path().join("unmounted"));
+        let northbound = version(Northbound, SchemaPolicy::Newest);
+        assert!(add(&mut folder, &northbound, "blue").is_err());
+        assert_eq!(fs::read_dir(parent.path())?.count(), 0);
+        Ok(())
+    }
+}

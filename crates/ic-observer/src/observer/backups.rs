@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_paths::findings::joining::may_be_after_loss;
 use ic_view::finding::{Issue, shell_argument};
-use ic_view::view::{Command, Timestamp};
+use ic_view::view::{Command, FindingKind, Timestamp};
 
 use super::Observer;
 use crate::hold;
@@ -83,6 +84,16 @@ impl Observer {
     /// Replaces the placeholder in each command that restores a backup, if this node or another one has a suitable one.
     pub(super) fn name_backup(&self, now: Timestamp, issues: &mut [Issue]) {
         let placeholder = hold::issue::restore().line;
+        // Zones that have restarted after a loss are not held, and only lack their ports.
+        for issue in issues
+            .iter_mut()
+            .filter(|issue| issue.kind == FindingKind::NoPort)
+        {
+            if may_be_after_loss(&self.contents) && self.host_with_backup(now).is_some() {
+                let line = format!("{placeholder}  # if the databases were lost");
+                issue.commands.insert(0, Command::new("", line));
+            }
+        }
         for command in issues.iter_mut().flat_map(|issue| &mut issue.commands) {
             if let Some(comment) = command.line.strip_prefix(&placeholder)
                 && let Some((host, path)) = self.host_with_backup(now)

@@ -142,7 +142,7 @@ pub fn alone(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
 }
 
 /// Returns whether the northbound database has no switch but those that a server has after the loss of its files.
-fn may_be_after_loss(analysis: &Analysis) -> bool {
+pub fn may_be_after_loss(analysis: &Analysis) -> bool {
     let switches = &analysis.switches;
     switches.wanted().all(|name| switches.is_generated(name))
 }

@@ -6,7 +6,7 @@ pub mod duplicate_routes;
 mod gateways;
 pub mod incus;
 mod invalid;
-mod joining;
+pub mod joining;
 mod named_zones;
 mod networks;
 mod next_hops;

@@ -9,6 +9,7 @@ use test_harness::fixtures::full_disk::fails_and_recovers;
 use test_harness::namespace::{Isolation, Namespace};
 use test_harness::node::Node;
 use test_harness::text::utf8;
+use test_harness::wait::eventually;
 
 /// Returns a namespace with a disk of 96 KiB at `place`. `setup` runs on that disk.
 fn small_disk(place: &Path, setup: &str) -> Result<Namespace> {
@@ -207,5 +208,30 @@ fn full_disk_is_logged_once_until_it_recovers() -> Result<()> {
     program.start()?;
     fails_and_recovers(&mut program, "No space left on device", |program| {
         Ok(fs::remove_file(disk.path(program.path("db/other")))?)
+    })
+}
+
+#[test]
+fn automatic_backup_leaves_the_free_space_to_the_databases() -> Result<()> {
+    let node = Node::new()?;
+    let disk = small_disk(&node.path("db"), "head -c 32k /dev/zero >other")?;
+    let mut node = node.within(&disk.enter());
+    node.start()?;
+    let skip_minute = || node.control("sb", &["ovn-ic-db/skip-time", "61000"]);
+    eventually(|| {
+        skip_minute()?;
+        node.cli().expect("doctor --json", 3, "its disk has only")
+    })?;
+    node.add_switch("blue")?;
+    ensure!(names(&disk, &node.path("db/ovn_ic_backups"))?.is_empty());
+    fs::remove_file(disk.path(&node.path("db/other")))?;
+    eventually(|| {
+        skip_minute()?;
+        let backups = names(&disk, &node.path("db/ovn_ic_backups"))?;
+        ensure!(
+            backups.iter().any(|name| name.starts_with("000001-")),
+            "{backups:?}"
+        );
+        Ok(())
     })
 }
