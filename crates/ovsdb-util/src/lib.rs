@@ -8,6 +8,7 @@ pub mod descriptors;
 mod limited_read;
 mod log_rate_limiter;
 pub mod panics;
+pub mod renewal;
 pub mod text;
 mod thread_limit;
 pub mod ticks;

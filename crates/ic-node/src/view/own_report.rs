@@ -138,6 +138,9 @@ impl OwnReporter {
             let mut all = stalled.into_iter().chain(&handles);
             all.find_map(|it| it.write_failure())
         };
+        let keys = self.keys().map(|tls| tls.current());
+        let certificate = keys.as_ref().map(|keys| keys.certificate());
+        let timestamp = |seconds: i64| u64::try_from(seconds).ok()?.checked_mul(1000);
         MemberReport {
             host: self.host(),
             time: now,
@@ -160,10 +163,8 @@ impl OwnReporter {
             transactions: per_second(transactions),
             open_files: open_files::count().zip(open_files::limit()),
             client_files: Some(open_files::of_clients()),
-            certificate_end: self.keys().and_then(|tls| {
-                let end = tls.current().certificate().not_after;
-                u64::try_from(end).ok()?.checked_mul(1000)
-            }),
+            certificate_begin: certificate.and_then(|own| timestamp(own.not_before)),
+            certificate_end: certificate.and_then(|own| timestamp(own.not_after)),
             unreachable: self
                 .members()
                 .flat_map(|member| unreachable(&member, &node_of))

@@ -53,14 +53,19 @@ fn issue(due: &[&ZoneCertificate], time_of_day: Timestamp, zones: &ZoneList) -> 
     let hosts: BTreeSet<_> = due.iter().map(|it| it.host.clone()).collect();
     let hosts = Vec::from_iter(hosts);
     let places = listed(&hosts, |it| text!("{:address}", it), "and");
-    let what = text!("The certificate {:name} of the ovn-ic at {}", name, places);
+    let what = text!(
+        "The certificate {:name}, with which the ovn-ic at {} began its session,",
+        name,
+        places
+    );
     let what = match end.checked_sub(time_of_day) {
         Some(left) => text!("{} expires in {}", what, format::age(left, 0)),
         None => text!("{} has expired", what),
     };
     let remedy = text!(
-        "Renew the certificate, and install it in the zone. If `pki` made it, use `ovn-ic-db pki DIR --renew`. Then \
-         restart that ovn-ic, because a session keeps the certificate with which it began."
+        "A renewal shows only after that ovn-ic reconnects, so check the zone's certificate file first. If it is still \
+         this one, install a new one; if `pki` made it, use `ovn-ic-db pki DIR --renew`. A restart of that ovn-ic then \
+         ends this warning."
     );
     let key = key_of("zone-certificate", name);
     let mut issue = Issue::warning(FindingKind::ZoneCertificateEnds, key, what, remedy);

@@ -6,14 +6,16 @@ use std::time::Duration;
 use ic_view::format;
 use ic_view::text::{Text, text};
 use ic_view::view::Timestamp;
+use ovsdb_util::renewal::MAX_WARNING_PERIOD;
 
 use super::differences::MAX_CLOCK_DIFFERENCE;
-use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE};
+use super::issues::MIN_DISK_FREE;
 use super::links::is_address_of;
 use super::slow_disk::has_slow_disk;
 use super::{Members, wait_of};
 use crate::reports::member::MemberReport;
 use crate::reports::syncs::SLOW_SYNC;
+use crate::reports::tls::renewal_due;
 use crate::time::Time;
 
 /// Returns a line for each measurement that is within its limit. Checks that were not measured, or cannot fail, are
@@ -102,6 +104,15 @@ fn versions(members: &Members, now: Timestamp, reports: &[&MemberReport]) -> Opt
 
 fn certificates(now: Timestamp, reports: &[&MemberReport]) -> Option<String> {
     let end = reports.iter().filter_map(|it| it.certificate_end).min()?;
-    let text = "No server's certificate expires within 30 days";
-    (end > now.plus(CERTIFICATE_WARNING)).then(|| text.to_owned())
+    if end > now.plus(MAX_WARNING_PERIOD) {
+        return Some("No server's certificate expires within 30 days".to_owned());
+    }
+    let due = |report: &&MemberReport| {
+        Some(renewal_due(
+            report.certificate_begin,
+            report.certificate_end?,
+        ))
+    };
+    let first_due = reports.iter().filter_map(due).min()?;
+    (now < first_due).then(|| "No server's certificate is due for renewal".to_owned())
 }

@@ -12,13 +12,10 @@ use super::differences::{clocks, versions};
 use super::phrases::{ELECTION_TIME, addresses, issue, what_is_left, with_margin};
 use super::{MAX_SILENCE, Members, RESTART_TIME, is_disk_full, membership};
 use crate::messages;
-use crate::time::Time;
+use crate::reports::tls::renewal_due;
 
 /// Free space in bytes below which a disk counts as almost full. Compaction needs room for a second copy of the data.
 pub const MIN_DISK_FREE: u64 = 100 << 20;
-
-/// How long before its expiry a certificate becomes a finding.
-pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 86_400);
 
 /// The effect of a lost quorum.
 pub(super) const WITHOUT_QUORUM: &str = "Zones keep their existing routes, and traffic continues. New subnets, gateways \
@@ -395,7 +392,8 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let report = members.fresh(now, host)?;
     let end = report.certificate_end?;
     let now = members.step.apply(now);
-    if end > now.plus(CERTIFICATE_WARNING) {
+    let due = renewal_due(report.certificate_begin, end);
+    if now < due {
         return None;
     }
     let what = text!("The certificate of member {:address}", host);
@@ -420,7 +418,6 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let (line, file) = ("openssl x509 -noout -enddate -in", &report.certificate_file);
     issue.commands = vec![with_path(host, line, file, "/var/run/tls/cert")];
     issue.details = vec![end.to_string()];
-    let since = end.minus(CERTIFICATE_WARNING).min(now);
-    issue.since = Some(members.step.reversed().apply(since));
+    issue.since = Some(members.step.reversed().apply(due));
     Some(issue)
 }

@@ -117,6 +117,9 @@ pub struct MemberReport {
     pub open_files: Option<(u64, u64)>,
     /// The files that are taken for clients, and their quota.
     pub client_files: Option<(u64, u64)>,
+    /// When the certificate in use became valid. `None` if it has none, or runs 0.12.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_begin: Option<Timestamp>,
     /// When the certificate in use expires.
     pub certificate_end: Option<Timestamp>,
     /// Ports of other members that it cannot reach, as `192.168.65.4:6645 (connection refused)`.

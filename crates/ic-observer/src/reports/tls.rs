@@ -1,11 +1,11 @@
 //! What a server reports about TLS at the client port of a database.
 
 use ic_view::view::Timestamp;
+use ovsdb_util::renewal;
 use serde::{Deserialize, Serialize};
 
 use super::row_listeners::RowListeners;
 use super::shut_out::ShutOutReport;
-use crate::members::issues::CERTIFICATE_WARNING;
 use crate::time::Time;
 
 /// Maximum number of zones' certificates in a report and in the view. Those that are due last are omitted.
@@ -68,12 +68,16 @@ pub struct ZoneCertificate {
 }
 
 impl ZoneCertificate {
-    /// Returns when it becomes a finding. That is within the last quarter of its lifetime, because automatic renewals
-    /// of short-lived certificates come before that.
+    /// Returns when it becomes a finding.
     pub fn due(&self) -> Timestamp {
-        let lifetime = self.end.since(self.begin.unwrap_or(0));
-        self.end.minus(CERTIFICATE_WARNING.min(lifetime / 4))
+        renewal_due(self.begin, self.end)
     }
+}
+
+/// Returns when a certificate becomes a finding. One whose beginning is unknown counts as long-lived.
+pub(crate) fn renewal_due(begin: Option<Timestamp>, end: Timestamp) -> Timestamp {
+    let lifetime = end.since(begin.unwrap_or(0));
+    end.minus(renewal::warning_period(lifetime))
 }
 
 /// A server's certificate or CA that is not valid yet.

@@ -57,6 +57,7 @@ pub struct Server {
     pub program: String,
     /// The TLS of its southbound port.
     pub tls: TlsReport,
+    pub certificate_begin: Option<Timestamp>,
     pub certificate_end: Option<Timestamp>,
     pub silent_since: Timestamp,
     pub failures: Vec<HostFailure>,
@@ -135,6 +136,7 @@ impl Scene {
             election: None,
             program: "ovn-ic-db 0.1.0".to_owned(),
             tls: TlsReport::default(),
+            certificate_begin: None,
             certificate_end: None,
             silent_since: 0,
             failures: Vec::new(),
@@ -479,6 +481,7 @@ impl Scene {
             displacement: server.displacement.clone(),
             restorations: server.restorations,
             has_left_volume: server.faults.contains("outdated-volume"),
+            certificate_begin: server.certificate_begin,
             certificate_end: server.certificate_end,
             sync: Some(1.6),
             slow_syncs: server

@@ -293,6 +293,11 @@ fn change_server(scene: &mut Scene, host: &str, change: &[&str]) {
             let days: u64 = days.parse().expect("a number");
             scene.servers[server].certificate_end = Some(now + days * 86_400_000);
         }
+        ["gets", "a", "new", "certificate", "for", minutes, "minutes"] => {
+            let minutes: u64 = minutes.parse().expect("a number");
+            scene.servers[server].certificate_begin = Some(now);
+            scene.servers[server].certificate_end = Some(now + minutes * 60_000);
+        }
         ["runs", program] => scene.servers[server].program = format!("ovn-ic-db {program}"),
         _ => panic!("unknown change of a server: {change:?}"),
     }

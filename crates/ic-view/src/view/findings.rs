@@ -258,10 +258,10 @@ finding_kinds! {
     ///
     /// Fix: Check the client's address, ports and certificate. Ports 6647 and 6648 are only for Raft.
     HostFailing,
-    /// Sessions: The certificate of a connected `ovn-ic` has less than 30 days and less than a quarter of its lifetime
-    /// left.
+    /// Sessions: The certificate with which an `ovn-ic` began its session is [due for renewal](tls.md#expiry), or has
+    /// expired.
     ///
-    /// Fix: [Renew it](../tls.md#renew-the-certificates), and restart that `ovn-ic`.
+    /// Fix: [Renew it](../tls.md#renew-the-certificates). That shows only after the `ovn-ic` reconnects.
     ZoneCertificateEnds,
     /// Paths: Zones lost their ports when a transit switch was deleted, or lack ports that a restore has brought back.
     ///
@@ -477,7 +477,8 @@ finding_kinds! {
     ///
     /// Fix: Finish the upgrade.
     MixedVersions,
-    /// Nodes: A member's certificate expires within 30 days, or it or its CA has expired or is not valid yet.
+    /// Nodes: A member's certificate is [due for renewal](tls.md#expiry), or it or its CA has expired or is not valid
+    /// yet.
     ///
     /// Fix: [Renew it](../tls.md#renew-the-certificates), or correct the member's clock.
     CertificateEnds,

@@ -3,6 +3,7 @@
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
@@ -22,13 +23,18 @@ fn write_keys(directory: &Path, certificate_end: i32, authority_end: i32) -> Res
 
 /// Writes the three files, with a certificate and a CA that are valid in these years.
 fn write_keys_for(directory: &Path, own_years: Range<i32>, ca_years: Range<i32>) -> Result<()> {
-    let params = |name, years: Range<i32>| {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.not_before = rcgen::date_time_ymd(years.start, 1, 1);
-        params.not_after = rcgen::date_time_ymd(years.end, 1, 1);
-        params
-    };
+    write_keys_with(directory, &params("node", own_years), ca_years)
+}
+
+fn params(name: &str, years: Range<i32>) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.not_before = rcgen::date_time_ymd(years.start, 1, 1);
+    params.not_after = rcgen::date_time_ymd(years.end, 1, 1);
+    params
+}
+
+fn write_keys_with(directory: &Path, own: &CertificateParams, ca_years: Range<i32>) -> Result<()> {
     let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
     let mut authority = params("ca", ca_years);
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -36,9 +42,30 @@ fn write_keys_for(directory: &Path, own_years: Range<i32>, ca_years: Range<i32>)
     let pem = authority.self_signed(&authority_key)?.pem();
     fs::write(directory.join("cacert"), pem)?;
     let issuer = Issuer::new(authority, authority_key);
-    let pem = params("node", own_years).signed_by(&key, &issuer)?.pem();
+    let pem = own.signed_by(&key, &issuer)?.pem();
     fs::write(directory.join("cert"), pem)?;
     Ok(fs::write(directory.join("key"), key.serialize_pem())?)
+}
+
+#[test]
+fn certificate_for_a_day_warns_only_in_its_last_quarter() -> Result<()> {
+    let keys = tempfile::tempdir()?;
+    let hours = |count: u64| Duration::from_secs(count * 3600);
+    let issue = |age| {
+        let mut own = params("node", PAST..FUTURE);
+        own.not_before = (SystemTime::now() - hours(age)).into();
+        own.not_after = own.not_before + hours(24);
+        write_keys_with(keys.path(), &own, PAST..FUTURE)
+    };
+    issue(19)?;
+    let mut node = with_tls(Node::new()?, keys.path());
+    node.start()?;
+    node.wait_for_output("expires in 4 hours")?;
+    node.cli().wait("doctor", 3, "expires in 4 h")?;
+    issue(16)?;
+    node.cli()
+        .wait("doctor", 0, "No server's certificate is due for renewal")?;
+    node.stop()
 }
 
 #[test]

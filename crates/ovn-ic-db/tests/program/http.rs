@@ -218,6 +218,8 @@ fn certificate_metrics_are_exported() -> Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();
     let days = (expiry - now) / 86_400.0;
     assert!((364.0..366.0).contains(&days), "{days}");
+    let due = value(address, "ovn_ic_db_certificate_due_timestamp_seconds")?;
+    assert!((expiry - due - 30.0 * 86_400.0).abs() < 1.0, "{due}");
     let authority = value(address, "ovn_ic_db_authority_expiry_timestamp_seconds")?;
     assert!(authority >= expiry, "{authority}");
 

@@ -1,11 +1,15 @@
 //! Warnings about certificates that expire soon, have expired or are not valid yet.
 
+use std::time::Duration;
+
+use ovsdb_util::renewal;
+
 use crate::tls::certificate::Certificate;
 use crate::tls::chain::Purpose;
 use crate::tls::key_set::KeySet;
 
-/// The time before its expiry from which on a certificate causes warnings, in seconds.
-const WARNING_PERIOD: i64 = 14 * 86_400;
+/// The time before its expiry from which on a CA causes warnings, in seconds.
+const AUTHORITY_WARNING_PERIOD: i64 = 14 * SECONDS_PER_DAY;
 const SECONDS_PER_DAY: i64 = 86_400;
 
 /// A log line about the validity period of a certificate.
@@ -17,6 +21,21 @@ pub(crate) enum ExpiryWarning {
 }
 
 impl KeySet {
+    /// Returns the time after which the own certificate causes warnings, in seconds since 1970.
+    pub fn renewal_due(&self) -> i64 {
+        let own = self.certificate();
+        let lifetime = own.not_after.saturating_sub(own.not_before);
+        let lifetime = Duration::from_secs(u64::try_from(lifetime).unwrap_or(0));
+        let period = renewal::warning_period(lifetime).as_secs();
+        own.not_after.saturating_sub_unsigned(period)
+    }
+
+    /// Returns whether the own certificate has become due, or has expired, between two times in seconds since 1970.
+    pub(crate) fn has_new_warning(&self, before: i64, now: i64) -> bool {
+        let limits = [self.renewal_due(), self.certificate().not_after];
+        limits.iter().any(|limit| (before..now).contains(limit))
+    }
+
     /// Returns the next authority to expire at the time `now`, in seconds since 1970, among the
     /// trusted ones and the issuers of the own certificate.
     ///
@@ -77,6 +96,7 @@ impl KeySet {
             "peers reject it",
             advice,
             self.certificate(),
+            self.renewal_due(),
             now,
         );
         let authority = self.next_authority_to_expire(now).and_then(|authority| {
@@ -86,7 +106,8 @@ impl KeySet {
             );
             let advice = "add its successor to the CA file on every node and zone, and have it issue new certificates";
             let effect = "certificates that it has issued are rejected";
-            expiry_warning(&name, effect, advice, authority, now)
+            let due = authority.not_after.saturating_sub(AUTHORITY_WARNING_PERIOD);
+            expiry_warning(&name, effect, advice, authority, due, now)
         });
         let future = self.future_certificate(now).map(|it| {
             ExpiryWarning::NotYetValid(format!(
@@ -103,6 +124,7 @@ fn expiry_warning(
     effect: &str,
     advice: &str,
     certificate: &Certificate,
+    due: i64,
     now: i64,
 ) -> Option<ExpiryWarning> {
     let left = certificate.not_after.saturating_sub(now);
@@ -110,10 +132,20 @@ fn expiry_warning(
         let line = format!("the {name}, has expired, and {effect}: {advice}");
         return Some(ExpiryWarning::Expired(line));
     }
-    let days = left / SECONDS_PER_DAY;
-    (left < WARNING_PERIOD).then(|| {
-        ExpiryWarning::ExpiresSoon(format!("the {name}, expires in {days} days: {advice}"))
+    (now > due).then(|| {
+        let left = in_words(left);
+        ExpiryWarning::ExpiresSoon(format!("the {name}, expires in {left}: {advice}"))
     })
+}
+
+/// Returns a number of seconds in the largest unit that it has at least twice.
+fn in_words(seconds: i64) -> String {
+    for (length, unit) in [(SECONDS_PER_DAY, "days"), (3600, "hours"), (60, "minutes")] {
+        if seconds >= 2 * length {
+            return format!("{} {unit}", seconds / length);
+        }
+    }
+    format!("{seconds} s")
 }
 
 #[cfg(test)]
@@ -155,6 +187,18 @@ mod tests {
 
     /// Creates keys with a certificate issued by `by`, valid until 2100, which trust `authorities`.
     fn keys(dir: &Path, by: &Authority, authorities: &[&str]) -> KeySet {
+        let mut params = CertificateParams::default();
+        params.not_before = rcgen::date_time_ymd(2000, 1, 1);
+        params.not_after = rcgen::date_time_ymd(2100, 1, 1);
+        keys_with(dir, &params, by, authorities)
+    }
+
+    fn keys_with(
+        dir: &Path,
+        params: &CertificateParams,
+        by: &Authority,
+        authorities: &[&str],
+    ) -> KeySet {
         let files = Files {
             key: dir.join("key"),
             certificate: dir.join("cert"),
@@ -163,18 +207,44 @@ mod tests {
             bootstrap: false,
         };
         let key = KeyPair::generate().expect("a key");
-        let mut params = CertificateParams::default();
-        params.not_before = rcgen::date_time_ymd(2000, 1, 1);
-        params.not_after = rcgen::date_time_ymd(2100, 1, 1);
         let own = params.signed_by(&key, &by.issuer).expect("signed").pem();
         fs::write(&files.key, key.serialize_pem()).expect("written");
         fs::write(&files.certificate, own).expect("written");
         fs::write(&files.authorities, authorities.concat()).expect("written");
-        KeySet::load_at(&files, &TlsParameters::default(), at(2010)).expect("keys")
+        KeySet::read(&files, &TlsParameters::default(), at(2010)).expect("keys")
     }
 
     fn key() -> KeyPair {
         KeyPair::generate().expect("a key")
+    }
+
+    #[test]
+    fn own_certificate_warns_in_its_last_quarter_and_at_most_30_days() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let issuer = authority("issuer", 2090, key());
+        for (lifetime_hours, period_minutes, left) in [
+            (1, 15, "14 minutes"),
+            (24, 6 * 60, "5 hours"),
+            (80 * 24, 20 * 24 * 60, "19 days"),
+            (365 * 24, 30 * 24 * 60, "29 days"),
+        ] {
+            let mut params = CertificateParams::default();
+            params.not_before = rcgen::date_time_ymd(2010, 1, 1);
+            params.not_after = params.not_before + Duration::from_secs(lifetime_hours * 3600);
+            let keys = keys_with(dir.path(), &params, &issuer, &[&issuer.pem]);
+            let end = params.not_after.unix_timestamp();
+            let due = end - period_minutes * 60;
+            assert_eq!(keys.expiry_warnings(due), []);
+            let warnings = keys.expiry_warnings(due + 1);
+            let expected = format!("expires in {left}: ");
+            assert!(
+                matches!(&warnings[..], [ExpiryWarning::ExpiresSoon(line)] if line.contains(&expected)),
+                "{warnings:?}"
+            );
+            let is_new = |now| keys.has_new_warning(now - 1, now);
+            let times = [due, due + 1, due + 2, end, end + 1, end + 2];
+            assert_eq!(times.map(is_new), [false, true, false, false, true, false]);
+        }
     }
 
     #[test]
@@ -187,6 +257,7 @@ mod tests {
             .next_authority_to_expire(at(2029))
             .expect("one")
             .not_after;
+        assert_eq!(keys.expiry_warnings(end - 14 * SECONDS_PER_DAY), []);
         let [ExpiryWarning::ExpiresSoon(line)] =
             &keys.expiry_warnings(end - 3 * SECONDS_PER_DAY)[..]
         else {

@@ -58,6 +58,7 @@ impl Tls {
             loaded: None,
             seen: None,
             since_warnings: 0,
+            checked_at: current_time(),
             failure: None,
         };
         let mut checks = ticks::every(CHECK_INTERVAL);
@@ -101,6 +102,12 @@ impl Tls {
                 Some(failure)
             };
         }
+        // A short-lived certificate could otherwise become due and expire between two reminders.
+        let time = current_time();
+        if self.current().has_new_warning(state.checked_at, time) {
+            state.since_warnings = 0;
+        }
+        state.checked_at = time;
         if state.since_warnings == 0 {
             self.log_expiry_warnings();
         }
@@ -220,6 +227,8 @@ struct State {
     seen: Option<[FileStamp; 3]>,
     /// The number of checks since the last expiry warnings.
     since_warnings: u32,
+    /// The time of the last check, in seconds since 1970.
+    checked_at: i64,
     /// The failure to load the current files, if there is one.
     failure: Option<Failure>,
 }

@@ -49,6 +49,8 @@ catalogue! {
             "Always 1, with the program's version as a label.";
         CERTIFICATE_EXPIRY: Gauge "ovn_ic_db_certificate_expiry_timestamp_seconds" []
             "When the server's certificate expires. Exported only with TLS.";
+        CERTIFICATE_DUE: Gauge "ovn_ic_db_certificate_due_timestamp_seconds" []
+            "When the server's certificate is due for renewal. Exported only with TLS.";
         AUTHORITY_EXPIRY: Gauge "ovn_ic_db_authority_expiry_timestamp_seconds" []
             "When the first CA certificate expires. Exported only with TLS.";
         READY: Gauge "ovn_ic_db_ready" ["database"]

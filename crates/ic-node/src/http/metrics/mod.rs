@@ -64,13 +64,19 @@ fn add_certificates(exposition: &mut Exposition, keys: &KeySet) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = now.map_or(0, |now| i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
     let authority = keys.next_authority_to_expire(now);
-    for (metric, certificate) in [
-        (&catalogue::CERTIFICATE_EXPIRY, Some(keys.certificate())),
-        (&catalogue::AUTHORITY_EXPIRY, authority),
+    for (metric, time) in [
+        (
+            &catalogue::CERTIFICATE_EXPIRY,
+            Some(keys.certificate().not_after),
+        ),
+        (&catalogue::CERTIFICATE_DUE, Some(keys.renewal_due())),
+        (
+            &catalogue::AUTHORITY_EXPIRY,
+            authority.map(|ca| ca.not_after),
+        ),
     ] {
-        if let Some(certificate) = certificate {
-            let end = u64::try_from(certificate.not_after).unwrap_or(0);
-            exposition.add(metric, &[], float(end));
+        if let Some(time) = time {
+            exposition.add(metric, &[], float(u64::try_from(time).unwrap_or(0)));
         }
     }
 }
