@@ -84,6 +84,33 @@ tests:
               summary: "Zone az1 is not connected"
               description: "Check why the zone's ovn-ic is not connecting: `ovn-ic-db doctor` shows the commands. If the zone is gone for good, run `ovn-ic-db zone remove`."
 
+  - name: alerts name our zones, although the targets have a label zone of their own
+    interval: 15s
+    input_series:
+      # The target c has no such label. The absence of az3 is accepted.
+      - { series: 'ovn_ic_db_zone_connected{job="ovn-ic-db", instance="a", zone="east", exported_zone="az1"}', values: "0x30" }
+      - { series: 'ovn_ic_db_zone_connected{job="ovn-ic-db", instance="a", zone="east", exported_zone="az2"}', values: "1x30" }
+      - { series: 'ovn_ic_db_zone_connected{job="ovn-ic-db", instance="a", zone="east", exported_zone="az3"}', values: "0x30" }
+      - { series: 'ovn_ic_db_zone_connected{job="ovn-ic-db", instance="b", zone="az1", exported_zone="az1"}', values: "0x30" }
+      - { series: 'ovn_ic_db_zone_connected{job="ovn-ic-db", instance="b", zone="az1", exported_zone="az2"}', values: "1x30" }
+      - { series: 'ovn_ic_db_zone_connected{job="ovn-ic-db", instance="c", zone="az1"}', values: "0x30" }
+      - { series: 'ovn_ic_db_zone_gone_accepted{job="ovn-ic-db", instance="a", zone="east", exported_zone="az3"}', values: "1x30" }
+      - { series: 'ovn_ic_db_zone_gone_accepted{job="ovn-ic-db", instance="b", zone="az1", exported_zone="az3"}', values: "1x30" }
+      - { series: 'ovn_ic_db_zone_tunnel_findings{job="ovn-ic-db", instance="a", zone="east", exported_zone="az4", kind="tunnel_down", severity="critical"}', values: "1x30" }
+      - { series: 'ovn_ic_db_zone_tunnel_findings{job="ovn-ic-db", instance="a", zone="east", exported_zone="az5", kind="tunnel_down", severity="critical"}', values: "1x30" }
+      - { series: 'ovn_ic_db_zone_tunnel_findings{job="ovn-ic-db", instance="a", zone="east", exported_zone="az6", kind="tunnel_loss", severity="warning"}', values: "1x30" }
+      - { series: 'ovn_ic_db_guard_withheld_routes{job="ovn-ic-db", instance="a", zone="east", exported_zone="az7"}', values: "2x30" }
+      - { series: 'ovn_ic_db_guard_mode{job="ovn-ic-db", instance="a", mode="enforce"}', values: "1x30" }
+    promql_expr_test:
+      - expr: 'count by (alertname, zone) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbZoneGone", zone="az1"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbCriticalFinding", zone="az4"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbCriticalFinding", zone="az5"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbTunnelWarning", zone="az6"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbGuardWithholds", zone="az7"}', value: 1 }
+
   - name: accepted findings raise no alert, and hide no other one
     interval: 15s
     input_series:
@@ -345,6 +372,36 @@ tests:
           - { labels: '{alertname="OvnIcDbCertificateEnds"}', value: 2 }
           - { labels: '{alertname="OvnIcDbZoneCertificateEnds"}', value: 1 }
           - { labels: '{alertname="OvnIcDbCertificateRefused"}', value: 2 }
+
+  - name: a certificate fires once it is due and until it is renewed or accepted, and a CA for its last 14 days
+    interval: 1m
+    input_series:
+      # This one is due after five minutes, with six hours left, and is renewed after ten.
+      - { series: 'ovn_ic_db_certificate_expiry_timestamp_seconds{job="day", instance="a"}', values: "21900x9 87000x10" }
+      - { series: 'ovn_ic_db_certificate_due_timestamp_seconds{job="day", instance="a"}', values: "300x9 65400x10" }
+      # These have 20 days left. The certificate's finding is accepted after ten minutes.
+      - { series: 'ovn_ic_db_certificate_expiry_timestamp_seconds{job="year", instance="b"}', values: "1728000x20" }
+      - { series: 'ovn_ic_db_certificate_due_timestamp_seconds{job="year", instance="b"}', values: "-864000x20" }
+      - { series: 'ovn_ic_db_accepted_findings{job="year", instance="b", kind="certificate_ends"}', values: "0x9 1x10" }
+      - { series: 'ovn_ic_db_authority_expiry_timestamp_seconds{job="year", instance="b"}', values: "1728000x20" }
+    promql_expr_test:
+      - expr: 'count by (job) (ALERTS)'
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{job="year"}', value: 1 }
+      - { expr: 'ALERTS', eval_time: 11m, exp_samples: [] }
+    alert_rule_test:
+      - alertname: OvnIcDbCertificateEnds
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: day, instance: a }
+            exp_annotations:
+              summary: "The certificate of a, or of a CA there, expires in 5h 59m 0s"
+              description: &certificate-ends "Clients and members reject an expired certificate. `ovn-ic-db doctor` and the log show which certificate is expiring. The server loads new certificate files without a restart."
+          - exp_labels: { severity: warning, job: year, instance: b }
+            exp_annotations:
+              summary: "The certificate of b, or of a CA there, expires in 19d 23h 54m 0s"
+              description: *certificate-ends
 
   - name: a refused certificate fires until it is repaired, and not afterward
     interval: 15s

@@ -2,6 +2,7 @@
 # the metrics, and alerts-test.yaml what fires when.
 # The scrape job is called ovn-ic-db. Thresholds of memory and backlog are for usual interconnections: adapt them.
 # That of memory is below the limit of docker/kubernetes/ovn-ic-db.yaml.
+# If a target has a label zone of its own, Prometheus renames ours to exported_zone. Each label_replace undoes that.
 groups:
   - name: ovn-ic-db
     rules:
@@ -10,7 +11,8 @@ groups:
       # A finding about tunnels has one alert for each of its zones, so that the outage of another zone is a new alert.
       - alert: OvnIcDbCriticalFinding
         expr: >-
-          max by (job, kind, zone) (ovn_ic_db_zone_tunnel_findings{severity="critical"}) > 0
+          max by (job, kind, zone) (
+            label_replace(ovn_ic_db_zone_tunnel_findings{severity="critical"}, "zone", "$1", "exported_zone", "(.+)")) > 0
           or on (job, kind) max by (job, kind) (ovn_ic_db_findings{severity="critical"}) > 0
         for: 1m
         labels:
@@ -47,7 +49,9 @@ groups:
           description: "Nothing can be written. A majority of the members must be running and able to reach each other. `ovn-ic-db doctor` shows which members to start. Check on every node, and only if a majority is lost permanently, see docs/user/lost-majority.md."
 
       - alert: OvnIcDbZoneGone
-        expr: max by (job, zone) (ovn_ic_db_zone_connected) == 0 unless on (job, zone) ovn_ic_db_zone_gone_accepted == 1
+        expr: >-
+          max by (job, zone) (label_replace(ovn_ic_db_zone_connected, "zone", "$1", "exported_zone", "(.+)")) == 0
+          unless on (job, zone) label_replace(ovn_ic_db_zone_gone_accepted, "zone", "$1", "exported_zone", "(.+)") == 1
         for: 1m
         labels:
           severity: critical
@@ -148,7 +152,8 @@ groups:
       # The second line is for servers that do not export the zone.
       - alert: OvnIcDbTunnelWarning
         expr: >-
-          max by (job, kind, zone) (ovn_ic_db_zone_tunnel_findings{severity="warning"}) > 0
+          max by (job, kind, zone) (
+            label_replace(ovn_ic_db_zone_tunnel_findings{severity="warning"}, "zone", "$1", "exported_zone", "(.+)")) > 0
           or on (job, kind) max by (job, kind) (ovn_ic_db_findings{kind=~"tunnel_loss|tunnel_mtu|tunnel_silent|gateway_silent|gateway_cut_off", severity="warning"}) > 0
         for: 5m
         labels:
@@ -177,7 +182,8 @@ groups:
 
       - alert: OvnIcDbGuardWithholds
         expr: >-
-          max by (job, zone) (ovn_ic_db_guard_withheld_routes) > 0 and on (job) ovn_ic_db_guard_mode{mode="enforce"} == 1
+          max by (job, zone) (label_replace(ovn_ic_db_guard_withheld_routes, "zone", "$1", "exported_zone", "(.+)")) > 0
+          and on (job) ovn_ic_db_guard_mode{mode="enforce"} == 1
           unless on (job) (ovn_ic_db_accepted_findings{kind="routes_withheld"} > 0
             unless on (job, instance) ovn_ic_db_findings{kind="routes_withheld"} > 0)
         for: 1m
@@ -320,9 +326,12 @@ groups:
           summary: "Clients of {{ $labels.database }} on {{ $labels.instance }} are not reading their data"
           description: "{{ $value | humanize1024 }}B are queued for them. `ovn-ic-db status --all` shows which clients are affected."
 
+      # The server says when its certificate is due for renewal. One of 0.12.0 does not, and gets a CA's 14 days.
       - alert: OvnIcDbCertificateEnds
         expr: >-
-          ovn_ic_db_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          ovn_ic_db_certificate_expiry_timestamp_seconds - time()
+          and time() > (ovn_ic_db_certificate_due_timestamp_seconds
+            or ovn_ic_db_certificate_expiry_timestamp_seconds - 14 * 86400)
           unless on (job) (ovn_ic_db_accepted_findings{kind="certificate_ends"} > 0
             unless on (job, instance) ovn_ic_db_findings{kind="certificate_ends"} > 0)
           or ovn_ic_db_authority_expiry_timestamp_seconds - time() < 14 * 86400
@@ -338,8 +347,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The certificate of a connected zone is about to expire, or has expired"
-          description: "The zone cannot reconnect with an expired certificate. `ovn-ic-db doctor` names the certificate and its host."
+          summary: "The certificate with which a zone began its session is about to expire, or has expired"
+          description: "The zone cannot reconnect with an expired certificate, and a renewal shows only after it reconnects. `ovn-ic-db doctor` names the certificate and its host."
 
       # The findings say that a client or a member is still locked out, and the counters that TLS is the reason.
       - alert: OvnIcDbCertificateRefused

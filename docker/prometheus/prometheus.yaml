@@ -21,6 +21,8 @@ rule_files: [alerts.yaml]
 scrape_configs:
   # The rules select this name.
   - job_name: ovn-ic-db
+    # A target's label, such as kind or database, must not replace the one that a metric has.
+    honor_labels: true
     static_configs:
       - targets:
           - 192.168.65.3:6649  # OVN_IC_DB_HTTP=192.168.65.3:6649

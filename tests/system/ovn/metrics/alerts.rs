@@ -107,7 +107,7 @@ fn strings<'a>(value: &'a Value, key: &str, found: &mut Vec<&'a str>) {
 /// Returns whether a page of metrics has the samples that a selector matches. Labels that differ between deployments
 /// may have any value, and Prometheus adds its own labels.
 fn is_served(page: &str, (name, labels): &Selector) -> bool {
-    const PROMETHEUS_LABELS: [&str; 2] = ["job", "instance"];
+    const PROMETHEUS_LABELS: [&str; 3] = ["job", "instance", "exported_zone"];
     const VARIABLE_LABELS: [&str; 4] = ["database", "peer", "address", "zone"];
     let has = |part: &str| {
         page.lines()
