@@ -25,6 +25,10 @@ spec:
       # A Service's variables could have the names of settings.
       enableServiceLinks: false
       securityContext:
+        # As in Kube-OVN's pods. Under SELinux, a container's usual type may not use the host's sockets.
+        seLinuxOptions:
+          type: spc_t
+          level: s0
         seccompProfile:
           type: RuntimeDefault
       containers:

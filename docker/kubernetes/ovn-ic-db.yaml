@@ -13,6 +13,7 @@ metadata:
     # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
     ovn-ic-db/variables: '[{"name":"TS_NUM","value":"3"},{"name":"ENABLE_SSL","value":"false"}]'
     ovn-ic-db/keeps-plaintext: "false"
+    ovn-ic-db/tls-secret: "kube-ovn-tls"
 ---
 # The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
 # and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
@@ -108,6 +109,10 @@ spec:
                 matchLabels:
                   app: ovn-ic-server
       securityContext:
+        # As in Kube-OVN's pods. Under SELinux, a container's usual type may not use the host's directories.
+        seLinuxOptions:
+          type: spc_t
+          level: s0
         seccompProfile:
           type: RuntimeDefault
       initContainers:
@@ -240,7 +245,7 @@ spec:
             type: DirectoryOrCreate
         - name: kube-ovn-tls
           secret:
-            secretName: kube-ovn-tls
+            secretName: "kube-ovn-tls"
             optional: true
 ---
 # Narrows the Role: a server may change the two leader labels of its own pod, and nothing else. Needs Kubernetes 1.30.

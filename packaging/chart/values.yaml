@@ -17,8 +17,12 @@ imagePullSecrets: []
 # This value and tls are required where Helm cannot look at the cluster: `helm template`, Argo CD.
 transitSwitches:
 
-# Whether clients may use TLS, with the keys of the secret kube-ovn-tls. If unset: as in the running Deployment, or false.
+# Whether clients may use TLS, with the keys of tlsSecret. If unset: as in the running Deployment, or false.
 tls:
+
+# The secret with the files key, cert and cacert, or with cert-manager's tls.key, tls.crt and ca.crt.
+# If unset: as in the running Deployment, or kube-ovn-tls.
+tlsSecret:
 
 # Further variables of the server, such as OVN_IC_DB_LOG_LEVEL: debug.
 env: {}

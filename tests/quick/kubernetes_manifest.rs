@@ -249,6 +249,16 @@ fn probes_tell_readiness_from_liveness() -> Result<()> {
 }
 
 #[test]
+fn pods_have_the_selinux_type_of_kube_ovn() -> Result<()> {
+    for pod in [Manifest::read()?.pod()?, &publisher_pod()?] {
+        let security = pod.security_context.clone().unwrap_or_default();
+        let options = security.se_linux_options.unwrap_or_default();
+        ensure!(options.type_.as_deref() == Some("spc_t"), "{options:?}");
+    }
+    Ok(())
+}
+
+#[test]
 fn publisher_has_only_the_rights_of_its_unit() -> Result<()> {
     let pod = publisher_pod()?;
     ensure!(pod.automount_service_account_token == Some(false) && pod.host_pid.is_none());

@@ -36,10 +36,7 @@ OVN_IC_DB_PLAINTEXT.
 {{- $present := list (dict "name" "TS_NUM" "value" "3") (dict "name" "ENABLE_SSL" "value" "false") -}}
 {{- $account := lookup "v1" "ServiceAccount" .Release.Namespace "ovn-ic-server" -}}
 {{- with dig "metadata" "annotations" "ovn-ic-db/variables" "" $account }}{{ $present = fromJsonArray . }}{{ end -}}
-{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace "ovn-ic-server" -}}
-{{- range dig "spec" "template" "spec" "containers" list $live -}}
-  {{- if eq .name "ovn-ic-server" }}{{ $present = .env | default list }}{{ end -}}
-{{- end -}}
+{{- with include "ovn-ic-db.runningContainer" . | fromJson }}{{ $present = .env | default list }}{{ end -}}
 {{- $byName := dict -}}
 {{- range $present }}{{ $_ := set $byName .name . }}{{ end -}}
 {{- range $name, $value := dict "TS_NUM" .Values.transitSwitches "ENABLE_SSL" .Values.tls -}}

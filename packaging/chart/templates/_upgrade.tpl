@@ -13,7 +13,7 @@ Compares an upgrade with the running Deployment. Fails if the new nodes would co
     {{- $wanted = append $wanted (include "ovn-ic-db.comparable" .) -}}
   {{- end -}}
   {{- $variables := dict -}}
-  {{- range (first $live.spec.template.spec.containers).env -}}
+  {{- range (include "ovn-ic-db.runningContainer" . | fromJson).env -}}
     {{- $_ := set $variables .name (.value | default "") -}}
   {{- end -}}
   {{- if hasKey $variables "NODE_IPS" -}}

@@ -1,9 +1,11 @@
 {{- $addresses := include "ovn-ic-db.addresses" . | splitList "," }}
 {{- $nodeNames := include "ovn-ic-db.nodeNames" . | splitList "," | compact }}
+{{- include "ovn-ic-db.refuseOldContainers" . }}
 {{- $single := eq (len $addresses) 1 }}
 {{- $further := .Values.env | default dict }}
 {{- $inherited := include "ovn-ic-db.inheritedVariables" . }}
 {{- $keepsPlaintext := include "ovn-ic-db.keepsPlaintext" . | default "false" | quote }}
+{{- $secret := include "ovn-ic-db.secretName" . | quote }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -14,6 +16,7 @@ metadata:
     # Helm reads this if the Deployment is missing, as after a failed upgrade that had to replace all pods at once.
     ovn-ic-db/variables: {{ toYaml $inherited | nindent 6 | trim }}
     ovn-ic-db/keeps-plaintext: {{ $keepsPlaintext }}
+    ovn-ic-db/tls-secret: {{ $secret }}
 ---
 # The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
 # and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
@@ -129,6 +132,10 @@ spec:
                 matchLabels:
                   app: ovn-ic-server
       securityContext:
+        # As in Kube-OVN's pods. Under SELinux, a container's usual type may not use the host's directories.
+        seLinuxOptions:
+          type: spc_t
+          level: s0
         seccompProfile:
           type: RuntimeDefault
       initContainers:
@@ -266,5 +273,9 @@ spec:
             type: DirectoryOrCreate
         - name: kube-ovn-tls
           secret:
-            secretName: kube-ovn-tls
+            secretName: {{ $secret }}
             optional: true
+            {{- with include "ovn-ic-db.secretItems" . | fromJsonArray }}
+            items:
+              {{- toYaml . | nindent 14 }}
+            {{- end }}

@@ -1,6 +1,6 @@
 //! A stand-in for the kubelets of all hosts. It runs the server of each scheduled pod as a process in the host's network
-//! namespace, with the pod's command, user, capabilities, directories, variables, token and readiness probe. It needs root.
-//! The tests in `container` run the images.
+//! namespace, with the pod's command, user, capabilities, directories, secret, variables, token and readiness probe. It needs
+//! root. The tests in `container` run the images.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, Result, bail};
+use k8s_openapi::ByteString;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use test_harness::cluster::network::Namespaces;
@@ -28,6 +29,14 @@ const DIRECTORIES: [(&str, &str); 3] = [
     ("OVN_RUNDIR", "/var/run/ovn"),
     ("OVN_LOGDIR", "/var/log/ovn"),
 ];
+/// The variables that move the files in `/var/run/tls`, and the names of these.
+const KEY_FILES: [(&str, &str); 3] = [
+    ("OVN_IC_DB_PRIVATE_KEY", "key"),
+    ("OVN_IC_DB_CERTIFICATE", "cert"),
+    ("OVN_IC_DB_CA_CERT", "cacert"),
+];
+/// The command of each of Kube-OVN's three containers.
+const COMPONENT: &str = "/kube-ovn/start-ic-component.sh";
 
 #[derive(Default)]
 pub struct Kubelet {
@@ -201,6 +210,7 @@ impl Pod<'_> {
         fs::create_dir_all(&account)?;
         fs::write(account.join("token"), token)?;
         fs::copy(plane.path("ca.crt"), account.join("ca.crt"))?;
+        self.write_keys(plane)?;
         let command = self.command(plane, &self.container()["command"])?;
         Ok(PodServer {
             process: Process::spawn_logged(command, &plane.path(&format!("{}.log", self.name())))?,
@@ -209,20 +219,52 @@ impl Pod<'_> {
         })
     }
 
+    /// Returns the directory that the container has at `/var/run/tls`.
+    fn keys(&self, plane: &ControlPlane) -> PathBuf {
+        self.account(plane).join("tls")
+    }
+
+    /// Writes the files of the pod's optional secret. An item that the secret lacks is skipped.
+    fn write_keys(&self, plane: &ControlPlane) -> Result<()> {
+        let mut volumes = self.0["spec"]["volumes"].as_array().into_iter().flatten();
+        let Some(volume) = volumes.find_map(|volume| volume.get("secret")) else {
+            return Ok(());
+        };
+        let name = volume["secretName"].as_str().context("no secret")?;
+        let secret = plane
+            .get(&format!("{NAMESPACE}/secrets/{name}"))
+            .unwrap_or_default();
+        let whole = KEY_FILES.map(|(_, file)| json!({"key": file, "path": file}));
+        fs::create_dir_all(self.keys(plane))?;
+        for item in volume["items"].as_array().map_or(&whole[..], Vec::as_slice) {
+            let [key, path] = ["key", "path"].map(|field| item[field].as_str().unwrap_or_default());
+            if !secret["data"][key].is_null() {
+                let bytes: ByteString = serde_json::from_value(secret["data"][key].clone())?;
+                fs::write(self.keys(plane).join(path), bytes.0)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns a command of the container.
     pub fn command(&self, plane: &ControlPlane, words: &Value) -> Result<Command> {
         let words: Vec<String> = serde_json::from_value(words.clone())?;
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let containers = self.0["spec"]["containers"].as_array().map_or(0, Vec::len);
+        let variables =
+            self.variables(&Namespaces::address(self.host().context("no host")?).to_string())?;
+        let has_tls = variables.contains(&("ENABLE_SSL", "true".to_owned()));
         let arguments = match words.as_slice() {
             ["ovn-ic-db", arguments @ ..] => arguments,
             ["/kube-ovn/start-ic-db.sh"] => &["run"],
+            // One server plays all three containers. The first one alone has no database.
+            [COMPONENT] if containers == 3 && has_tls => &["run", "--plaintext=refuse"],
             _ => bail!("unknown command {words:?}"),
         };
         let program = match self.image() {
             EARLIER_IMAGE => earlier_ovn_ic_db()?,
             _ => executable(Program::OvnIcDb)?,
         };
-        let host = self.host().context("no host")?;
         let mut command = self.at_host(plane)?;
         command
             .arg("setpriv")
@@ -232,7 +274,10 @@ impl Pod<'_> {
         command.env("KUBERNETES_SERVICE_HOST", API_ADDRESS);
         command.env("KUBERNETES_SERVICE_PORT", "6443");
         command.env("OVN_IC_DB_SERVICE_ACCOUNT", self.account(plane));
-        command.envs(self.variables(&Namespaces::address(host).to_string())?);
+        if has_tls {
+            command.envs(KEY_FILES.map(|(name, file)| (name, self.keys(plane).join(file))));
+        }
+        command.envs(variables);
         Ok(command)
     }
 

@@ -16,7 +16,7 @@ use super::release::{Release, nodes, with_masters};
 const THREE: [usize; 3] = [0, 1, 2];
 
 /// Returns a Deployment with the members of Kube-OVN's that the chart must replace or accept.
-fn old_deployment(hosts: [usize; 3]) -> Value {
+pub fn old_deployment(hosts: [usize; 3]) -> Value {
     let addresses = hosts.map(|host| Namespaces::address(host).to_string());
     let field = |name, path| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     let labels = json!({"app": "ovn-ic-server"});
@@ -60,7 +60,7 @@ fn old_deployment(hosts: [usize; 3]) -> Value {
     })
 }
 
-fn follow(release: &Release, link: &str) -> Result<()> {
+pub fn follow(release: &Release, link: &str) -> Result<()> {
     let program = executable(Program::OvnIcDb)?;
     let backups = release.plane.path("backups");
     for step in steps(link)? {
@@ -79,7 +79,7 @@ fn follow(release: &Release, link: &str) -> Result<()> {
 }
 
 /// Writes a script that, like Kube-OVN's installer, applies its Deployment.
-fn write_installer(release: &Release, deployment: &Value) -> Result<()> {
+pub fn write_installer(release: &Release, deployment: &Value) -> Result<()> {
     let script = format!("cat <<EOF >old.json\n{deployment}\nEOF\nkubectl apply -f old.json\n");
     Ok(fs::write(
         release.plane.path("install-ic-server.sh"),
@@ -87,8 +87,9 @@ fn write_installer(release: &Release, deployment: &Value) -> Result<()> {
     )?)
 }
 
-fn install_old(release: &Release) -> Result<()> {
-    write_installer(release, &old_deployment(THREE))?;
+/// Installs Kube-OVN's Deployment on three hosts, and writes a row.
+pub fn install(release: &Release, deployment: &Value) -> Result<()> {
+    write_installer(release, deployment)?;
     release
         .plane
         .run(&["kubectl", "create", "serviceaccount", "ovn"])?;
@@ -112,7 +113,7 @@ fn check_variables(release: &Release, expected: [Option<&str>; 2]) -> Result<()>
 fn kube_ovns_deployment_is_taken_over_and_given_back() -> Result<()> {
     with_masters(3, |release| {
         let plane = &release.plane;
-        install_old(release)?;
+        install(release, &old_deployment(THREE))?;
         let old = release.pod_template()?;
 
         follow(release, "kubernetes.md#take-a-backup")?;
@@ -143,7 +144,7 @@ fn node_is_replaced_between_a_takeover_and_the_way_back() -> Result<()> {
                 .run(&["kubectl", "label", "node", host, label])
         };
         label("host3", "kube-ovn/role-")?;
-        install_old(release)?;
+        install(release, &old_deployment(THREE))?;
         let old = release.pod_template()?.to_string();
         follow(release, "kubernetes.md#take-over")?;
         release.wait_for_rollout(&THREE)?;

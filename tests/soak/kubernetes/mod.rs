@@ -7,5 +7,7 @@ mod neighbours;
 mod publisher;
 mod release;
 mod scenarios;
+mod secrets;
+mod three_containers;
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/chart");

@@ -11,6 +11,8 @@ use super::control_plane::{ControlPlane, wait_until};
 use super::kubelet::{Kubelet, Pod};
 
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/kube-system/deployments/ovn-ic-server";
+/// The directory, in that of the control plane, with the keys for servers that use TLS and for their clients.
+pub const KEYS: &str = "keys";
 
 pub struct Release {
     // The servers are killed before their directories are removed.
@@ -48,6 +50,12 @@ pub fn nodes(hosts: &[usize]) -> String {
     let address = |host: &usize| Namespaces::address(*host).to_string();
     let addresses: Vec<String> = hosts.iter().map(address).collect();
     format!("--set=nodes={{{}}}", addresses.join(","))
+}
+
+/// Returns the chart of the earlier release.
+pub fn earlier_chart() -> Result<String> {
+    let chart = std::env::var("EARLIER_CHART");
+    chart.context("EARLIER_CHART does not name a chart: run make kubernetes-test")
 }
 
 impl Release {
@@ -176,9 +184,37 @@ impl Release {
         Ok(())
     }
 
+    pub fn check_plaintext_is_refused(&self, hosts: &[usize]) -> Result<()> {
+        for host in hosts {
+            let answer = self.nbctl_by("tcp", &[*host], &["--no-leader-only", "ts-list"]);
+            let error = answer
+                .err()
+                .with_context(|| format!("host{host} takes plaintext"))?;
+            ensure!(
+                error.to_string().contains("database connection failed"),
+                "{error}"
+            );
+        }
+        Ok(())
+    }
+
+    /// Runs `ovn-ic-nbctl`, with TLS if the servers have it.
     fn nbctl(&self, hosts: &[usize], arguments: &[&str]) -> Result<String> {
+        if self.variable("ENABLE_SSL")? != "true" {
+            return self.nbctl_by("tcp", hosts, arguments);
+        }
+        let keys = [("p", "key"), ("c", "cert"), ("C", "cacert")]
+            .map(|(flag, file)| format!("-{flag}{KEYS}/{file}"));
+        self.nbctl_by(
+            "ssl",
+            hosts,
+            &[&keys.each_ref().map(String::as_str), arguments].concat(),
+        )
+    }
+
+    fn nbctl_by(&self, protocol: &str, hosts: &[usize], arguments: &[&str]) -> Result<String> {
         let program = require("ovn-ic-nbctl", "ovn-common")?;
-        let remote = |host: &usize| format!("tcp:{}:6645", Namespaces::address(*host));
+        let remote = |host: &usize| format!("{protocol}:{}:6645", Namespaces::address(*host));
         let remotes: Vec<String> = hosts.iter().map(remote).collect();
         let database = format!("--db={}", remotes.join(","));
         let fixed = [

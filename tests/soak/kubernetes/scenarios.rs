@@ -9,7 +9,7 @@ use test_harness::programs::earlier_ovn_ic_db;
 use super::CHART;
 use super::control_plane::NAMESPACE;
 use super::kubelet::{EARLIER_IMAGE, MISSING_IMAGE, Pod};
-use super::release::{Release, nodes, with_masters};
+use super::release::{Release, earlier_chart, nodes, with_masters};
 
 const THREE: [usize; 3] = [0, 1, 2];
 const PLAINTEXT: &str = "OVN_IC_DB_PLAINTEXT";
@@ -137,9 +137,7 @@ fn host_is_replaced_only_after_the_removal_of_its_member() -> Result<()> {
 /// Installs the earlier chart with the earlier program.
 fn install_earlier(release: &Release, hosts: &[usize]) -> Result<()> {
     earlier_ovn_ic_db()?;
-    let chart = std::env::var("EARLIER_CHART");
-    let chart = chart.context("EARLIER_CHART does not name a chart: run make kubernetes-test")?;
-    release.upgrade_to(&chart, &[&nodes(hosts), &image(EARLIER_IMAGE)])?;
+    release.upgrade_to(&earlier_chart()?, &[&nodes(hosts), &image(EARLIER_IMAGE)])?;
     release.wait_for_rollout(hosts)
 }
 

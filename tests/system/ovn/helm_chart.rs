@@ -127,6 +127,44 @@ fn pods_can_pull_from_a_private_registry() -> Result<()> {
     Ok(())
 }
 
+/// The kubelet skips a missing item of an optional volume, and the last item of a path wins.
+#[test]
+fn unseen_secret_is_mounted_with_both_names_of_each_file() -> Result<()> {
+    let both = "tls.key:key key:key tls.crt:cert cert:cert";
+    for (name, authorities, expected) in [
+        (json!(null), "", String::new()),
+        (
+            json!(" mine "),
+            "",
+            format!("{both} ca.crt:cacert cacert:cacert"),
+        ),
+        (
+            json!(2027),
+            "/var/run/tls/all.pem",
+            format!("{both} all.pem:all.pem"),
+        ),
+        (json!("mine"), "/etc/ovn/cacert", both.to_owned()),
+    ] {
+        let env = json!({"OVN_IC_DB_CA_CERT": authorities});
+        let pods = template(
+            &json!({"nodes": THREE, "tls": true, "tlsSecret": name, "env": env}),
+            1,
+        )?;
+        let volumes = pods["spec"]["volumes"].as_array().context("no volumes")?;
+        let secret = volumes.iter().find_map(|volume| volume.get("secret"));
+        let secret = secret.context("no secret")?;
+        let name = name.to_string().replace("null", "kube-ovn-tls");
+        ensure!(
+            secret["secretName"] == name.trim_matches(['"', ' ']) && secret["optional"] == true,
+            "{secret}"
+        );
+        let items = secret["items"].as_array().into_iter().flatten();
+        let items = Vec::from_iter(items.map(|item| format!("{}:{}", item["key"], item["path"])));
+        ensure!(items.join(" ").replace('"', "") == expected, "{secret}");
+    }
+    Ok(())
+}
+
 #[test]
 fn further_variables_are_texts_and_replace_defaults() -> Result<()> {
     let cases = [
