@@ -203,10 +203,27 @@ impl MonitorRegistry {
         if let Some(entries) = self.groups.lock().get(&tables_of(shared.monitor()))
             && let Some(entry) = entries.get(shared.monitor())
         {
-            for mailbox in entry.subscribers.values() {
-                mailbox.notify_updates();
-            }
+            notify_in_order(entry.subscribers.values());
         }
+    }
+}
+
+/// Notifies sessions of updates so that a single worker runs them in the given order, the oldest first.
+///
+/// That is the order of `ovsdb-server`, and an `ovn-ic` after OVN 26.09 misses tunnel keys far more often if its newer
+/// session gets an update first. tokio runs the task that was woken last before those in its queue, so the first session
+/// is woken last. Several workers keep no order.
+fn notify_in_order<'a>(mailboxes: impl Iterator<Item = &'a Arc<Mailbox>>) {
+    let mut first = None;
+    for mailbox in mailboxes {
+        if first.is_none() && !mailbox.has_updates() {
+            first = Some(mailbox);
+        } else {
+            mailbox.notify_updates();
+        }
+    }
+    if let Some(mailbox) = first {
+        mailbox.notify_updates();
     }
 }
 
@@ -240,5 +257,37 @@ impl Drop for Subscription {
                 groups.remove(&tables_of(monitor));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn one_worker_runs_the_oldest_session_first() {
+        // The body of a test does not run on the worker, as the registry's task does.
+        let test = tokio::spawn(async {
+            let new = |_| Mailbox::new(&Arc::default(), "client", &tracing::Span::none());
+            let mailboxes: Vec<Arc<Mailbox>> = (0..4).map(new).collect();
+            let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
+            let order = Arc::new(Mutex::new(Vec::new()));
+            let mut sessions = Vec::new();
+            for (number, mailbox) in mailboxes.iter().cloned().enumerate() {
+                let (sender, order) = (sender.clone(), order.clone());
+                sessions.push(tokio::spawn(async move {
+                    sender.send(()).expect("the test waits");
+                    mailbox.woken().await;
+                    order.lock().push(number);
+                }));
+                receiver.recv().await;
+            }
+            notify_in_order(mailboxes.iter());
+            for session in sessions {
+                session.await.expect("a session");
+            }
+            assert_eq!(*order.lock(), [0, 1, 2, 3]);
+        });
+        test.await.expect("the order");
     }
 }
