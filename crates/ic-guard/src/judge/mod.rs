@@ -44,6 +44,8 @@ pub struct Author<'a> {
     pub certificate: Option<&'a str>,
     /// Whether it owns [`SHARED_WORK_LOCK`], on this connection or another one.
     pub owns_lock: bool,
+    /// This server's northbound rows, which tell what the owner of the lock may write. `None` if it has none.
+    pub northbound: Option<&'a Version>,
 }
 
 /// The guard's decision about a transaction.
@@ -150,7 +152,7 @@ impl Judge {
             Some(grant) => &grant.zones,
             None => &Default::default(),
         };
-        if let Err(violation) = ownership::check(proposed, rules, zones, author.owns_lock) {
+        if let Err(violation) = ownership::check(proposed, rules, zones, author) {
             return Some(violation);
         }
         if let Err(violation) = bounds::check(proposed, zones) {

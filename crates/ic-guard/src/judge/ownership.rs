@@ -1,11 +1,12 @@
 //! Which rows a zone may change.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use ovsdb::{TableId, Uuid};
 use ovsdb_engine::{Proposed, Row, RowChange, Version};
 
+use super::Author;
 use super::cells::{Cells, zone_name};
 use super::violation::Violation;
 use crate::rules::Rules;
@@ -24,7 +25,10 @@ struct Rights<'a> {
     proposed: Proposed<'a>,
     rules: &'a Rules,
     zones: &'a BTreeSet<String>,
-    owns_lock: bool,
+    author: Author<'a>,
+    /// The ports of transit routers that have a chassis. They are collected only if the binding of a transit router's
+    /// port is modified by another zone.
+    bound_router_ports: OnceCell<HashSet<&'a str>>,
     /// The encapsulations of other zones' gateways, or the ports of switches that the client may not write. They are
     /// collected only for a transaction that modifies such a row or adds a reference to an existing one, which `ovn-ic`
     /// never does.
@@ -36,13 +40,14 @@ pub(super) fn check(
     proposed: Proposed<'_>,
     rules: &Rules,
     zones: &BTreeSet<String>,
-    owns_lock: bool,
+    author: Author<'_>,
 ) -> Result<(), Violation> {
     let rights = Rights {
         proposed,
         rules,
         zones,
-        owns_lock,
+        author,
+        bound_router_ports: OnceCell::new(),
         foreign_parts: OnceCell::new(),
     };
     proposed.changes().try_for_each(|(table, change)| {
@@ -167,14 +172,41 @@ impl<'a> Rights<'a> {
         let has_lost_encap = new.value("encap").is_empty()
             && old.references("encap").any(is_gone)
             && old.differs_only_in(new, &["encap"]);
-        // The lock owner keeps the binding of a `Transit_Switch_Port` without a chassis in sync with the northbound
-        // row, whichever zone created it. The port of a zone's router has the same type, but names that router.
-        let is_port_without_chassis = self.owns_lock
-            && old.text("type") == "transit-switch-port"
-            && old.value("external_ids").map_value("router-id").is_none()
-            && new.text("gateway").is_empty()
-            && old.differs_only_in(new, &["address", "gateway"]);
-        !self.zones.is_empty() && (has_lost_encap || is_port_without_chassis)
+        !self.zones.is_empty() && (has_lost_encap || self.is_work_of_lock_owner(old, new))
+    }
+
+    /// Returns whether the owner of the lock updates the binding of a port without a chassis. It keeps those in sync
+    /// with their northbound rows, whichever zone created them.
+    fn is_work_of_lock_owner(&self, old: Cells<'_>, new: Cells<'_>) -> bool {
+        if !self.author.owns_lock || !new.text("gateway").is_empty() {
+            return false;
+        }
+        match old.text("type") {
+            // The port of a zone's router has the same type, but names that router.
+            "transit-switch-port" => {
+                old.value("external_ids").map_value("router-id").is_none()
+                    && old.differs_only_in(new, &["address", "gateway"])
+            }
+            "transit-router-port" => {
+                old.differs_only_in(new, &["address"])
+                    && !self.may_have_chassis(old.text("logical_port"))
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether a transit router's port may be bound to a zone. Its binding does not repeat the chassis, so only
+    /// the northbound database tells.
+    fn may_have_chassis(&self, port: &str) -> bool {
+        let Some(northbound) = self.author.northbound else {
+            return true;
+        };
+        let bound = self.bound_router_ports.get_or_init(|| {
+            let ports = Cells::all(northbound, "Transit_Router_Port");
+            let bound = ports.filter(|port| !port.text("chassis").is_empty());
+            bound.map(|port| port.text("name")).collect()
+        });
+        bound.contains(port)
     }
 
     /// Checks that a row gains no reference to a child row of another owner, which would keep that row from being

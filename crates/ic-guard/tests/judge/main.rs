@@ -17,6 +17,7 @@ fn host(address: &str) -> Option<Author<'static>> {
         address: address.parse().expect("an address"),
         certificate: None,
         owns_lock: false,
+        northbound: None,
     })
 }
 
@@ -41,12 +42,15 @@ fn estimate_includes_all_routes_if_a_port_changes() {
 }
 
 /// A line is `start nb|sb`, or `AUTHOR: OPERATIONS`. The author is `local`, `unguarded`, or an address with `lock` or
-/// `certificate=NAME` after it. The output is the outcome, and the withheld routes if they have changed.
+/// `certificate=NAME` after it. The output is the outcome, and the withheld routes if they have changed. The author
+/// `northbound` writes to the other database, which is missing until then.
 #[test]
 fn scripts() {
     let mut database = Database::new(IcDatabase::Southbound);
+    let mut northbound = None;
     check_directory("testdata/judge", |line| {
         let Some((author, operations)) = line.0.split_once(": ") else {
+            northbound = None;
             database = Database::new(match line.word(1) {
                 "nb" => IcDatabase::Northbound,
                 _ => IcDatabase::Southbound,
@@ -64,10 +68,14 @@ fn scripts() {
         let mut output = vec![match words[0] {
             "local" => database.transact(None, operations),
             "unguarded" => database.transact_unguarded(operations),
+            "northbound" => northbound
+                .get_or_insert_with(|| Database::new(IcDatabase::Northbound))
+                .transact_unguarded(operations),
             address => {
                 let author = host(address).map(|author| Author {
                     owns_lock: words.contains(&"lock"),
                     certificate: words.iter().find_map(|it| it.strip_prefix("certificate=")),
+                    northbound: northbound.as_ref().map(|other| &other.version),
                     ..author
                 });
                 database.transact(author, operations)

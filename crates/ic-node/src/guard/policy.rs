@@ -39,6 +39,13 @@ impl Guard {
         Some(matches!(access, Access::Open | Access::Full))
     }
 
+    /// Returns the northbound rows for the guard of the southbound database, or `None` while they are not loaded.
+    fn northbound_version(&self) -> Option<Version> {
+        let service = self.sibling.get()?.upgrade()?.service.upgrade()?;
+        let database = service.database(ic_schemas::IcDatabase::Northbound.database())?;
+        Some(database.committed().version.clone())
+    }
+
     /// Returns the access that a client has under `enforce`.
     fn enforced_access(&self, rules: &Rules, peer: &Peer) -> Access {
         match grant_of(rules, peer) {
@@ -234,10 +241,13 @@ impl Policy for Guard {
             return Err(Error::new(Tag::PermissionError, details));
         }
         let rules = self.rules_of(proposed.before);
+        let owns_lock = sender.is_some_and(|sender| sender.owns_lock);
+        let northbound = owns_lock.then(|| self.northbound_version()).flatten();
         let author = sender.map(|sender| Author {
             address: sender.peer.address,
             certificate: sender.peer.certificate.as_deref(),
-            owns_lock: sender.owns_lock,
+            owns_lock,
+            northbound: northbound.as_ref(),
         });
         let verdict = {
             let mut judge = blocking::lock(&self.judge);

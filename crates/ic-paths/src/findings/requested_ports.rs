@@ -89,7 +89,8 @@ fn wrong_chassis(port: RequestedPort, label: &Text, meant: Option<&TransitGatewa
         ),
         None if port.chassis.is_empty() => {
             text!(
-                "Set the port's `chassis` to the chassis name of a gateway, as `ovn-ic-db status --all` lists it."
+                "Set the port's `chassis` to the chassis name of a gateway, as `ovn-ic-db status --all` lists it. Only \
+                 an `ovn-ic` newer than OVN 26.09 creates a router's port that all zones share."
             )
         }
         None => text!(

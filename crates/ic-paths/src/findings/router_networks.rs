@@ -49,9 +49,12 @@ pub fn clashes(analysis: &Analysis) -> Vec<Issue> {
             let owner: PortNetwork = *owners.entry(own.network.addr()).or_insert(own);
             outer.take_if(|it| !it.network.contains(&own.network));
             let around: PortNetwork = *outer.get_or_insert(own);
+            // All zones have a port without a chassis, whichever of them its binding names.
+            let are_shared = around.request.chassis.is_empty() && own.request.chassis.is_empty();
+            let are_in_two_zones = around.port.zone != own.port.zone && !are_shared;
             if owner.port.id != own.port.id && reported.insert(own.port.id) {
                 issues.push(address_twice(analysis, [owner, own]));
-            } else if around.port.zone != own.port.zone && reported.insert(own.port.id) {
+            } else if are_in_two_zones && reported.insert(own.port.id) {
                 issues.push(overlap(analysis, [around, own]));
             }
         }

@@ -24,6 +24,7 @@ mod http;
 mod interconnection;
 mod known_losses;
 mod left_behind;
+mod lock_owner;
 mod log;
 mod lost_replies;
 mod new_cluster;

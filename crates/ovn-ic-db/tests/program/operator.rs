@@ -229,6 +229,46 @@ fn removal_leaves_the_ports_that_all_zones_share() -> Result<()> {
     Ok(())
 }
 
+/// The bindings are as an `ovn-ic` after OVN 26.09 writes them: neither has a gateway.
+#[test]
+fn removal_leaves_the_shared_port_of_a_transit_router() -> Result<()> {
+    let mut program = with_two_zones()?;
+    let id =
+        |zone| anyhow::Ok(json_of(&program, &format!("zone show {zone}"))?["zone"]["id"].clone());
+    let (az1, az2) = (id("az1")?, id("az2")?);
+    let request = |name: &str, chassis: &str| json!({"op": "insert", "table": "Transit_Router_Port", "uuid-name": name, "row": {"name": name, "chassis": chassis}});
+    let ports = json!(["set", [["named-uuid", "shared"], ["named-uuid", "own"]]]);
+    let router =
+        json!({"op": "insert", "table": "Transit_Router", "row": {"name": "tr", "ports": ports}});
+    program.transact(
+        "nb",
+        &[request("shared", ""), request("own", "gw1"), router],
+    )?;
+    let binding = |name: &str, key: u32| {
+        json!({"op": "insert", "table": "Port_Binding", "row": {
+            "logical_port": name, "transit_switch": "tr", "type": "transit-router-port", "tunnel_key": key,
+            "availability_zone": ["uuid", az1], "address": format!("02:00:00:00:07:0{key}")
+        }})
+    };
+    program.transact("sb", &[binding("shared", 1), binding("own", 2)])?;
+    program.wait("the ports in the view", |program| {
+        let ports = &json_of(program, "zone show az1")?["zone"]["ports"];
+        Ok(ports[2].is_object().then_some(()))
+    })?;
+
+    let (status, shown) = program.cli().run("zone remove az1 --force")?;
+    ensure!(
+        status == 0 && unwrapped(&shown).contains("keep 1 port that all zones share"),
+        "{shown}"
+    );
+    let select = json!({"op": "select", "table": "Port_Binding", "where": [["transit_switch", "==", "tr"]],
+        "columns": ["logical_port", "availability_zone"]});
+    let left = program.client("sb")?.transact(SOUTHBOUND, &[select])?;
+    let expected = json!([{"logical_port": "shared", "availability_zone": ["uuid", az2]}]);
+    ensure!(left[0]["rows"] == expected, "{left:?}");
+    Ok(())
+}
+
 #[test]
 fn screens_fit_a_narrow_terminal() -> Result<()> {
     let program = with_two_zones()?;

@@ -1,8 +1,8 @@
 //! Finds the ports that must outlive the zone that their bindings name.
 //!
-//! A `Transit_Switch_Port` without a chassis exists in all zones. Its binding has to name some zone, and names the one
-//! that happened to create it. If it were deleted, the other zones would delete the port and create it again, without
-//! the port groups and other settings that they have given it. So the binding passes to another zone.
+//! A port from `tsp-add` or `trp-add` without a chassis exists in all zones. Its binding has to name some zone, and
+//! names the one that happened to create it. If it were deleted, the other zones would delete the port and create it
+//! again, without the port groups and other settings that they have given it. So the binding passes to another zone.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,8 @@ use ic_schemas::IcDatabase;
 use ic_view::view::{Connection, View, Zone};
 use serde_json::{Value, json};
 
-const REQUESTS: &str = "Transit_Switch_Port";
+/// The northbound tables of ports. Older schemas lack one or both.
+const REQUESTS: [&str; 2] = ["Transit_Switch_Port", "Transit_Router_Port"];
 
 /// The shared ports of a zone, and the zone that gets them.
 #[derive(Debug, Default)]
@@ -58,20 +59,26 @@ impl SharedPorts {
     }
 }
 
-/// Returns the names of the northbound database's switch ports that have no chassis.
+/// Returns the names of the northbound database's ports that have no chassis.
 async fn without_chassis(query: &ViewQuery) -> anyhow::Result<Vec<String>> {
     let mut server = query
         .connect(IcDatabase::Northbound, LeaderRequirement::Any)
         .await?;
-    if server.schema.find(REQUESTS).is_none() {
-        return Ok(Vec::new());
+    let selects: Vec<Value> = REQUESTS
+        .into_iter()
+        .filter(|table| server.schema.find(table).is_some())
+        .map(|table| json!({"op": "select", "table": table, "where": [["chassis", "==", ""]], "columns": ["name"]}))
+        .collect();
+    let mut names = Vec::new();
+    for result in server.transact(selects, query.limit).await? {
+        let rows = result["rows"]
+            .as_array()
+            .context("the server sent no rows")?;
+        names.extend(
+            rows.iter()
+                .filter_map(|row| row["name"].as_str())
+                .map(str::to_owned),
+        );
     }
-    let select: Value = json!({"op": "select", "table": REQUESTS, "where": [["chassis", "==", ""]], "columns": ["name"]});
-    let results: Vec<Value> = server.transact(vec![select], query.limit).await?;
-    let rows: &Vec<Value> = results
-        .first()
-        .and_then(|it| it["rows"].as_array())
-        .context("the server sent no rows")?;
-    let names = rows.iter().filter_map(|row| row["name"].as_str());
-    Ok(names.map(str::to_owned).collect())
+    Ok(names)
 }
