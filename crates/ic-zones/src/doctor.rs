@@ -31,6 +31,7 @@ pub fn examine<'t>(evidence: &Evidence, tracer: &'t mut Tracer<'t>) -> Examinati
             ));
         }
         examination.faults.extend(faults);
+        examination.notes.extend(zone.few_keys_left());
     }
     let mut runs = Runs::new(evidence, tracer);
     let echoes = examination.follow_echoes(evidence, &mut runs);
@@ -59,6 +60,8 @@ impl Evidence {
             faults.extend(self.missing_gateway(&zone.name).filter(|_| !has_gateway));
             faults.extend(zone.northd_fault());
         }
+        faults.extend(zone.out_of_keys());
+        faults.extend(self.missing_keys(zone));
         faults.extend(self.stale_ports(zone));
         faults.extend(self.route_faults(zone));
         let overdue = self.overdue_subnets(zone).into_iter();

@@ -13,6 +13,10 @@ pub enum Kind {
     /// A port or a chassis inside a zone has the name or the address of one of another zone, or a switch has the
     /// name of a transit switch.
     Collision,
+    /// A zone has more switches and routers than `ovn-northd` has tunnel keys.
+    OutOfKeys,
+    /// A zone's copy of a transit switch or router lacks the tunnel key that the other zones use.
+    MissingKey,
     /// No tunnel leads to a zone's port. The server has a finding for it, which takes the place of this one.
     NoGateway,
     /// A zone does not advertise a subnet that needs a route.
@@ -31,6 +35,8 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Kind::Collision => "zone_collision",
+            Kind::OutOfKeys => "zone_out_of_keys",
+            Kind::MissingKey => "tunnel_key_missing",
             Kind::NoGateway => "no_gateway",
             Kind::NotAdvertised => "subnet_not_advertised",
             Kind::NotLearned => "route_not_learned",
@@ -38,6 +44,11 @@ impl Kind {
             Kind::WrongRoute => "wrong_route",
             Kind::PacketLost => "packet_lost",
         }
+    }
+
+    /// Returns whether a sound zone shows such a fault while it applies a change.
+    pub fn may_pass(self) -> bool {
+        matches!(self, Kind::MissingKey | Kind::NoGateway | Kind::OutOfSync)
     }
 }
 
@@ -71,6 +82,8 @@ pub struct Fault {
     /// The arguments of `ovn-nbctl` that show it, or that mend it where the rows show that this does no harm.
     pub nbctl: Option<String>,
     pub scope: Scope,
+    /// The kinds of the server's findings about the zone that are only symptoms of it, and whose advice would mislead.
+    pub symptoms: &'static [FindingKind],
     /// `None` if there is only one path, or if no echo has met the fault.
     pub paths: Option<PathCount>,
 }
@@ -84,6 +97,7 @@ impl Fault {
             remedy,
             nbctl: None,
             scope: Scope::Path,
+            symptoms: &[],
             paths: None,
         }
     }

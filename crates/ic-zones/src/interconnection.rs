@@ -1,6 +1,6 @@
 //! The southbound [`Listing`] with parsed addresses, and lookups by name.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 use ic_addresses::{Mac, PortAddresses, route_prefix};
@@ -58,6 +58,8 @@ pub struct Interconnection {
     pub offers: Vec<Offer>,
     /// The tunnel key of each transit switch.
     pub switch_keys: HashMap<String, i64>,
+    /// The tunnel keys of the transit routers. The southbound database does not have their names.
+    pub router_keys: HashSet<i64>,
     /// The UDP port of each tunnel that sets one, by type and address.
     pub udp_ports: HashMap<(String, IpAddr), u16>,
     /// The keys of accepted findings, each with its stored value.
@@ -70,8 +72,12 @@ impl Interconnection {
         let listing = Listing::new(changes.iter(), false);
         let switches = listing.switches.iter().filter(|it| it.kind == "switch");
         let keys = switches.filter_map(|it| Some((it.name.clone(), *it.tunnel_keys.first()?)));
+        let routers = listing.switches.iter().filter(|it| it.kind == "router");
         let mut all = Interconnection {
             switch_keys: keys.collect(),
+            router_keys: routers
+                .flat_map(|router| router.tunnel_keys.clone())
+                .collect(),
             acceptances: listing.acceptances,
             ..Interconnection::default()
         };

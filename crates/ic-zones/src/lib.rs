@@ -20,6 +20,7 @@ mod southbound;
 pub mod tables;
 mod trace;
 mod tracer;
+mod tunnel_keys;
 mod ways_out;
 pub mod zone;
 
@@ -29,7 +30,6 @@ pub use report::{Examination, is_from_zones};
 pub use trace::refine_trace;
 pub use tracer::{TraceOutput, Tracer};
 
-use fault::Kind;
 use ic_view::text::Text;
 use ic_view::view::Platform;
 use interconnection::{Interconnection, TransitPort};
@@ -48,7 +48,7 @@ impl Evidence {
     /// Returns whether the databases differ in a way that `ovn-ic` or `ovn-northd` may be about to resolve.
     pub fn may_be_in_progress(&self) -> bool {
         let mut faults = self.zones.iter().flat_map(|it| self.row_faults(it));
-        faults.any(|it| matches!(it.kind, Kind::OutOfSync | Kind::NoGateway))
+        faults.any(|it| it.kind.may_pass())
     }
 
     /// Disregards what has changed since an earlier reading, as a busy zone always has some change in progress.
@@ -56,6 +56,7 @@ impl Evidence {
         for zone in &mut self.zones {
             if let Some(earlier) = earlier.zone(&zone.name) {
                 zone.southbound.ignore_changes_since(&earlier.southbound);
+                zone.ignore_key_changes_since(earlier);
             }
         }
     }

@@ -28,6 +28,7 @@ impl Examination {
     /// Adds the findings, checks and notes to a view. Acceptances hold for them as for those of the server.
     pub fn add_to(mut self, view: &mut View, evidence: &Evidence) {
         self.end_no_subnet(view);
+        self.remove_symptoms(view);
         let mut groups: BTreeMap<(String, Kind), Vec<Fault>> = BTreeMap::new();
         let mut seen = HashSet::new();
         for fault in self.faults {
@@ -56,6 +57,30 @@ impl Examination {
         }
         view.checks.extend(self.checks);
         view.notes.extend(self.notes);
+    }
+
+    /// Removes the findings and faults that another fault explains. The commands of `no_port`, for example, would give
+    /// a zone a second port, after which the server could no longer see that anything is wrong.
+    fn remove_symptoms(&mut self, view: &mut View) {
+        let mut symptoms: HashSet<(String, FindingKind)> = HashSet::new();
+        for fault in &self.faults {
+            let kinds = fault.symptoms.iter();
+            symptoms.extend(kinds.map(|kind| (fault.zone().to_owned(), *kind)));
+        }
+        let is_symptom = |zone: &str, kind| symptoms.contains(&(zone.to_owned(), kind));
+        for findings in [&mut view.findings, &mut view.pending] {
+            findings.retain_mut(|finding| {
+                let kind = finding.kind;
+                finding
+                    .commands
+                    .retain(|command| !is_symptom(&command.at, kind));
+                let mut zones = finding.subjects.iter().filter_map(Subject::zone).peekable();
+                zones.peek().is_none() || !zones.all(|zone| is_symptom(zone, kind))
+            });
+        }
+        self.faults.retain(|fault| {
+            fault.kind != Kind::NoGateway || !is_symptom(fault.zone(), FindingKind::NoPort)
+        });
     }
 
     /// Removes the findings about zones that advertise nothing, and are reached all the same.

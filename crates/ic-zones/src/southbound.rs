@@ -18,6 +18,8 @@ pub struct Southbound {
     pub chassis: Vec<Chassis>,
     /// The rows of `Port_Binding`, by the port's name.
     bindings: HashMap<String, Binding>,
+    /// The tunnel key of each switch and router that has a datapath.
+    pub datapath_keys: Vec<i64>,
     pub backlog: BTreeSet<Untranslated>,
     /// The prefixes that the zone's routers have learned by dynamic routing.
     pub dynamic_routes: HashSet<IpNet>,
@@ -60,6 +62,12 @@ pub enum Untranslated {
 
 impl Untranslated {
     pub fn fault(&self, zone: &Zone) -> Fault {
+        // A switch or router without a key has neither ports nor flows, although `ovn-northd` runs.
+        if !matches!(self, Untranslated::Counter(_))
+            && let Some(fault) = zone.out_of_keys()
+        {
+            return fault;
+        }
         let change = match self {
             Untranslated::Route(prefix) => text!("the learned route to {:address}", prefix),
             Untranslated::Policy(condition) => {
@@ -92,6 +100,10 @@ impl Southbound {
         self.bindings.get(port).filter(|it| !it.is_changing)
     }
 
+    pub fn has_binding(&self, port: &str) -> bool {
+        self.bindings.contains_key(port)
+    }
+
     pub fn ignore_changes_since(&mut self, earlier: &Southbound) {
         if !earlier.is_read {
             return;
@@ -113,8 +125,14 @@ impl Zone {
     /// Why it is not the reply of a zone's southbound database.
     pub fn add_southbound(&mut self, reply: &[u8]) -> Result<(), String> {
         let reply = Document::parse(reply).map_err(|error| error.to_string())?;
-        let [chassis, encaps, bindings, route_flows, policy_flows] =
-            SOUTHBOUND.rows(reply.root())?;
+        let [
+            chassis,
+            encaps,
+            bindings,
+            datapaths,
+            route_flows,
+            policy_flows,
+        ] = SOUTHBOUND.rows(reply.root())?;
         let mut tunnels: HashMap<String, Vec<_>> = HashMap::new();
         for row in encaps.elements() {
             let tunnel = string(row, "ip")
@@ -148,6 +166,10 @@ impl Zone {
                 .bindings
                 .insert(string(row, "logical_port"), binding);
         }
+        self.southbound.datapath_keys = datapaths
+            .elements()
+            .filter_map(|row| integer(row, "tunnel_key"))
+            .collect();
         let dynamic_routes = SOUTHBOUND.optional_rows(reply.root());
         self.southbound.dynamic_routes = dynamic_routes
             .filter_map(|row| route_prefix(&string(row, "ip_prefix")))

@@ -18,8 +18,8 @@ pub struct Selection {
 #[derive(Debug)]
 enum Rows {
     All,
-    /// Those with this value in the column `type`.
-    OfType(&'static str),
+    /// Those with a value in the column `type`.
+    Typed,
     /// The logical flows of this stage.
     OfStage(&'static str),
 }
@@ -103,7 +103,7 @@ pub const NORTHBOUND: Database = Database {
         Selection {
             table: "Logical_Switch_Port",
             columns: &["name", "options"],
-            rows: Rows::OfType("router"),
+            rows: Rows::Typed,
         },
         all("Logical_Router_Policy", &["_uuid", "match", "action"]),
         all("Port_Group", &["ports", "acls"]),
@@ -122,6 +122,7 @@ pub const SOUTHBOUND: Database = Database {
             "Port_Binding",
             &["_version", "logical_port", "chassis", "mac", "tunnel_key"],
         ),
+        all("Datapath_Binding", &["tunnel_key"]),
         flows("lr_in_ip_routing"),
         flows("lr_in_policy"),
     ],
@@ -134,7 +135,7 @@ impl Database {
         let operations = self.selections.iter().chain(&self.optional).map(|it| {
             let conditions = match it.rows {
                 Rows::All => json!([]),
-                Rows::OfType(kind) => json!([["type", "==", kind]]),
+                Rows::Typed => json!([["type", "!=", ""]]),
                 Rows::OfStage(stage) => {
                     json!([["external_ids", "includes", ["map", [["stage-name", stage]]]]])
                 }

@@ -12,6 +12,7 @@ use crate::southbound::Southbound;
 use crate::tables::{
     NORTHBOUND, Options, atoms, boolean, integer, is_on, options, string, strings,
 };
+use crate::tunnel_keys::TransitCopy;
 
 /// A zone.
 #[derive(Debug, Default)]
@@ -24,6 +25,8 @@ pub struct Zone {
     pub(crate) switches: Vec<String>,
     /// The switches that extend to another switch, another zone or an EVPN, as places in [`Zone::switches`].
     pub(crate) linked_switches: HashSet<usize>,
+    /// The copies of the transit switches and routers, sorted.
+    pub(crate) transit_copies: Vec<TransitCopy>,
     /// The ports of all switches, by name.
     pub(crate) ports: BTreeMap<String, SwitchPort>,
     /// The name of a load balancer for each virtual address.
@@ -96,6 +99,8 @@ pub(crate) struct SwitchPort {
     pub router_port: Option<String>,
     /// Whether it stands for one zone's router, unlike a link to a switch, or a router's port from `tsp-add`.
     pub is_routed: bool,
+    /// Whether `ovn-ic` has created it for `tsp-add`. That is known only for a port with a type.
+    pub is_from_tsp: bool,
 }
 
 impl Router {
@@ -146,6 +151,7 @@ impl Zone {
             name: string(global, "name"),
             options: options(global, "options"),
             balancers: virtual_addresses(balancers),
+            transit_copies: TransitCopy::read_all(switches, routers),
             lagging_counter: integer(global, "sb_cfg")
                 .filter(|it| Some(*it) < integer(global, "nb_cfg")),
             ..Zone::default()
@@ -183,6 +189,10 @@ impl Zone {
             if let Some(port) = zone.ports.get_mut(&string(row, "name")) {
                 let mut options: Options = options(row, "options");
                 let is_from_tsp = options.contains_key("interconn-tsp");
+                port.is_from_tsp = is_from_tsp;
+                if port.kind != "router" {
+                    continue;
+                }
                 port.is_routed &= !is_from_tsp;
                 port.router_port = options.remove("router-port");
                 switch_of.extend(
@@ -300,6 +310,7 @@ fn switch_port(row: Json<'_>, switch: usize, acl_groups: usize) -> SwitchPort {
         is_up: boolean(row, "up") == Some(true),
         acl_groups,
         router_port: None,
+        is_from_tsp: false,
     }
 }
 

@@ -51,7 +51,12 @@ pub fn no_port(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
                 names(Text::new(), zones),
                 has
             ),
-            platform.remedy(kube_ovn, other.into()),
+            // After OVN 26.09, `ovn-ic` skips such a port without a write, so the rows cannot tell.
+            text!(
+                "{} If the zone already has such a port, add no second one: another zone may use the same port name, \
+                 which `doctor --zone` shows.",
+                platform.remedy(kube_ovn, other.into())
+            ),
         );
         issue.effect = text!("No zone can reach {}.", it);
         issue.evidence = text!("No Port_Binding row belongs to {}.", it);

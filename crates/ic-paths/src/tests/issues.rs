@@ -174,7 +174,7 @@ fn zones_lack_something() {
           az7$ systemctl start ovn-controller  # there, if it does not run
           about az7
         no-port-az8 (critical): az8 has no port on any transit switch
-          With Kube-OVN: Check the zone's ovn-ic-controller log to see why no port is created. Otherwise: Connect one of the zone's routers to a transit switch.
+          With Kube-OVN: Check the zone's ovn-ic-controller log to see why no port is created. Otherwise: Connect one of the zone's routers to a transit switch. If the zone already has such a port, add no second one: another zone may use the same port name, which doctor --zone shows.
           No zone can reach it.
           No Port_Binding row belongs to it.
           az8$ kubectl -n kube-system logs --tail=20 deploy/ovn-ic-controller

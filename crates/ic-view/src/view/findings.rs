@@ -288,7 +288,8 @@ finding_kinds! {
     NoGateway,
     /// Paths: A zone has no port on any transit switch.
     ///
-    /// Fix: Check Kube-OVN's `ovn-ic-controller` log, or connect a router to a transit switch.
+    /// Fix: Check Kube-OVN's `ovn-ic-controller` log, or connect a router to a transit switch. If the zone already has
+    /// such a port, run `doctor --zone`: another zone may use the same port name.
     NoPort,
     /// Paths: A zone, or one of its routers, advertises no subnets.
     ///

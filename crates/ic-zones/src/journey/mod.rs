@@ -302,6 +302,9 @@ impl<'a> Walk<'a, '_, '_> {
             .into_iter()
             .filter_map(|it| evidence.zone(&it.zone))
         {
+            if let Some(fault) = evidence.missing_key(zone, &to.switch) {
+                return Err(Outcome::lost(fault));
+            }
             if let Some(fault) = evidence.stale_binding(zone, to) {
                 let collision = evidence.collisions(zone).into_iter().next();
                 return Err(Outcome::lost(collision.unwrap_or(fault)));

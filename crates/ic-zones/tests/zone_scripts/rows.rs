@@ -115,7 +115,7 @@ impl Rows {
                 "Datapath" => Row::Datapath {
                     switch: name,
                     key,
-                    is_router: false,
+                    is_router: get("type") == "router",
                     owner: None,
                 },
                 "Encap" => Row::Tunnel {
