@@ -3,6 +3,7 @@
 mod archive;
 mod catalogue;
 mod chaos;
+mod current_ovn;
 mod differential;
 mod engines;
 mod kube_ovn;

@@ -17,12 +17,15 @@ use ovsdb_server::service::ClientSession;
 use super::follow::session_number;
 use super::host_aliases::HostAliases;
 use super::milliseconds;
-use super::moving_sessions::{MAX_COUNTED_TIME, under_way};
+use super::moving_sessions::{MATCH_TIME, count_moves_once};
 use crate::observed_server::ObservedServer;
 
 /// The tables that each release of `ovn-ic` monitors.
 const NORTHBOUND_TABLES: &[&str] = &["Transit_Switch"];
 const SOUTHBOUND_TABLES: &[&str] = &["Availability_Zone", "Gateway", "Port_Binding", "Route"];
+
+/// A southbound table that came with OVN 26.09, the first release whose `ovn-ic` has two southbound sessions.
+const TABLE_OF_TWO_SESSIONS: &str = "Address_Set";
 
 /// Errors of a transaction that has only lost a race.
 const RACES: &[&str] = &["timed out", "aborted", "not owner"];
@@ -57,9 +60,9 @@ impl SessionReader {
             server.tls_check.note_sessions(now, &open);
             open.retain(|session| is_ovn_ic(*database, &session.behavior));
             let instant = Instant::now();
-            let recently = instant.checked_sub(MAX_COUNTED_TIME).unwrap_or(instant);
+            let recently = instant.checked_sub(MATCH_TIME).unwrap_or(instant);
             let ended = server.service.sessions_ended_after(recently).into_iter();
-            open.extend(under_way(&open, ended.map(|(_, it)| it), instant));
+            let open = count_moves_once(open, ended.map(|(_, it)| it), instant);
             // Only an enforced rule is evidence of a session's zone. Until then the rule may be wrong, which
             // `guard enforce` must be able to detect.
             let is_enforced = server.guard.rules().mode() == Mode::Enforce;
@@ -184,6 +187,8 @@ fn describe(
     let claimed_zone = lines.find_map(|line| line.strip_prefix("AZ "));
     let rejection = behavior.rejection.as_ref();
     let rejection = rejection.filter(|it| !RACES.contains(&it.error.as_str()));
+    let southbound = behavior.monitor(IcDatabase::Southbound.database());
+    let mut tables = southbound.iter().flat_map(|monitor| &monitor.tables);
     Session {
         id: session_number(database, session.id),
         side: side(database),
@@ -197,6 +202,7 @@ fn describe(
             first: time_of(now, rejection.first),
             last: time_of(now, rejection.last),
         }),
+        is_one_of_two: tables.any(|table| table == TABLE_OF_TWO_SESSIONS),
         is_for_lock: behavior.has_requested_lock,
         owns_lock: false,
         knows_roll_call: behavior.monitors.iter().any(|it| it.has_counter),

@@ -46,7 +46,7 @@ impl Side {
     }
 }
 
-/// An open session of an `ovn-ic` at this server. Each `ovn-ic` has one at each database.
+/// An open session of an `ovn-ic` at this server. Each `ovn-ic` has at least one at each database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Session {
     /// Its number, unique while the server runs.
@@ -63,7 +63,9 @@ pub struct Session {
     pub claimed_zone: Option<String>,
     /// Why its last transaction has failed. `None` if it has not.
     pub rejection: Option<Rejection>,
-    /// Whether it is the second southbound session of the newest releases, which asks for the lock `ovn_ic_sb`.
+    /// Whether its `ovn-ic` has two southbound sessions, as releases from OVN 26.09 on do.
+    pub is_one_of_two: bool,
+    /// Whether it has asked for the lock `ovn_ic_sb`, as an active `ovn-ic` does on one of those two.
     pub is_for_lock: bool,
     pub owns_lock: bool,
     /// Whether it monitors the counter of a roll call, as releases from OVN 24.03 on do.

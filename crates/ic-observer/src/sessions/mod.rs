@@ -4,6 +4,7 @@ pub mod contests;
 pub mod counting;
 pub mod location;
 pub mod northbound;
+mod pairs;
 pub mod presence;
 pub mod shortages;
 mod twins;

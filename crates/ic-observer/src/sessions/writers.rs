@@ -1,10 +1,11 @@
 //! The sessions of `ovn-ic` at this server, and the zones that they write for.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use ic_view::view::Timestamp;
 
+use super::pairs::second_sessions;
 use crate::reports::clients::{RejectedSession, Session, Side};
 use crate::reports::member::{Origin, Sighting};
 use crate::time::Time;
@@ -32,6 +33,8 @@ pub struct Writers {
     /// The session that owns the `ovn_ic_sb` lock. Sessions that request it are left out of `sessions`, because their
     /// zones would count twice.
     lock_owner: Option<Session>,
+    /// The sessions that are not counted, because their standbys have another one.
+    second_sessions: HashSet<u64>,
     records: BTreeMap<String, Vec<Record>>,
     /// Whether there has been a list of sessions. There is none for a view that is made from rows alone.
     pub knows_sessions: bool,
@@ -95,7 +98,7 @@ impl Writers {
     ) {
         self.knows_sessions = true;
         self.lock_owner = sessions.iter().find(|it| it.owns_lock).cloned();
-        sessions.retain(|session| !session.is_for_lock);
+        let for_lock: Vec<Session> = sessions.extract_if(.., |it| it.is_for_lock).collect();
         let former = std::mem::take(&mut self.sessions);
         // The zone that a session claims is better evidence than the owner of the rows that it writes.
         let mut claims = HashMap::new();
@@ -115,6 +118,7 @@ impl Writers {
             }
             self.sessions.insert(session.id, session);
         }
+        self.second_sessions = second_sessions(now, self.sessions.values().chain(&for_lock));
         for (&session, (zone, host)) in &claims {
             self.sighting_mut(session, host, zone);
         }
@@ -179,7 +183,10 @@ impl Writers {
             let is_unregistered = session.claimed_zone.is_some()
                 && session.rejection.is_some()
                 && session.zones.is_empty();
-            session.side == Side::Southbound && !named.contains_key(&session.id) && !is_unregistered
+            session.side == Side::Southbound
+                && !named.contains_key(&session.id)
+                && !self.second_sessions.contains(&session.id)
+                && !is_unregistered
         });
         let quiet = quiet.map(|session| Sighting {
             host: session.host.clone(),

@@ -57,6 +57,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             client.session.is_for_lock = true;
             client.session.owns_lock = end == ["and", "owns", "it"];
         }
+        [name, "is", "one", "of", "two"] => client(scene, name).session.is_one_of_two = true,
         [name, "knows", "roll", "calls"] => client(scene, name).session.knows_roll_call = true,
         [host, "fails", "at", server, "with", reason @ ..] => {
             let server = scene.server(server);

@@ -2,7 +2,7 @@
 
 pub mod catalogue;
 pub mod entry;
-mod evidence;
+pub mod evidence;
 pub mod guard;
 mod guard_year;
 pub mod hand_over;

@@ -7,7 +7,7 @@ use test_harness::wait::eventually;
 use crate::root::packets::evidence::{PING, ZONES};
 
 /// Waits until a command at `az1` has this exit status, and these words in its output.
-fn expect(world: &World, line: &str, status: i32, words: &str) -> Result<()> {
+pub fn expect(world: &World, line: &str, status: i32, words: &str) -> Result<()> {
     eventually(|| {
         let output = world.output("az1", line)?;
         let text = output.to_string();

@@ -1,9 +1,10 @@
 //! The leader sends a handed-over `ovn-ic` on to its next address, and leaves other clients alone.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
 use test_harness::cluster::{Options, run};
+use test_harness::fixtures::zones::zone_state;
 use test_harness::ovn_ic::monitor;
 use test_harness::wait::wait_for;
 
@@ -88,4 +89,53 @@ pub fn only_an_answered_ovn_ic_at_a_follower_moves(options: &Options) -> Result<
 #[test]
 fn only_an_ovn_ic_at_a_follower_moves_and_only_after_its_replies() -> Result<()> {
     only_an_answered_ovn_ic_at_a_follower_moves(&Options::steady())
+}
+
+/// az1 has its own address, and az3 and az4 share one. az2 is dead, and any spare session would be counted for it.
+#[test]
+fn moved_sessions_are_never_counted_for_a_dead_zone() -> Result<()> {
+    run(&Options::steady(), |cluster| {
+        let [leader, follower, other] = roles(cluster)?;
+        commit(&mut unix(cluster, leader)?, &[zone("az2")])?;
+        let mut zones = Vec::new();
+        for (name, address) in [("az1", host(1)), ("az3", host(3)), ("az4", host(3))] {
+            let mut client = as_ovn_ic(connect(cluster, address, follower)?)?;
+            let comment = json!({"op": "comment", "comment": format!("ovn-ic\nAZ {name}")});
+            commit(&mut client, &[zone(name), comment])?;
+            zones.push((address, client));
+        }
+        let mut viewers = Vec::new();
+        for member in [leader, follower, other] {
+            viewers.push(unix(cluster, member)?);
+        }
+        // Returns the time of the oldest view.
+        let mut check_views = || -> Result<u64> {
+            let mut oldest = u64::MAX;
+            for viewer in &mut viewers {
+                let view = viewer.call("ovn_ic_db.interconnection", json!([]))?;
+                let state = zone_state(&view, "az2").map(|(state, _)| state);
+                ensure!(state.as_deref() != Some("connected"), "{view}");
+                oldest = oldest.min(view["time"].as_u64().context("the time")?);
+            }
+            Ok(oldest)
+        };
+        let mut moves = 0;
+        let last_move = wait_for("the moves", || {
+            for (address, client) in &mut zones {
+                if was_moved(client)? {
+                    // The old session ends only after the new one has begun, as it can seem to the leader.
+                    *client = as_ovn_ic(connect(cluster, *address, leader)?)?;
+                    moves += 1;
+                }
+            }
+            let time = check_views()?;
+            Ok((moves == zones.len()).then_some(time))
+        })?;
+        wait_for("views in which the moves are over", || {
+            for (_, client) in &mut zones {
+                ensure!(!was_moved(client)?, "a session at the leader was moved");
+            }
+            Ok((check_views()? > last_move + 7000).then_some(()))
+        })
+    })
 }
