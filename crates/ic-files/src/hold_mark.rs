@@ -1,7 +1,7 @@
 //! Marks a northbound database that was created empty, from a backup, or by a recovery or repair, or whose file has
-//! lost its tail. It may lack transit switches that the zones have.
+//! lost its tail, or in which a server has found a loss. It may lack transit switches that the zones have.
 //!
-//! The mark is a key in the global row, so that all members agree on it and it survives restarts. Its value is random,
+//! The mark is a key in the global row, so that all members agree on it and it survives restarts. Its value is unique,
 //! and distinguishes this database from an earlier one in the same directory.
 
 use std::sync::Arc;
@@ -55,9 +55,23 @@ pub fn was_founded(version: &Version) -> bool {
 ///
 /// The database counts as a backup unless it has yet to be filled, because the hold of a backup would end by itself.
 pub(crate) fn new_value(version: &Version) -> String {
+    value_with(version, Uuid::new_v4())
+}
+
+/// Returns the value of a mark that a running server adds to an unmarked `version`. It names the last transaction, from
+/// which the other members see that the contents are the ones that they know.
+pub fn continuing_value(version: &Version) -> String {
+    value_with(version, version.id())
+}
+
+/// Returns the UUID with which the mark ends. That of a [`continuing_value`] is a transaction's.
+pub fn named_transaction(version: &Version) -> Option<Uuid> {
+    named_row(value(version)?)
+}
+
+fn value_with(version: &Version, id: Uuid) -> String {
     let is_unfilled = was_created_empty(version) || version.row_count() == 0;
     let prefix = if is_unfilled { "" } else { BACKUP_PREFIX };
-    let id: Uuid = Uuid::new_v4();
     match global_row(version).zip(value(version)) {
         // The row remains a placeholder as long as the value ends with its UUID.
         Some(((row, _), old)) if named_row(old) == Some(row) => format!("{prefix}{id}-{row}"),
@@ -90,7 +104,11 @@ pub(crate) fn record_with(version: &Version, value: &str) -> Option<Value> {
 
 /// Returns the operations of a transaction that gives a served database a new mark.
 pub fn operations(version: &Version) -> Vec<Value> {
-    let value = new_value(version);
+    operations_with(version, &new_value(version))
+}
+
+/// Like [`operations`], but for a mark that has `value`.
+pub fn operations_with(version: &Version, value: &str) -> Vec<Value> {
     let pair = json!(["map", [[KEY, value]]]);
     if global_row(version).is_some() {
         let mutations = json!([[COLUMN, "delete", ["set", [KEY]]], [COLUMN, "insert", pair]]);
@@ -98,7 +116,7 @@ pub fn operations(version: &Version) -> Vec<Value> {
     }
     vec![
         json!({"op": "wait", "table": TABLE, "where": [], "columns": ["_uuid"], "until": "==", "rows": [], "timeout": 0}),
-        json!({"op": "insert", "table": TABLE, "uuid": new_row(&value).to_string(), "row": {COLUMN: pair}}),
+        json!({"op": "insert", "table": TABLE, "uuid": new_row(value).to_string(), "row": {COLUMN: pair}}),
     ]
 }
 

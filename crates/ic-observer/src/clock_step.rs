@@ -147,6 +147,7 @@ impl HasTimes for ClientReport {
                 self.held
                     .iter_mut()
                     .chain(&mut self.waiting)
+                    .chain(&mut self.controllers)
                     .map(|it| &mut it.last),
             )
             .for_each(&mut *change);

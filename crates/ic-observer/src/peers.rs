@@ -62,6 +62,7 @@ impl Peers {
             clients.failures.truncate(failures::MAX_HOSTS);
             clients.held.truncate(crate::hold::MAX_HELD_HOSTS);
             clients.waiting.truncate(crate::hold::MAX_HELD_HOSTS);
+            clients.controllers.truncate(crate::hold::MAX_HELD_HOSTS);
             clients.changes.truncate(MAX_CHANGES);
         }
         let difference = report.time.abs_diff(now);

@@ -7,7 +7,6 @@ use ovsdb::Uuid;
 use parking_lot::Mutex;
 
 use crate::database::Database;
-use crate::report::behavior::LibraryMonitor;
 
 /// Maximum number of IDs in [`ResumePoints`].
 pub const MAX_RESUME_POINTS: usize = 1_024;
@@ -17,12 +16,23 @@ const OLDEST_RESUME_POINTS: usize = 768;
 /// Number of updates after which a daemon is asked to confirm that it has read them.
 const CONFIRMATION_INTERVAL: usize = 16;
 
-/// A monitor request of Open vSwitch's C library.
+/// The client library that has sent a request, as the ID of its monitor shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Library {
+    /// Open vSwitch's C library.
+    OpenVswitch,
+    /// Go's libovsdb. Only its `monitor_cond` is checked, which never gets an error.
+    Libovsdb,
+}
+
+/// A monitor request of a [`Library`].
 pub struct ResumeRequest<'a> {
-    pub database: &'a Database,
+    pub database: &'a Arc<Database>,
     /// See [`client_host`](ovsdb_net::peer::client_host).
     pub host: String,
-    pub monitor: LibraryMonitor,
+    pub library: Library,
+    /// The monitored tables, each once.
+    pub tables: Vec<String>,
     /// The last transaction that the client has seen, or `None` if it names none. It differs from the database's own ID
     /// if a [policy](crate::policy) hides rows of the monitored tables.
     pub since: Option<Uuid>,

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_files::hold_mark;
 use ic_files::repair::pending_hold;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_util::blocking::run_blocking;
 
-use super::state::MarkChange;
 use super::{Hold, NORTHBOUND, mark_changes};
 use crate::clock::timestamp;
 
@@ -90,5 +90,5 @@ async fn add_mark(context: &ServerContext) -> bool {
     let Some(database) = context.service.database(NORTHBOUND.database()) else {
         return false;
     };
-    mark_changes::commit(&database, MarkChange::Addition, "ovn-ic-db repair").await
+    mark_changes::commit(&database, hold_mark::operations, "ovn-ic-db repair").await
 }

@@ -31,17 +31,13 @@ impl Hold {
             return Ok(file);
         }
         let file = mark_if_torn(path, file)?;
-        let transactions = file.transaction_ids(MAX_TRANSACTION_IDS)?;
+        let ids = file.transaction_ids(MAX_TRANSACTION_IDS)?;
         let start = StartFile {
             mark: hold_mark::value(file.version()).unwrap_or_default(),
-            ids: &transactions.ids,
+            ids: &ids,
             switches: &switch_names(file.version()),
         };
-        let may_be_foreign = !transactions.has_own_snapshot || self.lacks_saved_ids;
-        let known = self
-            .state
-            .lock()
-            .start_with(timestamp(), &start, may_be_foreign);
+        let known = self.state.lock().start_with(timestamp(), &start);
         // A conversion to another schema or to a cluster removes the IDs from the file, and this start may still fail
         // before the view has saved them.
         if let Some(known) = known

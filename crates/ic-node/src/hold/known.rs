@@ -73,7 +73,7 @@ pub(super) fn end_hold(known: &mut KnownTransactions) {
     known.is_founding = false;
 }
 
-/// A standalone file at startup.
+/// A standalone file at startup, or the database that a member has just loaded.
 pub(super) struct StartFile<'a> {
     /// Empty if it has none.
     pub(super) mark: &'a str,
@@ -83,7 +83,7 @@ pub(super) struct StartFile<'a> {
 }
 
 /// Reconciles the saved IDs with a file. Returns whether they are related: the file has one of them, or is known to be
-/// older. Otherwise another program may have served or rewritten it.
+/// older.
 pub(super) fn learn_from_file(known: &mut KnownTransactions, file: &StartFile<'_>) -> bool {
     let in_file: HashSet<u64> = file.ids.iter().copied().map(short_id).collect();
     let last = known.ids.iter().rposition(|id| in_file.contains(id));

@@ -1,4 +1,4 @@
-//! The hold: hides a northbound database that was created empty or from older data from zones that used an earlier one.
+//! The hold: hides the northbound database from zones that may have transit switches that it has lost.
 //!
 //! `ovn-ic` deletes every transit switch that the database lacks, together with the zone's own ports on it, and no
 //! backup contains those ports. As long as `ovn-ic` receives no rows, it deletes nothing.
@@ -11,12 +11,14 @@ mod at_startup;
 pub mod keeping;
 mod known;
 mod mark_changes;
+mod members;
 mod sessions;
 #[cfg(test)]
 mod simulation;
 mod state;
 mod switches;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -31,11 +33,12 @@ use ic_view::view::Timestamp;
 use ovsdb::Uuid;
 use ovsdb_engine::Version;
 use ovsdb_server::database::Database;
-use ovsdb_server::resume_check::{Admission, ResumeRequest};
+use ovsdb_server::resume_check::{Admission, Library, ResumeRequest};
 use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
 
 pub(crate) use self::after_repair::mark_after_repair;
+pub(crate) use self::members::MemberAnswer;
 use self::state::{Attempt, Committed, HoldState};
 pub use self::switches::switch_names;
 use crate::clock::timestamp;
@@ -72,11 +75,12 @@ pub(crate) struct Hold {
     /// Weak, because the server's service owns the hold.
     server: Weak<ObservedServer>,
     is_enabled: bool,
-    /// Whether the zones file exists, but has no transaction IDs.
-    lacks_saved_ids: bool,
     state: Mutex<HoldState>,
+    /// The database that the state has last seen. It is locked after the state.
+    loaded: Mutex<Weak<Database>>,
     /// Limits the log lines about the zones that are held for a short time.
     log_limit: LogRateLimiter,
+    controller_log_limit: LogRateLimiter,
 }
 
 impl Hold {
@@ -90,9 +94,10 @@ impl Hold {
         let hold = Arc::new(Hold {
             server: Arc::downgrade(server),
             is_enabled,
-            lacks_saved_ids: saved.is_some() && known.is_none(),
+            loaded: Mutex::default(),
             state: Mutex::new(HoldState::new(timestamp(), known.unwrap_or_default())),
             log_limit: LogRateLimiter::with(3, Duration::from_secs(60)),
+            controller_log_limit: LogRateLimiter::with(1, Duration::from_secs(60)),
         });
         if is_enabled {
             let hold = Arc::clone(&hold);
@@ -110,13 +115,22 @@ impl Hold {
             .database(NORTHBOUND.database())
     }
 
+    fn is_leader(&self) -> bool {
+        let server = self.server.upgrade();
+        let handle = server.and_then(|it| it.databases.get(NORTHBOUND.database()));
+        handle.is_some_and(|it| it.leads())
+    }
+
     /// Brings the state up to date with the committed version, and calls `read` with both.
     fn with_state<T>(
         &self,
-        database: &Database,
+        database: &Arc<Database>,
         read: impl FnOnce(&mut HoldState, &Version) -> T,
     ) -> T {
+        let is_leader = self.is_leader();
         let mut state = self.state.lock();
+        let former = std::mem::replace(&mut *self.loaded.lock(), Arc::downgrade(database));
+        let is_newly_loaded = former.as_ptr() != Arc::as_ptr(database);
         let version = &database.committed().version;
         let new_ids = database.take_transaction_ids();
         let is_standalone = !database.is_replicated();
@@ -128,6 +142,8 @@ impl Hold {
                     history,
                     new_ids,
                     is_standalone,
+                    is_leader,
+                    is_newly_loaded,
                 },
             );
         });
@@ -135,7 +151,10 @@ impl Hold {
     }
 
     fn admits(self: &Arc<Self>, request: ResumeRequest<'_>) -> Admission {
-        let monitors = |table| request.monitor.tables.iter().any(|it| it == table);
+        if request.library == Library::Libovsdb {
+            return self.admits_libovsdb(&request);
+        }
+        let monitors = |table| request.tables.iter().any(|it| it == table);
         if !monitors("Transit_Switch") {
             return Admission::Served(None);
         }
@@ -146,7 +165,6 @@ impl Hold {
             is_daemon: request.is_daemon,
             // The OVN release that added this table is also the first that writes nothing while it is held.
             is_silent: monitors("Transit_Router"),
-            is_standalone: !request.database.is_replicated(),
         };
         let verdict = self.with_state(request.database, |state, _| {
             let verdict = state.admit(timestamp(), &attempt);
@@ -157,6 +175,24 @@ impl Hold {
             self.log(attempt.host, reason, verdict.is_first);
         }
         verdict.admission
+    }
+
+    /// Only the controller of Kube-OVN v1.17 monitors nothing but the switches. Other clients, such as Incus, are needed
+    /// for the repair.
+    fn admits_libovsdb(&self, request: &ResumeRequest<'_>) -> Admission {
+        let host = &request.host;
+        let admit = |state: &mut HoldState, _: &Version| state.admit_controller(timestamp(), host);
+        if request.tables != ["Transit_Switch"] || self.with_state(request.database, admit) {
+            return Admission::Served(None);
+        }
+        if self.controller_log_limit.allow().is_some() {
+            tracing::info!(
+                db = NORTHBOUND.short(),
+                "{host}: Kube-OVN's controller waits for the transit switches until this database is known to have \
+                 those of its zone"
+            );
+        }
+        Admission::Waiting
     }
 
     fn log(&self, host: &str, reason: Reason, is_first: bool) {
@@ -191,15 +227,13 @@ impl Hold {
         }
     }
 
-    /// Returns what the observer needs to know, or `None` if the database has no mark.
-    pub(crate) fn report(self: &Arc<Self>, now: Timestamp) -> Option<HoldReport> {
+    /// Returns what the observer needs to know, or `None` if the database is not loaded or the hold has nothing to do.
+    pub(crate) fn report(&self, now: Timestamp) -> Option<HoldReport> {
         let database = self.database()?;
-        self.with_state(&database, |state, version| {
-            if self.is_enabled {
-                self.mark_if_due(state);
-            }
+        let report = self.with_state(&database, |state, version| {
             database.with_history(|history| state.report(now, version, history))
-        })
+        });
+        (self.is_enabled || report.is_marked()).then_some(report)
     }
 
     /// Takes what the observer has found in its last tick. `has_all_rows` tells whether it had both databases.
@@ -220,16 +254,23 @@ impl Hold {
         Some(self.with_state(&database, HoldState::state_to_save))
     }
 
-    /// Returns the state for the other members, or `None` if the database has no mark.
+    /// Returns the state for the other members, or `None` if the database is not loaded or the hold is turned off.
     pub(crate) fn state_to_share(&self) -> Option<KnownTransactions> {
-        let database = self.database()?;
-        self.with_state(&database, |state, _| state.state_to_share())
+        let database = self.database().filter(|_| self.is_enabled)?;
+        Some(self.with_state(&database, |state, _| state.state_to_share(timestamp())))
     }
 
-    /// Adds what another member knows, or `None` if it does not answer. Its transaction IDs may predate this member's join.
-    pub(crate) fn learn_from_member(&self, host: &str, other: Option<KnownTransactions>) {
+    /// Sets the hosts of the other members.
+    pub(crate) fn set_members(&self, hosts: BTreeSet<String>) {
+        self.state.lock().set_members(timestamp(), hosts);
+    }
+
+    /// Adds what another member knows. Its transaction IDs may predate this member's join.
+    pub(crate) fn learn_from_member(&self, host: &str, answer: MemberAnswer) {
         if let Some(database) = self.database() {
-            self.with_state(&database, |state, _| state.learn_from_member(host, other));
+            self.with_state(&database, |state, _| {
+                state.learn_from_member(timestamp(), host, answer);
+            });
         }
     }
 }

@@ -16,6 +16,7 @@ use tokio::sync::{Notify, watch};
 
 use super::publishers::Publishers;
 use super::timestamp;
+use crate::hold::MemberAnswer;
 
 /// Age at which the view counts as stalled. Normally a new one is built every second.
 const MAX_AGE: Duration = Duration::from_secs(10);
@@ -175,8 +176,20 @@ impl InterconnectionHandle {
     /// Runs a step of the observer. Returns false if it has panicked, which makes the view unavailable until the next one.
     pub(super) fn run_step(&self, step: impl FnOnce()) -> bool {
         let is_done = panics::catch(step).is_some();
-        self.0.current.lock().has_failed |= !is_done;
+        if !is_done {
+            self.withdraw_view();
+        }
         is_done
+    }
+
+    /// Makes the view unavailable until the next one.
+    pub(super) fn withdraw_view(&self) {
+        self.0.current.lock().has_failed = true;
+    }
+
+    /// Takes the IDs out of another member's report.
+    pub(super) fn take_answer(&self, report: &mut MemberReport) -> MemberAnswer {
+        MemberAnswer::take_from(report, &self.0.current.lock().report)
     }
 
     pub(super) fn set_report(&self, report: MemberReport) {

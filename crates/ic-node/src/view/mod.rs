@@ -20,6 +20,7 @@ mod message_tests;
 mod methods;
 mod moving_sessions;
 mod own_report;
+pub(crate) mod pass;
 pub(crate) mod peers;
 mod publishers;
 mod raft_report;
@@ -33,6 +34,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ic_observer::clock_step::ClockStep;
+use ic_observer::hold::HoldEnd;
 use ic_observer::observer::Observer;
 use ic_observer::reports::member::{Commit, MemberReport};
 use ic_protocol::methods::PUBLISH;
@@ -53,11 +55,12 @@ use self::follow::DatabaseFollower;
 use self::guard::Guards;
 use self::host_aliases::HostAliases;
 use self::own_report::OwnReporter;
+use self::pass::Pass;
 use self::peers::{PeerAnswer, Peers};
 use self::sessions::SessionReader;
 use crate::blank_host::{self, Fence};
 use crate::clock::{self, milliseconds, timestamp};
-use crate::hold::Hold;
+use crate::hold::{Hold, MemberAnswer};
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
@@ -184,6 +187,10 @@ struct Driver {
     /// The time of startup and the program, until they have become an event.
     start: Option<(Timestamp, &'static str)>,
     event_log_limit: LogRateLimiter,
+    /// The time until which the detectors rest after a panic.
+    paused_until: Timestamp,
+    /// Whether they have panicked in the last pass.
+    has_panicked: bool,
 }
 
 impl Driver {
@@ -229,6 +236,8 @@ impl Driver {
             members: BTreeSet::new(),
             aliases: HostAliases::default(),
             event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
+            paused_until: 0,
+            has_panicked: false,
         }
     }
 
@@ -274,6 +283,11 @@ impl Driver {
             self.build_report(now, &statuses, &others, disk_free)
         });
         self.step = clock::step(self.step);
+        // Before the northbound database is loaded, the list may be incomplete.
+        let mut members = self.members.clone();
+        if self.served[0] && members.remove(&self.host) {
+            self.hold.set_members(members);
+        }
 
         let mut observer = self.handle.observer();
         observer.set_clock_step(self.step);
@@ -308,6 +322,7 @@ impl Driver {
             match answer {
                 PeerAnswer::Report(report) if self.aliases.is_other_member(&host, &report.host) => {
                     let why = format!("{} answers at its address", report.host);
+                    self.hold.learn_from_member(&host, MemberAnswer::Absent);
                     observer.member_lost(now, &host, &why);
                 }
                 PeerAnswer::Report(mut report) => {
@@ -315,15 +330,14 @@ impl Driver {
                     self.aliases.apply(&mut report);
                     // Trust only current members: a cluster that `cluster recover` of 0.4.0 has replaced has the same
                     // mark, but different transactions.
-                    if let Some(known) = report.transactions_of_hold.take()
-                        && self.members.contains(&host)
-                    {
-                        self.hold.learn_from_member(&host, Some(known));
+                    let answer = self.handle.take_answer(&mut report);
+                    if self.members.contains(&host) {
+                        self.hold.learn_from_member(&host, answer);
                     }
                     observer.report(now, *report);
                 }
                 PeerAnswer::Lost(why) => {
-                    self.hold.learn_from_member(&host, None);
+                    self.hold.learn_from_member(&host, MemberAnswer::Absent);
                     observer.member_lost(now, &host, &why);
                 }
             }
@@ -339,32 +353,21 @@ impl Driver {
                 }
             }
         }
-        let events = observer.tick(now);
-        if let Some((_, southbound)) = self.servers.last() {
-            self.acceptances
-                .write(southbound, &observer.acceptance_changes(now));
-        }
-        let view = observer.view(now);
-        let hold_end = observer.hold_end();
-        self.hold
-            .learn_from_observer(&observer, !self.served.contains(&false));
         drop(observer);
-
-        self.hold.end_if_due(hold_end);
-        self.handle.set_view(view);
-        self.save(now, SaveZones::IfDue);
-        self.log(&events);
+        let paused_until = self.paused_until;
+        self.paused_until = pass::run(self, now, paused_until);
     }
 
-    /// Resets the observer when a database finishes loading, so that existing rows raise no events, or when this
-    /// server's address changes.
+    /// Resets the observer when a database finishes loading, so that existing rows raise no events, when this
+    /// server's address changes, or after a panic of the detectors.
     fn check_start(&mut self) {
         let served: Vec<bool> = self.followers.iter().map(|it| it.is_served()).collect();
         let mut pairs = served.iter().zip(&self.served);
         let is_loaded = pairs.any(|(now, before)| *now && !before);
         let host = self.reporter.host();
         self.served = served;
-        if !is_loaded && host == self.host {
+        let has_panicked = std::mem::take(&mut self.has_panicked);
+        if !is_loaded && !has_panicked && host == self.host {
             return;
         }
         let mut observer = Observer::new(host.clone());
@@ -372,6 +375,9 @@ impl Driver {
         observer.take_history_of(&mut current);
         if let Some(remembered) = self.files.remembered() {
             observer.restore_state(timestamp(), remembered);
+        }
+        if has_panicked && !is_loaded {
+            observer.take_hold_of(&mut current);
         }
         *current = observer;
         drop(current);
@@ -479,7 +485,7 @@ impl Driver {
     }
 
     /// Starts saving the state that must survive a restart. Saves only the events while this server lacks data.
-    fn save(&mut self, now: Timestamp, zones: SaveZones) {
+    fn save_files(&mut self, now: Timestamp, zones: SaveZones) {
         let has_data = !self.served.contains(&false);
         self.has_started |= has_data;
         if self.has_started {
@@ -488,5 +494,46 @@ impl Driver {
             self.files
                 .save(now, observer, &self.hold, &self.servers, zones);
         }
+    }
+}
+
+impl Pass for Driver {
+    fn observe_hold(&mut self, now: Timestamp) -> Option<HoldEnd> {
+        let mut observer = self.handle.observer();
+        observer.tick_hold(now);
+        self.hold
+            .learn_from_observer(&observer, !self.served.contains(&false));
+        observer.hold_end()
+    }
+
+    fn change_mark(&mut self, _: Timestamp, end: Option<HoldEnd>) {
+        self.hold.change_mark_if_due(end);
+    }
+
+    fn has_news(&self) -> bool {
+        self.hold.has_news()
+    }
+
+    fn save(&mut self, now: Timestamp) {
+        self.save_files(now, SaveZones::IfDue);
+    }
+
+    fn diagnose(&mut self, now: Timestamp) {
+        let mut observer = self.handle.observer();
+        let events = observer.diagnose(now);
+        if let Some((_, southbound)) = self.servers.last() {
+            self.acceptances
+                .write(southbound, &observer.acceptance_changes(now));
+        }
+        let view = observer.view(now);
+        drop(observer);
+        self.handle.set_view(view);
+        self.log(&events);
+    }
+
+    fn discard_diagnostics(&mut self, _: Timestamp) {
+        self.handle.withdraw_view();
+        self.has_panicked = true;
+        self.expects_writers = false;
     }
 }

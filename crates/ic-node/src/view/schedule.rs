@@ -10,6 +10,7 @@ use ovsdb_util::ticks;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::pass::RESTART_PAUSE;
 use super::{Driver, SaveZones, timestamp};
 
 /// Minimum pause between two passes.
@@ -21,8 +22,6 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Pause between two reads of the commits while new clients are writing. A database remembers the clients of only its
 /// last 100 commits, and a zone whose only commit is missed stays unidentified.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
-/// Pause after a panic. The same rows may cause it again, and must not fill the log.
-const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
 /// Runs passes until `stopped` is ready, and then saves the files.
 pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
@@ -30,7 +29,7 @@ pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
         return;
     };
     driver.files.finish().await;
-    let save = |driver: &mut Driver| driver.save(timestamp(), SaveZones::Now);
+    let save = |driver: &mut Driver| driver.save_files(timestamp(), SaveZones::Now);
     if let Some(mut driver) = work(driver, save).await {
         driver.files.finish().await;
     }
@@ -88,7 +87,7 @@ fn next_commit(services: &[Arc<Service>]) -> impl Future<Output = ()> {
     }
 }
 
-/// Runs a step on a blocking thread. After a panic, the observer starts again from the rows. Returns `None` if the runtime
+/// Runs a step on a blocking thread. After a panic outside the detectors, the observer starts again from the rows. Returns `None` if the runtime
 /// is shutting down.
 async fn work(mut driver: Driver, step: fn(&mut Driver)) -> Option<Driver> {
     let done = spawn_blocking_work(move || {

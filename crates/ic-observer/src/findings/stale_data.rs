@@ -6,6 +6,8 @@ use ic_view::kube_ovn;
 use ic_view::text::{Text, text};
 use ic_view::view::{Command, FindingKind, Platform, Zone};
 
+use crate::hold::issue::listings_for;
+
 /// Maximum number of zones that get individual commands. Above it, one set of commands covers all zones.
 const MAX_NAMED: usize = 3;
 
@@ -37,10 +39,11 @@ pub fn of_cluster(clients: Text, databases: &str, zones: &[&Zone], hosts: usize)
     issue.remedy = text!(
         "If the clients log \"does not have\", correct their northbound and southbound ports, and \
          if they time out, check the network and the server's load. If they log \"stale data\" \
-         after the databases were rebuilt, first restore a backup or create the transit switches, \
-         because zones delete any switch that is missing. Then restart each `ovn-ic` that logs \
+         after the databases were rebuilt, first list each zone's transit switches and routers, and \
+         restore or create all that are missing here, because a restarted zone deletes them. Then restart each `ovn-ic` that logs \
          this message."
     );
+    issue.commands.extend(listings_for(platform));
     let places = if (hosts..=MAX_NAMED).contains(&zones.len()) {
         zones.iter().map(|it| (&*it.name, it.platform)).collect()
     } else {

@@ -23,7 +23,9 @@ const OBSERVED_TIME: Duration = Duration::from_secs(2);
 pub enum Transaction {
     Known,
     Unknown,
-    /// It has just started, or its last server was a standalone `ovsdb-server`.
+    /// This member does not know it, and has yet to hear whether the others do.
+    Undecided,
+    /// It has just started, its last server was a standalone `ovsdb-server`, or the cluster cannot check IDs.
     Missing,
 }
 
@@ -31,8 +33,6 @@ pub enum Transaction {
 #[derive(Debug, Clone, Copy)]
 pub struct Situation<'a> {
     pub phase: Phase,
-    /// A cluster checks no ID without a mark: a member catches up, and zones compare the log index.
-    pub is_standalone: bool,
     /// Whether a zone that does not show its switches has resumed from an unknown transaction.
     pub has_silent_zone: bool,
     /// See [`crate::reports::member::KnownTransactions::served_hosts`].
@@ -46,13 +46,18 @@ pub struct Situation<'a> {
 pub struct LossEvidence {
     /// When the observer has collected it.
     pub time: Timestamp,
+    pub is_northbound_served: bool,
     pub is_southbound_served: bool,
     /// Whether the members are a majority of `NODE_IPS`. True for a standalone server.
     pub has_majority: bool,
     /// Whether a zone is registered that no session of this process has written. Set only in [`Phase::Founding`].
     pub has_earlier_zones: bool,
-    /// Whether the northbound database lacks a switch on which a zone has a port, although nobody has deleted it.
+    /// Whether a switch or router is lost. See `losses.rs`.
     pub is_switch_lost: bool,
+    /// The switches and routers that the zones have had, and that nobody has deleted from the northbound database.
+    pub missing_switches: Vec<String>,
+    /// The hosts that are held for their ID, and have had the chance to show their switches.
+    pub shown_hosts: HashSet<String>,
     /// The hosts whose zones are known, and have no port on such a switch.
     pub unaffected_hosts: HashSet<String>,
     /// When each host opened its first southbound session. Kube-OVN restarts a waiting `ovn-ic` each second, so the
@@ -102,10 +107,7 @@ pub fn reason_to_hold(
     let first_contact = evidence.first_contacts.get(host);
     match (phase, transaction) {
         (Phase::Repairing, _) => return Some(Reason::Repair),
-        (Phase::Open, Transaction::Unknown) => {
-            return situation.is_standalone.then_some(Reason::OtherData);
-        }
-        (Phase::Open | Phase::Released { .. }, _) => return None,
+        (Phase::Released { .. }, _) => return None,
         (_, Transaction::Unknown) => return Some(Reason::OtherData),
         // An old tool waits while the other nodes start. An `ovn-ic` is sent on, as they may have its data.
         (Phase::Founding { since, .. }, Transaction::Missing)
@@ -115,19 +117,37 @@ pub fn reason_to_hold(
         }
         (Phase::Founding { .. }, _) => return Some(Reason::Founding),
         (_, Transaction::Known) => return None,
+        (_, Transaction::Undecided) => return Some(Reason::FirstContact),
         (_, Transaction::Missing) => {}
     }
     if evidence.may_affect(host, situation.has_silent_zone, situation.served_hosts) {
         return Some(Reason::Loss);
     }
     let must_wait = match first_contact {
-        _ if matches!(phase, Phase::Marking | Phase::Loading { .. }) => true,
+        _ if matches!(phase, Phase::Loading { .. }) => true,
         Some(&first) if phase.is_new() || evidence.is_switch_lost => {
             now.since(first) < SHOW_TIME || evidence.time.since(first) < OBSERVED_TIME
         }
         _ => phase.is_new(),
     };
     must_wait.then_some(Reason::FirstContact)
+}
+
+/// Returns whether the controller of Kube-OVN v1.17 at `host` must wait for its list of switches. `serving_since` is when
+/// this server first saw the northbound database served, if it has.
+///
+/// The controller names no transaction. If its list changes, it deletes all of its zone's ports and restarts `ovn-ic`,
+/// which must then be served for traffic to return. It retries much sooner than `ovn-ic`, so it also waits until every
+/// running one could have shown its ID.
+pub fn must_controller_wait(
+    now: Timestamp,
+    host: &str,
+    serving_since: Option<Timestamp>,
+    situation: Situation<'_>,
+) -> bool {
+    serving_since.is_none_or(|since| now.since(since) < RECONNECT_TIME)
+        || situation.phase.is_new()
+        || reason_to_hold(now, host, Transaction::Missing, situation).is_some()
 }
 
 #[cfg(test)]
@@ -145,7 +165,6 @@ mod tests {
         let contacts = contacts.into_iter().filter(|it| has(it.0));
         let situation = Situation {
             phase,
-            is_standalone: !has("clustered"),
             has_silent_zone: has("silent"),
             served_hosts: &host_if("served").collect(),
             evidence: &LossEvidence {
@@ -165,10 +184,34 @@ mod tests {
     }
 
     #[test]
-    fn database_without_a_mark_holds_only_unknown_transactions() {
-        assert_eq!(reasons(Phase::Open, ""), [None, Some(OtherData), None]);
-        assert_eq!(reasons(Phase::Open, "clustered"), [None; 3]);
-        assert_eq!(reasons(Phase::Released { since: NOW }, ""), [None; 3]);
+    fn controller_waits_after_a_start_and_while_its_zone_may_be_held() {
+        let looking = Phase::Looking { since: Some(NOW) };
+        let evidence = LossEvidence {
+            time: NOW,
+            first_contacts: [("served".to_owned(), 0)].into(),
+            ..LossEvidence::default()
+        };
+        for (phase, serving_since, has_silent_zone, expected) in [
+            (Phase::Watching, None, false, [true, true]),
+            (Phase::Watching, Some(NOW - 25_999), false, [true, true]),
+            (Phase::Watching, Some(NOW - 26_000), false, [false, false]),
+            (looking, Some(0), false, [true, true]),
+            (Phase::Lost, Some(0), true, [false, true]),
+        ] {
+            let situation = Situation {
+                phase,
+                has_silent_zone,
+                served_hosts: &["served".to_owned()].into(),
+                evidence: &evidence,
+            };
+            let waits = |host| must_controller_wait(NOW, host, serving_since, situation);
+            assert_eq!(["served", "other"].map(waits), expected, "{phase:?}");
+        }
+    }
+
+    #[test]
+    fn release_serves_all_and_a_repair_none() {
+        assert_eq!(reasons(Phase::Released { until: NOW }, "lost"), [None; 3]);
         assert_eq!(reasons(Phase::Repairing, ""), [Some(Repair); 3]);
     }
 
@@ -200,8 +243,7 @@ mod tests {
         for (phase, facts, expected) in [
             (Phase::Watching, "", None),
             (Phase::Watching, "arriving", None),
-            (Phase::Marking, "", Some(FirstContact)),
-            (Phase::Marking, "silent", Some(Loss)),
+            (loading, "silent", Some(Loss)),
             (loading, "connected", Some(FirstContact)),
             (looking, "", Some(FirstContact)),
             (looking, "arriving", Some(FirstContact)),

@@ -5,6 +5,7 @@
 //! zones with the same copy need. A standby writes nothing. Neither does a later release, so no evidence ends its
 //! hold.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 /// Time that a running `ovn-ic` needs to try three addresses, as it backs off for up to 8 s before each.
@@ -41,21 +42,29 @@ impl HostEvidence {
 }
 
 impl HoldEvidence {
+    /// Returns the hosts whose zones have written their rows.
+    fn witnesses(&self) -> impl Iterator<Item = &HostEvidence> {
+        let hosts = self.hosts.iter();
+        hosts.filter(|host| host.is_connected() && host.zones > host.served)
+    }
+
+    /// Returns the transactions whose switches all show in the southbound database.
+    pub fn shown_transactions(&self) -> HashSet<u64> {
+        if !self.has_datapaths {
+            return HashSet::new();
+        }
+        self.witnesses().filter_map(|it| it.transaction).collect()
+    }
+
     /// Returns whether the southbound database shows every switch that these zones would miss.
     pub fn is_complete(&self) -> bool {
         let has_seen_all = self.duration >= RECONNECT_TIME;
-        let has_rows = |host: &HostEvidence| host.is_connected() && host.zones > host.served;
-        let witnesses: Vec<_> = self.hosts.iter().filter(|it| has_rows(it)).collect();
-        let has_complete_copy = |host: &HostEvidence| {
-            self.has_datapaths
-                && host.transaction.is_some()
-                && witnesses
-                    .iter()
-                    .any(|it| it.transaction == host.transaction)
-        };
+        let shown = self.shown_transactions();
+        let has_complete_copy =
+            |host: &HostEvidence| host.transaction.is_some_and(|id| shown.contains(&id));
         // An `ovn-ic` that could have written but has not is a standby.
         let has_shown_ports = |host: &HostEvidence| has_seen_all && host.is_connected();
-        !witnesses.is_empty()
+        self.witnesses().next().is_some()
             && self
                 .hosts
                 .iter()

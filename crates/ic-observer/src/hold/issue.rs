@@ -6,9 +6,10 @@ use std::time::Duration;
 use ic_paths::analysis::Analysis;
 use ic_paths::findings::switches::{recreate_switch, reinsert_switches};
 use ic_view::finding::Issue;
+use ic_view::kube_ovn;
 use ic_view::short_list::{Remainder, short_list};
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Subject};
+use ic_view::view::{Command, FindingKind, IC_NBCTL, Platform, Subject};
 
 use crate::findings::disconnected_zones::listed;
 
@@ -16,10 +17,17 @@ use crate::findings::disconnected_zones::listed;
 pub const HELD_KEY: &str = "empty-database";
 /// The page of the manual that each remedy names.
 const GUIDE: &str = "docs/user/held-zones.md";
-/// Time within which a hold ends by itself if nothing is missing.
-const GRACE: Duration = Duration::from_secs(10);
-/// Maximum number of switches that get a command. Further ones get theirs once these have been created.
-const MAX_COMMANDS: usize = 20;
+/// Time within which a hold ends by itself if nothing is missing, and within which a loss can pass without one.
+pub const GRACE: Duration = Duration::from_secs(10);
+/// Maximum number of switches in the command that creates them, which must fit a shell's line. Further ones follow once
+/// these have been created.
+const MAX_CREATED: usize = 256;
+/// Maximum number of switches among the subjects.
+const MAX_SUBJECTS: usize = 20;
+/// What a hold means for the zones.
+const EFFECT: &str = "The zones keep their own ports, but get no updates. Before OVN 26.03, they drop their routes to \
+     zones that the southbound database lacks, which stops that traffic. Once released, they delete every transit \
+     switch that is missing here, along with their ports on it.";
 /// Maximum number of hosts that are named for each reason.
 const MAX_HOSTS: usize = 100;
 
@@ -32,6 +40,10 @@ pub struct HeldHosts {
     pub silent: Vec<String>,
     /// Those that name no transaction while a loss is known.
     pub waiting: Vec<String>,
+    /// Those of `other_data` that have no southbound session.
+    pub unseen: Vec<String>,
+    /// The hosts whose controllers of Kube-OVN wait. They do not count as held.
+    pub controllers: Vec<String>,
     /// Whether the server had zones of its own when another one came with other data.
     pub may_be_stray: bool,
 }
@@ -54,6 +66,10 @@ impl HeldHosts {
                 "resumes from a transaction that is unknown to this database",
             ),
             (
+                &self.unseen,
+                "does not use the southbound database, and cannot show its switches until it does",
+            ),
+            (
                 &self.silent,
                 "has seen other data and runs OVN 26.03 or later, which does not show its switches while it is held",
             ),
@@ -62,12 +78,21 @@ impl HeldHosts {
                 "has restarted or is new, and may have a missing switch; an ovn-ic-nbctl before OVN 23.03 looks the same",
             ),
         ];
+        let reasons = reasons.map(|(hosts, reason)| ("The ovn-ic", hosts, reason));
+        let controllers = (
+            "The controller of Kube-OVN",
+            &self.controllers,
+            "is waiting for the list of transit switches, so changes of its ovn-ic-config are delayed",
+        );
         let mut evidence = Text::new();
-        for (hosts, reason) in reasons.into_iter().filter(|it| !it.0.is_empty()) {
+        for (who, hosts, reason) in reasons.into_iter().chain([controllers]) {
+            if hosts.is_empty() {
+                continue;
+            }
             let hosts = hosts.iter().map(|it| text!("{:address}", it));
             let hosts = short_list(hosts, MAX_HOSTS, Remainder::More("and"));
             let space = if evidence.is_empty() { "" } else { " " };
-            evidence = text!("{}{}The ovn-ic at {} {}.", evidence, space, hosts, reason);
+            evidence = text!("{}{}{} at {} {}.", evidence, space, who, hosts, reason);
         }
         evidence
     }
@@ -130,21 +155,16 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
     };
     let (kind, key) = (FindingKind::EmptyDatabase, HELD_KEY.to_owned());
     let mut issue = Issue::critical(kind, key, what, remedy);
-    issue.effect = Text::from(
-        "The zones keep their ports, but get no updates. Once released, they delete every transit \
-         switch that is missing here, along with their ports on it.",
-    );
+    issue.effect = Text::from(EFFECT);
     issue.evidence = hosts.evidence();
-    let named = &switches[..switches.len().min(MAX_COMMANDS)];
+    let named = &switches[..switches.len().min(MAX_CREATED)];
     if !hosts.may_be_stray {
         issue.commands.push(restore());
     }
-    if !hosts.silent.is_empty() || hosts.may_be_stray {
+    if !hosts.silent.is_empty() || !hosts.unseen.is_empty() || hosts.may_be_stray {
         issue.commands.extend(listings());
     }
-    issue
-        .commands
-        .extend(named.iter().map(|it| recreate_switch(contents, it)));
+    issue.commands.extend(creations(contents, named));
     issue
         .commands
         .extend(reinsert_switches(contents, named).map(|mut command| {
@@ -157,15 +177,33 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
         command.line += "  # instead, if this database has lost data";
         issue.commands.push(command);
     }
-    issue.subjects = named.iter().cloned().map(Subject::Switch).collect();
+    let subjects = named.iter().take(MAX_SUBJECTS).cloned();
+    issue.subjects = subjects.map(Subject::Switch).collect();
     if switches.is_empty() {
         issue.grace = GRACE;
     }
     issue
 }
 
-/// Returns the issue about a cluster in [`Phase::Founding`](super::phase::Phase::Founding). `hosts` are held.
-pub fn founding(hosts: &[String]) -> Issue {
+/// Returns one command that creates all of these switches, followed by one for each router. The switches come in one
+/// transaction, so that no zone is served with only some of them.
+fn creations(contents: &Analysis, names: &[String]) -> Vec<Command> {
+    let (mut arguments, mut commands) = (String::new(), Vec::new());
+    for command in names.iter().map(|it| recreate_switch(contents, it)) {
+        match command.line.strip_prefix(IC_NBCTL) {
+            Some(own) => arguments += own,
+            None => commands.push(command),
+        }
+    }
+    if !arguments.is_empty() {
+        commands.insert(0, Command::new("", format!("{IC_NBCTL}{arguments}")));
+    }
+    commands
+}
+
+/// Returns the issue about a cluster in [`Phase::Founding`](super::phase::Phase::Founding). `hosts` are held, and
+/// `controllers` wait.
+pub fn founding(hosts: &[String], controllers: Vec<String>) -> Issue {
     let remedy = text!(
         "Start the other nodes. If they have the data of an earlier cluster, this node joins them. If there was no \
          such cluster, and the zones cannot wait for them, run `ovn-ic-db zone release`; see {}.",
@@ -191,10 +229,12 @@ pub fn founding(hosts: &[String]) -> Issue {
             remedy,
         )
     };
-    issue.effect = Text::from(
-        "Zones keep their ports, but get no updates. Once released, they delete every transit switch that is missing \
-         here, along with their ports on it.",
-    );
+    issue.effect = Text::from(EFFECT);
+    let waiting = HeldHosts {
+        controllers,
+        ..HeldHosts::default()
+    };
+    issue.evidence = waiting.evidence();
     issue.commands = vec![Command::new("", "ovn-ic-db cluster members"), release()];
     issue.grace = GRACE;
     issue
@@ -202,15 +242,21 @@ pub fn founding(hosts: &[String]) -> Issue {
 
 /// Returns the commands that list a zone's transit switches and routers.
 pub fn listings() -> [Command; 2] {
+    listing_lines("ovn-nbctl").map(|line| Command::new("", line + "  # in each zone"))
+}
+
+/// Returns them in the forms for the zones of a platform.
+pub fn listings_for(platform: Platform) -> Vec<Command> {
+    let commands = |nbctl| listing_lines(nbctl).map(|line| Command::new("each zone", line));
+    platform.commands(commands(kube_ovn::NBCTL), commands("ovn-nbctl"))
+}
+
+fn listing_lines(nbctl: &str) -> [String; 2] {
     [
         ("Logical_Switch", "other_config:interconn-ts"),
         ("Logical_Router", "options:interconn-tr"),
     ]
-    .map(|(table, key)| {
-        let line =
-            format!("ovn-nbctl --bare --columns=name find {table} '{key}!=\"\"'  # in each zone");
-        Command::new("", line)
-    })
+    .map(|(table, key)| format!("{nbctl} --bare --columns=name find {table} '{key}!=\"\"'"))
 }
 
 pub fn restore() -> Command {

@@ -1,8 +1,11 @@
-//! Collects the [`LossEvidence`] of a database with the hold's mark.
+//! Collects the [`LossEvidence`].
 //!
-//! A switch is *lost* if the northbound database lacks it, it has ports now, it has had a datapath under this mark, and
-//! nobody has deleted it here. Without the ports, zones that Kube-OVN has rebuilt would wait for nothing. Without the
+//! A switch is *lost* if the northbound database lacks it, it has ports now, it has had a datapath since it went missing,
+//! and nobody has deleted it here. Without the ports, zones that Kube-OVN has rebuilt would wait for nothing. Without the
 //! datapath, so would every zone once a departed one has left its port on a deleted switch.
+//!
+//! While a host is held for its ID, no ports are needed: the zones that use the switch may be those that have restarted,
+//! and they write none.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -21,6 +24,8 @@ const MAX_ZONE_HOSTS: usize = 65_536;
 pub(crate) struct LossInput<'a> {
     pub(crate) report: &'a HoldReport,
     pub(crate) contents: &'a Contents,
+    pub(crate) has_resuming_host: bool,
+    pub(crate) is_northbound_served: bool,
     pub(crate) is_southbound_served: bool,
     pub(crate) has_majority: bool,
     pub(crate) has_earlier_zones: bool,
@@ -40,16 +45,21 @@ pub(crate) struct LossWatch {
 
 impl LossWatch {
     pub(crate) fn update(&mut self, now: Timestamp, input: &LossInput<'_>) {
-        self.update_datapaths(input.report, input.contents);
-        let lost = self.lost(input.report, input.contents);
+        self.note_datapaths(input.contents);
+        self.datapaths
+            .retain(|it| input.report.misses(input.contents, it));
+        let lost = self.lost(input.report, input.contents, input.has_resuming_host);
         let evidence = &mut self.evidence;
         evidence.time = now;
+        evidence.is_northbound_served = input.is_northbound_served;
         evidence.is_southbound_served = input.is_southbound_served;
         evidence.has_majority = input.has_majority;
         evidence.has_earlier_zones = input.has_earlier_zones;
-        evidence.is_switch_lost = !lost.is_empty();
+        // A router without ports has no name in the southbound database.
+        evidence.is_switch_lost =
+            !lost.is_empty() || input.has_resuming_host && input.contents.switches.lacks_router();
         evidence.unaffected_hosts.clear();
-        // A first installation keeps its mark for long, and should not pay for it.
+        // A sound server should not pay for this.
         let is_watching = evidence.is_switch_lost || input.report.phase.is_new();
         if is_watching {
             add_contacts(&mut evidence.first_contacts, input.sightings);
@@ -61,30 +71,34 @@ impl LossWatch {
         }
     }
 
-    fn update_datapaths(&mut self, report: &HoldReport, contents: &Contents) {
+    pub(crate) fn note_datapaths(&mut self, contents: &Contents) {
         let names = contents.missing_switches().map(|it| it.0);
-        let names = names.filter(|it| has_datapath(contents, it) && !report.has_deleted(it));
+        let names = names.filter(|it| has_datapath(contents, it));
         add_switches(&mut self.datapaths, names.map(str::to_owned));
-        self.datapaths.retain(|it| report.misses(contents, it));
     }
 
     /// Returns the names of the lost switches.
-    pub(crate) fn lost<'a>(
+    pub(crate) fn lost(
         &self,
         report: &HoldReport,
-        contents: &'a Contents,
-    ) -> BTreeSet<&'a str> {
+        contents: &Contents,
+        has_resuming_host: bool,
+    ) -> BTreeSet<String> {
         let mut lost = BTreeSet::new();
+        if has_resuming_host {
+            lost.clone_from(&self.datapaths);
+        }
         for (name, ports) in contents.missing_switches() {
             let has_had_datapath = self.datapaths.contains(name) || has_datapath(contents, name);
-            if ports > 0 && has_had_datapath && !report.has_deleted(name) {
-                lost.insert(name);
+            if has_had_datapath && (ports > 0 || has_resuming_host) {
+                lost.insert(name.to_owned());
             }
         }
+        lost.retain(|it| report.misses(contents, it));
         lost
     }
 
-    fn update_hosts(&mut self, input: &LossInput<'_>, lost: &BTreeSet<&str>) {
+    fn update_hosts(&mut self, input: &LossInput<'_>, lost: &BTreeSet<String>) {
         if self.zone_hosts.len() >= MAX_ZONE_HOSTS {
             self.zone_hosts.clear();
         }

@@ -1,4 +1,4 @@
-//! Tracks the zones that the members hold back from a northbound database that was created empty or from a backup, and
+//! Tracks the zones that the members hold back from a northbound database that may lack their switches, and
 //! decides when the hold ends.
 //!
 //! The hold never ends by itself while a switch is known to be missing, even one without ports: a zone that has not
@@ -31,16 +31,18 @@ pub const MAX_HELD_HOSTS: usize = 4_096;
 /// rows still refer to them.
 pub const MAX_SWITCHES: usize = 1_024;
 
-/// What a server knows of a northbound database that was created empty or from older data.
+/// What a server knows of its northbound database, and of the zones that it holds back.
 #[derive(Debug, Clone, Default)]
 pub struct HoldReport {
-    /// The value of the mark.
+    /// The value of the mark. Empty if the database has none.
     pub mark: String,
     pub phase: Phase,
     /// The hosts whose sessions it has closed because they resumed from an unknown transaction.
     pub held: Vec<HeldHost>,
     /// The hosts whose sessions it has closed because a loss is known, or because the cluster has had no majority.
     pub waiting: Vec<HeldHost>,
+    /// The hosts whose controllers of Kube-OVN v1.17 it has left without an answer. They are only named.
+    pub controllers: Vec<HeldHost>,
     /// The [silent](HeldHost::is_silent) hosts that have resumed from a transaction that is still unknown, at any member
     /// and at any time under this mark.
     pub silent_hosts: BTreeSet<String>,
@@ -55,6 +57,10 @@ pub struct HoldReport {
 }
 
 impl HoldReport {
+    pub fn is_marked(&self) -> bool {
+        !self.mark.is_empty()
+    }
+
     pub(crate) fn has_deleted(&self, switch: &str) -> bool {
         self.deleted_switches.contains(switch)
     }
@@ -82,15 +88,26 @@ pub(crate) struct WatchedHost {
     pub(crate) served: usize,
     /// Whether it keeps trying to connect.
     pub(crate) is_trying: bool,
+    /// Whether it still does so with its ID, as far as its sessions tell. Otherwise its `ovn-ic` has restarted.
+    pub(crate) resumes: bool,
+    /// Whether it has a southbound session besides those of the zones that are served there.
+    pub(crate) is_connected: bool,
 }
 
 /// The state of the hold across all members.
 #[derive(Debug, Default)]
 pub(crate) struct HoldWatch {
-    /// `None` if the database holds no zone back.
+    /// `None` while the database is not loaded, and if the hold is turned off.
     pub(crate) own: Option<HoldReport>,
-    /// The mark that this state belongs to, also after its removal. Empty before the first report.
+    /// The mark that this state belongs to. Empty if there is none.
     pub(crate) mark: String,
+    /// Whether a loss that the rows show is real. Without a mark, only the northbound leader can tell, as another
+    /// member's copy of one database can lag behind that of the other.
+    pub(crate) is_certain: bool,
+    /// The hosts that were held when the mark was removed, and the time of that.
+    pub(crate) freed: (Timestamp, BTreeSet<String>),
+    /// The hosts that keep trying with an unknown ID, and have no way to show their switches.
+    pub(crate) unseen: Vec<String>,
     pub(crate) losses: LossWatch,
     /// The hosts that any member has lately held back without a transaction ID.
     pub(crate) waiting: BTreeSet<String>,
@@ -107,7 +124,7 @@ pub(crate) struct HoldWatch {
 }
 
 impl HoldWatch {
-    /// Returns the time of the last tick during the hold, or 0 before the first one.
+    /// Returns the time of the last tick since the mark changed, or 0 before the first one.
     pub(crate) fn last_tick(&self) -> Timestamp {
         self.losses.evidence.time
     }
@@ -116,16 +133,26 @@ impl HoldWatch {
     pub(crate) fn set_report(&mut self, report: Option<HoldReport>) {
         if let Some(report) = report.as_ref().filter(|it| it.mark != self.mark) {
             let former = std::mem::take(self);
-            if former.own.is_some() || former.mark.is_empty() {
+            if report.is_marked() {
                 (self.missing, self.losses.datapaths) = (former.missing, former.losses.datapaths);
+            } else {
+                let time = former.last_tick();
+                self.freed = (
+                    time,
+                    former.hosts.into_keys().chain(former.waiting).collect(),
+                );
             }
             self.mark.clone_from(&report.mark);
         }
         self.own = report;
     }
 
-    /// Notes the datapaths of missing switches in a commit.
+    /// Notes the datapaths of missing switches in a commit that is about to be applied.
     pub(crate) fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
+        // A zone with a known ID is served before the first tick, and deletes those that the file has brought.
+        if self.last_tick() == 0 && rows.iter().any(|(_, row)| row.is_none()) {
+            self.losses.note_datapaths(contents);
+        }
         if self.own.is_none() {
             return;
         }
@@ -147,11 +174,19 @@ impl HoldWatch {
 
     /// See [`ic_view::view::View::lost_switches`].
     pub(crate) fn lost_switches(&self, contents: &Contents) -> Vec<String> {
-        let Some(report) = &self.own else {
+        let Some(report) = self.own.as_ref().filter(|_| self.is_certain) else {
             return Vec::new();
         };
-        let lost = self.losses.lost(report, contents);
-        lost.into_iter().map(str::to_owned).collect()
+        Vec::from_iter(self.losses.lost(report, contents, self.has_resuming_host()))
+    }
+
+    pub(crate) fn has_resuming_host(&self) -> bool {
+        self.hosts.values().any(|it| it.resumes)
+    }
+
+    /// Returns the report if the database has the mark.
+    pub(crate) fn marked(&self) -> Option<&HoldReport> {
+        self.own.as_ref().filter(|it| it.is_marked())
     }
 
     /// See [`ic_view::view::View::silent_hosts`].

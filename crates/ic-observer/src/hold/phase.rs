@@ -8,18 +8,13 @@ use super::admission::LossEvidence;
 use super::decision::RECONNECT_TIME;
 use crate::time::Time;
 
-/// Time for which unknown IDs start no hold, once there is a harmless explanation for them.
+/// Time after `zone release` for which every zone is served.
 pub const TRUST_TIME: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// The database has no mark.
-    #[default]
-    Open,
-    /// It has none, and sound zones may have any ID.
-    Released { since: Timestamp },
-    /// A standalone server has met an unknown ID, and is committing a mark.
-    Marking,
+    /// An operator has removed the mark, and the zones may have any ID.
+    Released { until: Timestamp },
     /// This member may have repaired its file, and needs a quorum to renew the mark.
     Repairing,
     /// The cluster was founded without files, and may be the second one on its nodes.
@@ -28,33 +23,36 @@ pub enum Phase {
         /// Whether the southbound rows have been checked for zones. Later ones prove nothing, as held zones register too.
         has_looked: bool,
     },
-    /// The database has a mark, and the server has yet to see the southbound rows.
+    /// The server has yet to see the southbound rows, since its start or under a new mark.
     Loading { since: Timestamp, is_new: bool },
-    /// The mark is so new that running zones may not have connected yet. `since` is `None` until the southbound database
-    /// is served.
+    /// The mark or an unknown ID is so new that running zones may not have shown their switches yet. `since` is `None`
+    /// until the southbound database is served.
     Looking { since: Option<Timestamp> },
     /// No loss is known.
+    #[default]
     Watching,
-    /// A zone has a port on a missing switch, or a silent zone has seen other data.
+    /// A switch is lost, or a silent zone has seen other data.
     Lost,
 }
 
 /// What changes a [`Phase`].
 #[derive(Debug, Clone, Copy)]
 pub enum Event<'a> {
-    /// The database has got a mark, or has it at startup.
-    Marked {
+    /// The server has loaded the database, or that has got a mark. See [`Phase::is_new`] for the flag.
+    Loaded {
         is_new: bool,
     },
     /// It has the mark of a cluster that has had no majority. See [`Phase::Founding`] for the flag.
     Founded {
         has_looked: bool,
     },
-    /// This server has removed the mark, or has failed to add it.
+    /// The mark is gone, and nobody is known to have released the zones.
     Unmarked,
-    /// A client or another member has removed the mark, or another program has written the file.
-    Released,
-    /// A zone has resumed from an unknown ID at a standalone server.
+    /// A client has removed the mark.
+    Released {
+        until: Timestamp,
+    },
+    /// A zone has begun to resume from an unknown ID.
     UnknownId,
     RepairSuspected,
     RepairSettled,
@@ -81,20 +79,25 @@ impl Phase {
             is_new: true,
         };
         match (self, event) {
-            (Phase::Repairing, Event::RepairSettled) => Phase::Open,
+            (Phase::Repairing, Event::RepairSettled) => Phase::Watching,
             (Phase::Repairing, _) | (_, Event::RepairSuspected) => Phase::Repairing,
 
-            (_, Event::Marked { is_new }) => Phase::Loading { since: now, is_new },
+            (_, Event::Loaded { is_new }) => Phase::Loading { since: now, is_new },
             (_, Event::Founded { has_looked }) => Phase::Founding {
                 since: now,
                 has_looked,
             },
-            (_, Event::Unmarked) => Phase::Open,
-            (_, Event::Released) => Phase::Released { since: now },
-            (Phase::Released { since }, Event::Tick) if now.since(since) >= TRUST_TIME => {
-                Phase::Open
+            (_, Event::Unmarked) => Phase::Watching,
+            (_, Event::Released { until }) => Phase::Released { until },
+            (Phase::Released { until }, Event::Tick) if now >= until => Phase::Watching,
+
+            (Phase::Loading { since, .. }, Event::UnknownId) => Phase::Loading {
+                since,
+                is_new: true,
+            },
+            (Phase::Looking { .. } | Phase::Watching | Phase::Lost, Event::UnknownId) => {
+                Phase::Looking { since: None }
             }
-            (Phase::Open | Phase::Released { .. }, Event::UnknownId) => Phase::Marking,
 
             (Phase::Founding { .. }, Event::Restored) => newly_marked,
             (
@@ -149,7 +152,7 @@ impl Phase {
         }
     }
 
-    /// Returns whether running zones may not have connected since the database got its mark.
+    /// Returns whether running zones may not have shown their switches since the mark or the last unknown ID came.
     pub fn is_new(self) -> bool {
         matches!(
             self,
@@ -174,7 +177,7 @@ mod tests {
     /// Plays events, each at its second, and returns the name of the state after each. The words of an observation are
     /// its facts.
     fn states(script: &str) -> String {
-        let mut phase = Phase::Open;
+        let mut phase = Phase::default();
         let mut names = Vec::new();
         for step in script.split(", ") {
             let (second, words) = step.split_once(' ').expect("a time");
@@ -187,11 +190,11 @@ mod tests {
                 ..LossEvidence::default()
             };
             let event = match words {
-                "new" => Event::Marked { is_new: true },
-                "old" => Event::Marked { is_new: false },
+                "new" => Event::Loaded { is_new: true },
+                "old" => Event::Loaded { is_new: false },
                 "founded" => Event::Founded { has_looked: false },
                 "unmarked" => Event::Unmarked,
-                "released" => Event::Released,
+                "released" => Event::Released { until: 600_000 },
                 "unknown" => Event::UnknownId,
                 "damaged" => Event::RepairSuspected,
                 "settled" => Event::RepairSettled,
@@ -215,7 +218,11 @@ mod tests {
         for (script, expected) in [
             (
                 "0 unknown, 0 new, 1 rows, 26 rows, 27 rows",
-                "Marking Loading Looking Looking Watching",
+                "Looking Loading Looking Looking Watching",
+            ),
+            (
+                "0 old, 0 unknown, 1 rows, 20 unknown, 21 rows, 46 rows, 47 rows lost, 48 unknown",
+                "Loading Loading Looking Looking Looking Looking Lost Looking",
             ),
             (
                 "0 old, 1 rows lost, 2 rows, 3 rows silent",
@@ -223,16 +230,19 @@ mod tests {
             ),
             (
                 "0 old, 25 nothing, 26 nothing, 27 unmarked",
-                "Loading Loading Watching Open",
+                "Loading Loading Watching Watching",
             ),
             (
                 "0 new, 26 nothing, 99 rows, 124 rows, 125 rows",
                 "Loading Looking Looking Looking Watching",
             ),
-            ("0 released, 599 tick, 600 tick", "Released Released Open"),
+            (
+                "0 released, 599 tick, 600 tick",
+                "Released Released Watching",
+            ),
             (
                 "0 damaged, 1 new, 2 released, 3 settled",
-                "Repairing Repairing Repairing Open",
+                "Repairing Repairing Repairing Watching",
             ),
             (
                 "0 founded, 1 rows, 999 rows zones, 999 majority",

@@ -39,11 +39,9 @@ impl Observer {
     /// Returns the issues about clients.
     pub(super) fn client_issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let databases = self.members.databases(now);
-        self.visits
-            .tick(now, &self.host, &databases, &self.members.members(now));
         self.write_loops.tick(now);
         let mut issues = self.rejection_issues(now);
-        issues.extend(self.update_hold(now, sightings));
+        issues.extend(self.hold_issue());
 
         let mut departures = self.departure_issues(now, databases);
         self.warn_against_restart(&mut departures);

@@ -46,6 +46,7 @@ impl Observer {
                 .iter()
                 .flat_map(|it| it.waiting.clone())
                 .collect(),
+            controllers: Vec::from_iter(self.hold.own.iter().flat_map(|it| it.controllers.clone())),
             missing_switches: self.hold.missing.iter().cloned().collect(),
             missing_datapaths: self.hold.losses.datapaths.iter().cloned().collect(),
             lock_owner: self.writers.lock_owner().map(str::to_owned),

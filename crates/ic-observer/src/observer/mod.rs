@@ -103,6 +103,10 @@ pub struct Observer {
     step: ClockStep,
     /// The time of the first tick. Rows that existed before it raise no events.
     started: Option<Timestamp>,
+    /// The sightings of all members, from [`Observer::tick_hold`] until the detectors take them.
+    all_sightings: Vec<Sighting>,
+    /// Whether the detectors have run.
+    has_diagnosed: bool,
 }
 
 impl Observer {
@@ -135,12 +139,12 @@ impl Observer {
         self.acceptances.apply(&rows);
         self.guard.commit(&self.contents, &rows);
         self.tunnels.commit(&self.contents, &rows);
+        self.hold.commit(&self.contents, &rows);
         if self.started.is_none() && origin.is_none() {
             self.contents.apply(rows);
             return;
         }
         self.deleted_switches.commit(time, &self.contents, &rows);
-        self.hold.commit(&self.contents, &rows);
         self.registrations.commit(time, &self.contents, &rows);
         self.former_subnets.commit(&self.contents, &rows);
         let added = self.withdrawals.before(time, &self.contents, &rows);
@@ -299,8 +303,24 @@ impl Observer {
 
     /// Evaluates what has happened since the last call, and returns the new events.
     pub fn tick(&mut self, now: Timestamp) -> Vec<Event> {
-        let started = *self.started.get_or_insert(now);
+        self.tick_hold(now);
+        self.diagnose(now)
+    }
+
+    /// Does the first half of a tick, which is all that the hold needs.
+    pub fn tick_hold(&mut self, now: Timestamp) {
+        self.started.get_or_insert(now);
         let sightings = self.update_zones(now);
+        let (databases, members) = (self.members.databases(now), self.members.members(now));
+        self.visits.tick(now, &self.host, &databases, &members);
+        self.update_hold(now, &databases, &sightings);
+        self.all_sightings = sightings;
+    }
+
+    /// Does the second half, in which the detectors run. Returns the new events.
+    pub fn diagnose(&mut self, now: Timestamp) -> Vec<Event> {
+        let started = *self.started.get_or_insert(now);
+        let sightings = std::mem::take(&mut self.all_sightings);
         self.add_member_events(now);
 
         let is_start = now.since(started) < START_TIME;
@@ -314,20 +334,11 @@ impl Observer {
         let mut issues = self.issues(now, &sightings);
         self.add_tunnel_issues(now, &mut issues);
         self.tracker.update(now, issues, &self.acceptances);
+        self.has_diagnosed = true;
         self.update_acceptances(now);
         self.add_finding_events(now, is_start);
         self.events.tick(now);
         self.events.take_new()
-    }
-
-    /// Does only the part of [`Observer::tick`] that the hold needs, and returns its issue. The hold's simulation would
-    /// spend most of its time on the other findings.
-    pub fn tick_hold(&mut self, now: Timestamp) -> Option<Issue> {
-        self.started.get_or_insert(now);
-        let sightings = self.update_zones(now);
-        let (databases, members) = (self.members.databases(now), self.members.members(now));
-        self.visits.tick(now, &self.host, &databases, &members);
-        self.update_hold(now, &sightings)
     }
 
     /// Brings the members and the zones' connections up to date. Returns the sightings of all members.
@@ -418,7 +429,7 @@ impl Observer {
             members: self.members.members(now),
             not_joined: self.members.not_joined(),
             switches: self.contents.switches(),
-            missing_switches: self.missing_switches(),
+            missing_switches: self.awaited_switches(),
             lost_switches: self.hold.lost_switches(&self.contents),
             silent_hosts: self.hold.silent_hosts(),
             awaits_zones: self.awaits_zones(),

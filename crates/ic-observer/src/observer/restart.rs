@@ -32,7 +32,12 @@ impl Observer {
             zones.sort_by_key(|zone| std::cmp::Reverse(zone.last_write));
             zones.truncate(MAX_ZONES);
         }
-        let findings = self.tracker.starts();
+        // The hold saves its state before the detectors have run.
+        let findings = if self.has_diagnosed {
+            self.tracker.starts()
+        } else {
+            self.former_findings.clone()
+        };
         self.step.applied(SavedState {
             zones,
             findings,
@@ -62,11 +67,15 @@ impl Observer {
             self.presence.restore(zone);
         }
         self.former_findings = remembered.findings;
-        add_switches(&mut self.hold.missing, remembered.missing_switches);
-        add_switches(
-            &mut self.hold.losses.datapaths,
-            remembered.missing_datapaths,
-        );
+        // Without a mark, these may be left over from a hold that had just ended.
+        if let Some(known) = remembered.transactions.filter(|it| !it.mark.is_empty()) {
+            self.hold.mark = known.mark;
+            add_switches(&mut self.hold.missing, remembered.missing_switches);
+            add_switches(
+                &mut self.hold.losses.datapaths,
+                remembered.missing_datapaths,
+            );
+        }
         self.deleted_switches.restore(remembered.deleted_switches);
         self.withdrawals.replace(remembered.withdrawals);
         self.restore_tunnels(now, remembered.tunnels);
@@ -91,6 +100,11 @@ impl Observer {
         self.set_clock_step(self.events.step);
         self.finding_events = std::mem::take(&mut former.finding_events);
         self.finding_events.start_again();
+    }
+
+    /// Takes the hold's evidence and timers from an observer whose detectors have panicked, so that the hold can still end.
+    pub fn take_hold_of(&mut self, former: &mut Observer) {
+        self.hold = std::mem::take(&mut former.hold);
     }
 
     /// Returns what was added to the history since the last call.

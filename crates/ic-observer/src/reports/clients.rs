@@ -178,6 +178,9 @@ pub struct ClientReport {
     /// See [`crate::hold::HoldReport::waiting`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<HeldHost>,
+    /// See [`crate::hold::HoldReport::controllers`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub controllers: Vec<HeldHost>,
     /// The switches that the zones are known to have had, and that keep the hold from ending.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_switches: Vec<String>,
@@ -186,7 +189,7 @@ pub struct ClientReport {
     pub missing_datapaths: Vec<String>,
 }
 
-/// A host whose `ovn-ic` is held back from a northbound database that was created empty.
+/// A host whose `ovn-ic` is held back from the northbound database.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HeldHost {

@@ -134,7 +134,7 @@ pub struct MemberReport {
     pub guard: GuardReport,
     /// The recent elections that it knows of.
     pub elections: Vec<Election>,
-    /// Its northbound database's transaction IDs, while that database holds back the zones of an earlier one.
+    /// Its northbound database's transaction IDs. Without the hold's mark, 0.12.0 reports none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions_of_hold: Option<KnownTransactions>,
     /// Set if this standalone server turns zones away: the member that reported that its cluster expects a member here.
@@ -183,7 +183,10 @@ pub struct KnownTransactions {
     /// Whether the hold is in [`Phase::Founding`](crate::hold::phase::Phase::Founding).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_founding: bool,
-    /// Whether the mark is so new that running zones may not have connected yet.
+    /// Milliseconds for which a `zone release` still admits every ID, if one does. Only reports have them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub released_for: Option<u64>,
+    /// See [`Phase::is_new`](crate::hold::phase::Phase::is_new).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_new: bool,
 }

@@ -131,7 +131,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                     held: std::mem::take(&mut held),
                     last_addition: is_of_backup.then_some(DAY),
                     is_of_backup,
-                    ..HoldReport::default()
+                    ..marked()
                 }));
             }
         }
@@ -147,7 +147,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 let hold_report = HoldReport {
                     last_addition: Some(now),
                     is_of_backup: *source == "backup",
-                    ..HoldReport::default()
+                    ..marked()
                 };
                 server.observer.set_hold_report(Some(hold_report));
             }
@@ -171,15 +171,15 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         }
         ["hold", verb @ ("begins" | "ends")] => {
             for server in &mut scene.servers {
-                let hold_report = (*verb == "begins").then(HoldReport::default);
-                server.observer.set_hold_report(hold_report);
+                let hold_report = (*verb == "begins").then(marked).unwrap_or_default();
+                server.observer.set_hold_report(Some(hold_report));
             }
         }
         ["hold", "resumes", "after", "deleting", switch] => {
             for server in &mut scene.servers {
                 server.observer.set_hold_report(Some(HoldReport {
                     deleted_switches: [(*switch).to_owned()].into(),
-                    ..HoldReport::default()
+                    ..marked()
                 }));
             }
         }
@@ -198,7 +198,19 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 waiting: vec![waiting],
                 silent_hosts: silent.iter().skip(1).map(|it| (*it).to_owned()).collect(),
                 last_addition: Some(DAY),
-                ..HoldReport::default()
+                ..marked()
+            }));
+        }
+        ["a", "controller", "waits", "at", host] => {
+            let waiting = HeldHost {
+                host: (*host).to_owned(),
+                last: now,
+                ..HeldHost::default()
+            };
+            scene.servers[0].observer.set_hold_report(Some(HoldReport {
+                controllers: vec![waiting],
+                last_addition: Some(DAY),
+                ..marked()
             }));
         }
         ["show", "losses"] => {
@@ -284,6 +296,13 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             }
         }
         _ => panic!("unknown command: {command:?}"),
+    }
+}
+
+fn marked() -> HoldReport {
+    HoldReport {
+        mark: "a".to_owned(),
+        ..HoldReport::default()
     }
 }
 

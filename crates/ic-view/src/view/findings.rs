@@ -226,8 +226,8 @@ finding_kinds! {
     /// Sessions: Clients keep leaving the leader right after they connect. They log `does not have` if they use the
     /// wrong port, or `stale data` if the cluster was rebuilt.
     ///
-    /// Fix: Correct a wrong port. After a rebuild, **first restore a backup or recreate the transit switches**, and
-    /// then restart `ovn-ic`. These clients leave before they can be held back.
+    /// Fix: Correct a wrong port. After a rebuild, **first list each zone's transit switches, and bring back the missing
+    /// ones**, and then restart `ovn-ic`. These clients leave before they can be held back.
     StaleData,
     /// Sessions: The server [started empty or from old data](../held-zones.md), and blocks the
     /// earlier zones so that they do not delete their transit switches.

@@ -59,10 +59,11 @@ pub struct View {
     pub not_joined: Vec<String>,
     /// The transit switches and routers, by name.
     pub switches: Vec<Switch>,
-    /// The transit switches and routers that the zones have had, and that a new northbound database lacks.
+    /// The transit switches and routers that the zones have had, and that the northbound database lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_switches: Vec<String>,
-    /// Those of them on which a zone has a port. While there is one, an `ovn-ic` that restarts is held back too.
+    /// Those of them on which a zone has a port, or that a held zone shows. While there is one, an `ovn-ic` that
+    /// restarts is held back too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost_switches: Vec<String>,
     /// The held hosts that have seen other data and run OVN 26.03 or later, which does not show its switches.

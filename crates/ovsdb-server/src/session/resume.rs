@@ -6,7 +6,11 @@
 //!
 //! A request that only has to wait gets no error at first, because the updates of `monitor_cond` have no transaction
 //! IDs. The client gets an `echo` instead, and has shown what it is when it replies.
+//!
+//! A client of libovsdb gets neither. It keeps its cached rows for as long as a new monitor is unanswered.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ovsdb::json::{Document, Json};
@@ -20,7 +24,7 @@ use crate::database::Database;
 use crate::memory::Reservation;
 use crate::outbox::Outbox;
 use crate::report::behavior::LibraryMonitor;
-use crate::resume_check::{Admission, ResumeRequest, SharedResumePoints};
+use crate::resume_check::{Admission, Library, ResumeRequest, SharedResumePoints};
 
 /// Time between two checks of a waiting request.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,15 +58,29 @@ pub(super) fn ask_for_confirmation(outbox: &mut Outbox, transaction: Uuid) {
     envelope::request(outbox, envelope::PROBE_ID, "echo", params.as_bytes());
 }
 
+/// Returns the tables of a valid request whose monitor has an ID in libovsdb's form, or `None` for any other.
+fn tables_of_libovsdb(params: Json<'_>) -> Option<Vec<String>> {
+    let id = params.element(1)?;
+    id.member("databaseName").and(id.member("id"))?;
+    let names = params.element(2)?.members().map(|(name, _)| name);
+    let names = names.filter_map(|name| Some(name.string()?.into_owned()));
+    Some(Vec::from_iter(BTreeSet::from_iter(names)))
+}
+
 impl Session {
     /// Checks a valid monitor request. `since` is `None` for the methods without a transaction ID.
     pub(super) fn check_resumption(
         &mut self,
-        database: &Database,
+        database: &Arc<Database>,
         request: Request<'_>,
         format: UpdateFormat,
         since: Option<Uuid>,
     ) -> Resumption {
+        if format == UpdateFormat::Update2
+            && let Some(tables) = tables_of_libovsdb(request.params)
+        {
+            return self.check_libovsdb(database, request, tables);
+        }
         let deferred = self.deferred_since.take().filter(|_| since.is_none());
         let is_daemon = self.change_aware;
         let check = self.service.resume_check.get();
@@ -75,7 +93,8 @@ impl Session {
         let admission = check(ResumeRequest {
             database,
             host: client_host(&self.peer),
-            monitor,
+            library: Library::OpenVswitch,
+            tables: monitor.tables,
             since: since.or(deferred).filter(|it| !it.is_nil()),
             is_daemon,
         });
@@ -97,10 +116,48 @@ impl Session {
         Resumption::Deferred(Error::new(Tag::NotAllowed, details))
     }
 
-    /// Stores a request for its next check. Returns false if it cannot wait, or if the client is a command.
+    fn check_libovsdb(
+        &mut self,
+        database: &Arc<Database>,
+        request: Request<'_>,
+        tables: Vec<String>,
+    ) -> Resumption {
+        let Some(check) = self.service.resume_check.get() else {
+            return Resumption::Answered(None);
+        };
+        let admission = check(ResumeRequest {
+            database,
+            host: client_host(&self.peer),
+            library: Library::Libovsdb,
+            tables,
+            since: None,
+            is_daemon: false,
+        });
+        match admission {
+            Admission::Served(_) => Resumption::Answered(None),
+            Admission::Waiting if self.store_request(request, UpdateFormat::Update2) => {
+                Resumption::Waiting
+            }
+            Admission::Waiting | Admission::Refused => Resumption::Refused,
+        }
+    }
+
+    /// Lets a request of the C library wait. Returns false if it cannot, or if the client is a command.
     fn keep_waiting(&mut self, request: Request<'_>, format: UpdateFormat) -> bool {
         let is_command = self.has_waited && !self.change_aware;
-        if is_command || self.waiting_monitor.is_some() || request.length > MAX_WAITING_REQUEST {
+        if is_command || !self.store_request(request, format) {
+            return false;
+        }
+        self.has_waited = true;
+        if !self.change_aware {
+            envelope::probe(&mut self.outbox);
+        }
+        true
+    }
+
+    /// Stores a request for its next check. Returns false if it cannot wait.
+    fn store_request(&mut self, request: Request<'_>, format: UpdateFormat) -> bool {
+        if self.waiting_monitor.is_some() || request.length > MAX_WAITING_REQUEST {
             return false;
         }
         let text = [
@@ -121,10 +178,6 @@ impl Session {
             due: Instant::now() + RETRY_INTERVAL,
             _memory: memory,
         }));
-        self.has_waited = true;
-        if !self.change_aware {
-            envelope::probe(&mut self.outbox);
-        }
         true
     }
 

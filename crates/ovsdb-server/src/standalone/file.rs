@@ -9,7 +9,7 @@ use ovsdb_file::{
     Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, SyncPolicy, TornRecord,
 };
 
-use super::replay::{FileTransactions, Replayed, derived_ids, is_last_record, replay};
+use super::replay::{Replayed, derived_ids, is_last_record, replay};
 use super::snapshot::Snapshot;
 use super::standalone_log::StandaloneLog;
 use super::transaction_id;
@@ -172,7 +172,7 @@ impl DatabaseFile {
 
     /// Reads the file again, and returns its last `limit` [derived](TransactionIds::Derived) transaction IDs, oldest
     /// first. They can reach back further than the history. Blocks.
-    pub fn transaction_ids(&self, limit: usize) -> Result<FileTransactions, OpenError> {
+    pub fn transaction_ids(&self, limit: usize) -> Result<Vec<ovsdb::Uuid>, OpenError> {
         derived_ids(&*self.fs, &self.lock, limit)
     }
 

@@ -18,16 +18,6 @@ pub(super) struct Replayed {
     /// The last commits. It is empty without transaction IDs.
     pub(super) history: History,
     pub(super) end: LogEnd,
-    /// See [`FileTransactions::has_own_snapshot`].
-    pub(super) has_own_snapshot: bool,
-}
-
-/// The [derived](TransactionIds::Derived) transaction IDs of a file.
-pub struct FileTransactions {
-    /// The last IDs, oldest first.
-    pub ids: Vec<Uuid>,
-    /// Whether this program has created or last compacted the file. Otherwise its clients may have seen other IDs.
-    pub has_own_snapshot: bool,
 }
 
 /// Replays a file. If `until` is set, drops the record at that offset and all later ones, with that error as the
@@ -53,7 +43,6 @@ pub(super) fn replay(
     let mut version = Version::empty(Arc::new(schema)).with_id(ids.of_schema(&first));
     drop(first);
     let mut history = History::beginning_after(version.id());
-    let mut has_own_snapshot = false;
     on_record(&version, &history);
     while let Some(record) = reader.next_record()? {
         let offset = record.offset;
@@ -63,13 +52,8 @@ pub(super) fn replay(
         }
         let document = Document::parse(record.json)
             .map_err(|error| invalid(offset, Error::new(Tag::SyntaxError, error.to_string())))?;
-        version = apply(
-            version,
-            document.root(),
-            &mut history,
-            &mut has_own_snapshot,
-        )
-        .map_err(|error| invalid(offset, error))?;
+        version = apply(version, document.root(), &mut history)
+            .map_err(|error| invalid(offset, error))?;
         on_record(&version, &history);
     }
     let end = reader.finish()?;
@@ -77,7 +61,6 @@ pub(super) fn replay(
         version,
         history,
         end,
-        has_own_snapshot,
     })
 }
 
@@ -99,7 +82,7 @@ pub(super) fn derived_ids(
     fs: &dyn FileSystem,
     lock: &Lock,
     limit: usize,
-) -> Result<FileTransactions, OpenError> {
+) -> Result<Vec<Uuid>, OpenError> {
     let mut ids = VecDeque::new();
     let mut collect = |version: &Version, history: &History| {
         // A snapshot brings the IDs of several transactions.
@@ -109,19 +92,11 @@ pub(super) fn derived_ids(
         ids.extend(new.into_iter().rev());
         ids.drain(..ids.len().saturating_sub(limit));
     };
-    let replayed = replay(fs, lock, TransactionIds::Derived, None, &mut collect)?;
-    Ok(FileTransactions {
-        ids: ids.into(),
-        has_own_snapshot: replayed.has_own_snapshot,
-    })
+    replay(fs, lock, TransactionIds::Derived, None, &mut collect)?;
+    Ok(ids.into())
 }
 
-fn apply(
-    version: Version,
-    json: Json<'_>,
-    history: &mut History,
-    has_own_snapshot: &mut bool,
-) -> Result<Version, Error> {
+fn apply(version: Version, json: Json<'_>, history: &mut History) -> Result<Version, Error> {
     if !transaction_id::has_ids(&version) {
         return Ok(record::replay(version, json, Strictness::Exact, &mut Uuid::new_v4)?.0);
     }
@@ -129,7 +104,7 @@ fn apply(
     let new_uuid = &mut transaction_id::row_versions(id);
     let (version, changes) = record::replay(version, json, Strictness::Exact, new_uuid)?;
     if let Some(restored) = snapshot::restore(json, id, &version) {
-        (*history, *has_own_snapshot) = (restored.history, true);
+        *history = restored.history;
         return Ok(restored.version);
     }
     if changes.is_empty() {

@@ -1,18 +1,21 @@
 //! The rules that no seed may break, and their exceptions. They rest on what has happened, and not on the hold's state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ic_observer::hold::admission::Reason;
 use ic_view::finding::Issue;
 use ic_view::view::Timestamp;
 
 use super::data::{Data, Port, Switches, switch_name};
-use super::world::{SECOND, World};
+use super::node::Process;
+use super::world::{FOLLOWER_INTERVAL, SECOND, World};
 use super::zones::{HeldAttempts, Instance, without_id};
 use crate::hold::state::Attempt;
 
 /// Maximum time for which a sound zone is held, and for which any zone is held without a finding.
 const MAX_DELAY: u64 = 30 * SECOND;
+/// Maximum time for which the controller of a sound zone waits. The passes of the model are seconds apart.
+const MAX_CONTROLLER_DELAY: u64 = 40 * SECOND;
 /// Time within which the hold acts on a new binding.
 const NOTICE_TIME: u64 = 2 * SECOND;
 
@@ -31,6 +34,9 @@ pub(super) struct Knowledge {
     /// The switches that were deleted or released, or lost in a way against which the manual promises nothing.
     pub(super) given_up: Switches,
     pub(super) has_lost: bool,
+    /// Whether a sound zone may have an ID or rows that no server can explain, as it was away during a migration, or its
+    /// cluster was replaced by a standalone copy.
+    pub(super) has_missed_migration: bool,
     /// Whether the cluster was founded without files or zones, and has had no majority, restore or snapshot since.
     pub(super) lacks_majority: bool,
     /// The hosts that were being served when a foreign zone was last held anew. `None` if none has ever come.
@@ -41,8 +47,28 @@ pub(super) struct Knowledge {
     pub(super) has_silent_witness: bool,
     /// The hosts that were being served while a zone was held for its ID.
     bystanders: BTreeSet<String>,
+    /// The missing switches that have had a datapath since the last loss, and since when.
+    datapaths: BTreeMap<usize, Timestamp>,
+    /// The hosts of the zones that have been registered since then.
+    former_hosts: BTreeSet<String>,
+    /// When a node last started, when the leader was elected, and when it last made a pass under a mark.
+    pub(super) last_start: Timestamp,
+    pub(super) led_since: Timestamp,
+    pub(super) last_pass: Timestamp,
+    /// Whether all members run this release, and none has stopped since they all started.
+    pub(super) is_joined_at_once: bool,
     /// Since when a zone would be held after a restart.
     pub(super) restart_held_since: Option<Timestamp>,
+}
+
+impl Knowledge {
+    /// Returns whether nothing justifies holding any host.
+    pub(super) fn is_untroubled(&self) -> bool {
+        !self.has_lost
+            && !self.has_missed_migration
+            && !self.lacks_majority
+            && self.spared.is_none()
+    }
 }
 
 impl World {
@@ -67,14 +93,11 @@ impl World {
     pub(super) fn note_loss(&mut self) {
         self.knowledge.has_lost = true;
         self.knowledge.bystanders.clear();
+        self.knowledge.datapaths.clear();
+        self.knowledge.former_hosts.clear();
+        let mut members = self.nodes.iter().filter(|it| it.is_member);
+        self.knowledge.is_joined_at_once = members.all(|it| !it.is_earlier);
         self.knowledge.has_silent_witness = false;
-    }
-
-    /// A snapshot of disks ends the time of trust after a release, so only that of a whole cluster is excused.
-    pub(super) fn note_snapshot(&mut self) {
-        if !self.is_standalone {
-            self.give_up_absent_switches();
-        }
     }
 
     pub(super) fn note_refusal(&mut self, index: usize, reason: Reason) {
@@ -98,6 +121,7 @@ impl World {
     fn is_sound(&self, host: &str) -> bool {
         let known = &self.knowledge;
         !known.has_lost
+            && !known.has_missed_migration
             && !known.lacks_majority
             && known.spared.as_ref().is_none_or(|it| it.contains(host))
     }
@@ -124,18 +148,62 @@ impl World {
         }
     }
 
+    /// Checks a controller of v1.17 that gets a list without a switch on which its zone has a port.
+    pub(super) fn check_shorter_list(&self, index: usize, switch: usize) -> Result<(), Violation> {
+        let (instance, leader) = (&self.instances[index], self.leader.expect("a leader"));
+        if self.knowledge.given_up.contains(&switch) || self.nodes[leader].is_earlier {
+            return Ok(());
+        }
+        let is_stale =
+            !self.is_standalone && self.data.northbound.index() < instance.northbound_index;
+        let loaded = self.leading().expect("a leader").loaded;
+        let shows_id = instance.last_id.is_some()
+            && instance.copy.iter().any(|it| it.contains(&switch))
+            && !is_stale
+            && self.are_ids_checked()
+            && self.zones[instance.zone].reconnected <= loaded
+            && self.knowledge.led_since <= loaded;
+        if !shows_id && self.is_unprotected_without_id(instance, switch) {
+            return Ok(());
+        }
+        let details = format!("az{} loses {}", instance.zone, switch_name(switch));
+        violation("a controller deletes a port", details)
+    }
+
+    /// Returns whether the leader can tell an unknown ID.
+    fn are_ids_checked(&self) -> bool {
+        let mut members = self.nodes.iter().filter(|it| it.is_member);
+        self.is_standalone
+            || self.data.northbound.is_marked()
+            || members.all(|it| it.process.is_some() && !it.is_earlier)
+                && self.now > self.knowledge.last_start + FOLLOWER_INTERVAL + NOTICE_TIME
+            || self.knowledge.is_joined_at_once
+    }
+
     /// Returns whether the manual lists the loss of this switch at this instance.
     fn is_unprotected(&self, instance: &Instance, switch: usize) -> bool {
-        let is_marked = self.data.northbound.is_marked();
-        if let Some(copy) = &instance.copy {
-            let is_standby_without_switch = !copy.contains(&switch);
-            let is_late_at_cluster = !self.is_standalone && !is_marked && instance.held.is_none();
-            return is_standby_without_switch || is_late_at_cluster;
+        if instance.copy.iter().any(|it| !it.contains(&switch)) {
+            // It is a standby that has missed the switch.
+            return true;
         }
-        // It has restarted. `check_end` makes sure that a mark stays while the rows show a loss.
+        if instance.has_resumed && self.are_ids_checked() {
+            return false;
+        }
+        self.is_unprotected_without_id(instance, switch)
+    }
+
+    /// Does the same for a client that names no transaction. `check_end` makes sure that a mark stays while the rows
+    /// show a loss.
+    fn is_unprotected_without_id(&self, instance: &Instance, switch: usize) -> bool {
+        if self.leading().is_none_or(Process::is_unchecked) {
+            return true;
+        }
+        let southbound = &self.data.southbound;
+        let has_datapath = self.knowledge.datapaths.get(&switch);
+        let has_datapath = has_datapath.is_some_and(|it| self.now >= it + NOTICE_TIME);
         let is_shown_by = |zone| {
-            let binding = self.data.southbound.ports.get(&Port { zone, switch });
-            is_marked && binding.is_some_and(|it| self.now >= it + NOTICE_TIME)
+            let binding = southbound.ports.get(&Port { zone, switch });
+            has_datapath && binding.is_some_and(|it| self.now >= it + NOTICE_TIME)
         };
         if is_shown_by(instance.zone) {
             return false;
@@ -150,7 +218,48 @@ impl World {
         // Old rows can make a zone look unaffected by a loss that another has shown.
         let mut at_host = self.instances.iter().filter(|it| it.host == instance.host);
         let is_registered = at_host.any(|it| self.data.southbound.zones.contains(&it.zone));
-        is_registered || !(0..self.foreign_zone()).any(is_shown_by)
+        // A zone that is held for its ID shows the switch even if it has no port there.
+        let is_witness = |it: &Instance| {
+            let held = it.held.filter(|it| it.reason == Reason::OtherData);
+            held.is_some_and(|it| self.now >= it.first + NOTICE_TIME)
+                && !self.knowledge.bystanders.contains(&it.host)
+                && !self
+                    .instances
+                    .iter()
+                    .any(|other| other.host == it.host && other.northbound.is_up())
+        };
+        let is_shown = has_datapath && self.instances.iter().any(is_witness)
+            || (0..self.foreign_zone()).any(is_shown_by);
+        is_registered || self.knowledge.former_hosts.contains(&instance.host) || !is_shown
+    }
+
+    /// Notes the missing switches whose datapaths the leader can see, and the hosts of the registered zones.
+    pub(super) fn note_rows(&mut self) {
+        let (southbound, known) = (&self.data.southbound, &mut self.knowledge);
+        let missing = &southbound.datapaths - &self.data.northbound.switches;
+        // Only a mark makes all members remember a datapath that is gone.
+        let remembers = self.data.northbound.is_marked();
+        known
+            .datapaths
+            .retain(|it, since| missing.contains(it) || remembers && *since < known.last_pass);
+        for switch in missing {
+            known.datapaths.entry(switch).or_insert(self.now);
+        }
+        let registered = self
+            .instances
+            .iter()
+            .filter(|it| southbound.zones.contains(&it.zone));
+        known
+            .former_hosts
+            .extend(registered.map(|it| it.host.clone()));
+    }
+
+    /// Checks a mark that a running server has just added.
+    pub(super) fn check_mark(&self) -> Result<(), Violation> {
+        if self.knowledge.is_untroubled() {
+            return violation("a sound database is marked", String::new());
+        }
+        Ok(())
     }
 
     /// Checks a hold that has just ended by itself.
@@ -231,15 +340,25 @@ impl World {
             };
             return violation(rule, format!("az{} at {}", instance.zone, instance.host));
         }
+        if let Some((zone, since)) = self.waiting_controller()
+            && self.knowledge.is_untroubled()
+            && self.now - since.max(self.knowledge.last_start) > MAX_CONTROLLER_DELAY
+        {
+            return violation(
+                "a sound zone is held",
+                format!("the controller of az{zone}"),
+            );
+        }
         for index in 0..self.instances.len() {
             let instance = &self.instances[index];
             if instance.held.is_some() && self.next_reason(instance).is_none() {
                 self.instances[index].last_chance = self.now;
             }
         }
-        let attempt = without_id("a new host", self.is_standalone);
+        let attempt = without_id("a new host");
         let reason = self
             .leading()
+            .filter(|it| !it.is_unchecked())
             .and_then(|it| it.state.judge(self.now, &attempt));
         if reason.is_some_and(|it| it != Reason::FirstContact) {
             self.knowledge.restart_held_since.get_or_insert(self.now);
@@ -253,7 +372,7 @@ impl World {
     fn next_reason(&self, instance: &Instance) -> Option<Reason> {
         let attempt = Attempt {
             since: instance.last_id,
-            ..without_id(&instance.host, self.is_standalone)
+            ..without_id(&instance.host)
         };
         self.leading()?.state.judge(self.now, &attempt)
     }
@@ -264,6 +383,9 @@ impl World {
     }
 
     pub(super) fn check_finding(&self) -> Result<(), Violation> {
+        if self.nodes[0].has_broken_detector {
+            return Ok(());
+        }
         let since = self.knowledge.restart_held_since;
         // One whose hold has just ended has yet to try again. A new cause may arise before it does.
         let is_still_held = |instance: &&Instance| {
@@ -287,6 +409,7 @@ impl World {
     pub(super) fn check_that_nobody_is_held(&self) -> Result<(), Violation> {
         let held = self.instances.iter().find(|it| it.held.is_some());
         let held = held.map(|it| it.host.as_str());
+        let held = held.or(self.waiting_controller().map(|_| "a controller"));
         match held.or(self
             .knowledge
             .restart_held_since

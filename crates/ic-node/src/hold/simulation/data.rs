@@ -77,6 +77,14 @@ impl Northbound {
         self.first_index = now;
     }
 
+    /// Drops the earlier commits, as a compaction of a cluster's file does.
+    pub(super) fn compact(&mut self) {
+        let dropped = self.log.len() - 1;
+        self.log.drain(..dropped);
+        self.first_index += dropped as u64;
+        self.history = History::beginning_after(self.version.id());
+    }
+
     pub(super) fn index(&self) -> u64 {
         self.first_index + self.log.len() as u64
     }

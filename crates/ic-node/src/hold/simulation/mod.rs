@@ -4,7 +4,9 @@
 //! model.
 
 mod checks;
+mod controllers;
 mod data;
+mod files;
 mod node;
 mod steps;
 mod world;
@@ -49,6 +51,9 @@ fn follow_advice(world: &mut World) -> Result<(), Violation> {
     // A zone learns of the end at its next attempt.
     if world.instances.iter().any(|it| it.held.is_some()) {
         world.take(Step::Wait, 15)?;
+    }
+    if world.waiting_controller().is_some() {
+        world.take(Step::Wait, 35)?;
     }
     world.check_that_nobody_is_held()
 }

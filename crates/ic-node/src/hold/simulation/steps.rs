@@ -51,7 +51,29 @@ pub(super) enum Step {
     Reconnect {
         zone: usize,
     },
+    /// A firewall blocks a zone's southbound port, until the zone reconnects.
+    BlockSouthbound {
+        zone: usize,
+    },
     Stray,
+    /// A node restarts with this release, or with 0.12.0.
+    ChangeRelease {
+        node: usize,
+        is_earlier: bool,
+    },
+    /// All nodes get this release, one after the other.
+    Upgrade,
+    /// A standalone server restarts, and one of its detectors panics from then on.
+    BreakDetector,
+    /// All nodes take over from `ovsdb-server`. The first migration finds no zones files.
+    Migrate {
+        is_first: bool,
+    },
+    ReplaceByStandaloneCopy,
+    PutBackFile {
+        is_foreign: bool,
+        keeps_southbound: bool,
+    },
     Stop {
         node: usize,
         is_crash: bool,
@@ -107,10 +129,10 @@ impl World {
             steps.push((Step::RunOldTool, 1));
         }
         steps.push((Step::AddSwitch, 14));
-        match self.rng.u8(..3) {
-            0 => steps.push((Step::Release, 0)),
-            1 => steps.push((Step::Wait, 70)),
-            _ => {}
+        match self.rng.u8(..4) {
+            0 => steps.push((Step::Release, 15)),
+            1 => steps.push((Step::Wait, 15)),
+            _ => steps.push((Step::Wait, 70)),
         }
         let zones = 0..self.foreign_zone();
         let attach = Vec::from_iter(zones.map(|zone| (Step::Attach { zone }, 0)));
@@ -150,7 +172,7 @@ impl World {
             let steps = [Step::SetUpAgain, Step::Restore, restart];
             return steps[self.rng.usize(..steps.len())];
         }
-        match self.rng.u8(..69) {
+        match self.rng.u8(..84) {
             0..2 => Step::Wait,
             2..6 => Step::AddSwitch,
             6..8 => Step::DeleteSwitch,
@@ -199,6 +221,19 @@ impl World {
             },
             62 => Step::Release,
             63..66 => Step::SetUpAgain,
+            66..68 => Step::BlockSouthbound { zone },
+            68..70 => Step::ChangeRelease {
+                node,
+                is_earlier: flag,
+            },
+            70..73 => Step::Upgrade,
+            73 => Step::BreakDetector,
+            74..77 => Step::Migrate { is_first: flag },
+            77 => Step::ReplaceByStandaloneCopy,
+            78..81 => Step::PutBackFile {
+                is_foreign: flag,
+                keeps_southbound: self.rng.bool(),
+            },
             _ => Step::FollowAdvice,
         }
     }
@@ -219,12 +254,19 @@ impl World {
             Step::Reconnect { zone } => self.zones[zone].cut_since.is_some(),
             Step::Stray => !is_split && self.zones[self.foreign_zone()].cut_since.is_some(),
             Step::Stop { node, .. } => runs(node),
-            Step::RestartServer { node, .. } => self.nodes[node].is_member,
+            Step::RestartServer { node, .. } | Step::ChangeRelease { node, .. } => {
+                self.nodes[node].is_member
+            }
+            Step::Upgrade => !is_split && self.nodes.iter().any(|it| it.is_earlier),
+            Step::BreakDetector => self.is_standalone,
+            Step::Migrate { .. } => is_served && self.can_leave(),
+            Step::ReplaceByStandaloneCopy => is_served && !self.is_standalone && self.can_leave(),
+            Step::PutBackFile { .. } => self.has_losses && !is_split,
             Step::StartAll => !runs(0) || !self.is_standalone && !is_whole_cluster,
             Step::TransferLeadership { node } => {
                 is_served && runs(node) && self.leader != Some(node)
             }
-            Step::Grow => self.is_standalone,
+            Step::Grow => self.is_standalone && !self.nodes[0].has_broken_detector,
             Step::Shrink | Step::WipeFirstNode => is_whole_cluster,
             Step::ReturnToSnapshot | Step::Lose { .. } | Step::StartFromBackup { .. } => {
                 self.has_losses && !is_split
@@ -263,7 +305,33 @@ impl World {
             }
             Step::Cut { zone } => self.zones[zone].cut_since = Some(self.now),
             Step::Reconnect { zone } => self.reconnect(zone),
+            Step::BlockSouthbound { zone } => self.zones[zone].lacks_southbound = true,
             Step::Stray => self.let_stray(),
+            Step::ChangeRelease { node, is_earlier } => self.change_release(node, is_earlier),
+            Step::Upgrade => {
+                for node in 0..3 {
+                    if self.nodes[node].is_member {
+                        self.take(
+                            Step::ChangeRelease {
+                                node,
+                                is_earlier: false,
+                            },
+                            2,
+                        )?;
+                    }
+                    self.nodes[node].is_earlier = false;
+                }
+            }
+            Step::BreakDetector => {
+                self.change_release(0, false);
+                self.nodes[0].has_broken_detector = true;
+            }
+            Step::Migrate { is_first } => self.migrate(is_first)?,
+            Step::ReplaceByStandaloneCopy => self.replace_by_standalone_copy(),
+            Step::PutBackFile {
+                is_foreign,
+                keeps_southbound,
+            } => self.put_back_file(is_foreign, keeps_southbound),
             Step::Stop { node, is_crash } => self.stop(node, is_crash),
             Step::RestartServer { node, is_crash } => {
                 self.stop(node, is_crash);
@@ -294,6 +362,7 @@ impl World {
             Step::Release => self.release(),
             Step::FollowAdvice => self.follow_advice(),
             Step::Mend => {
+                self.nodes[0].has_broken_detector = false;
                 self.start_all();
                 let foreign = self.foreign_zone();
                 (0..foreign).for_each(|zone| self.reconnect(zone));
@@ -308,12 +377,12 @@ impl World {
         &(&all - &self.data.northbound.switches) - &self.knowledge.given_up
     }
 
-    fn add_switch(&mut self, switch: usize) {
+    pub(super) fn add_switch(&mut self, switch: usize) {
         let id = self.new_id();
         self.data.northbound.set_switch(id, switch, true);
     }
 
-    fn delete_switch(&mut self) {
+    pub(super) fn delete_switch(&mut self) {
         let switches = self.data.northbound.switches.iter().copied();
         if let Some(switch) = self
             .rng
@@ -327,6 +396,9 @@ impl World {
 
     fn attach(&mut self, zone: usize) {
         let zone = &mut self.zones[zone];
+        if zone.controller.is_some() {
+            return;
+        }
         let copy = self.instances[zone.active].copy.iter().flatten();
         let usable = copy.filter(|it| self.data.northbound.switches.contains(it));
         zone.ports.extend(usable.filter(|_| self.rng.u8(..3) > 0));
@@ -355,33 +427,45 @@ impl World {
         }
     }
 
+    fn change_release(&mut self, node: usize, is_earlier: bool) {
+        self.stop(node, false);
+        self.nodes[node].is_earlier = is_earlier;
+        self.start_with_file(node);
+    }
+
     fn reconnect(&mut self, zone: usize) {
+        self.zones[zone].lacks_southbound = false;
         if self.zones[zone].cut_since.take().is_some() {
+            self.zones[zone].reconnected = self.now;
+            if let Some(controller) = &mut self.zones[zone].controller {
+                controller.disconnect(self.now, &mut self.rng);
+            }
             for instance in self.instances.iter_mut().filter(|it| it.zone == zone) {
                 instance.disconnect(self.now, &mut self.rng);
             }
         }
     }
 
-    fn stop(&mut self, node: usize, is_crash: bool) {
+    pub(super) fn stop(&mut self, node: usize, is_crash: bool) {
         if !is_crash {
             self.nodes[node].save(self.now, &self.data.northbound, true);
         }
         self.kill(node);
     }
 
-    fn wipe(&mut self, node: usize) {
+    pub(super) fn wipe(&mut self, node: usize) {
         self.kill(node);
         self.nodes[node].saved = None;
+        self.nodes[node].has_broken_detector = false;
         self.nodes[node].is_member = false;
     }
 
-    fn start_with_file(&mut self, node: usize) {
+    pub(super) fn start_with_file(&mut self, node: usize) {
         let file = self.is_standalone.then(|| self.data.northbound.clone());
         self.start(node, file.as_ref());
     }
 
-    fn start_all(&mut self) {
+    pub(super) fn start_all(&mut self) {
         if let Some(data) = self.stopped_cluster.take() {
             self.set_leader(None);
             self.data = data;
@@ -482,7 +566,6 @@ impl World {
         }
         self.knowledge.lacks_majority = false;
         self.note_loss();
-        self.note_snapshot();
     }
 
     /// Restores both databases of the running servers, and keeps what the command keeps.

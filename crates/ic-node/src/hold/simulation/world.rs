@@ -16,10 +16,12 @@ use super::data::{Data, Northbound, RowKey, Southbound, changes};
 use super::node::{Node, Process};
 use super::steps::Step;
 use super::zones::{Instance, Zone};
+use crate::hold::MemberAnswer;
+use crate::hold::state::MarkChange;
 
 pub(super) const SECOND: u64 = 1_000;
 /// Time between two passes of a follower during a pause. It must be less than the age at which its report is ignored.
-const FOLLOWER_INTERVAL: u64 = 5 * SECOND;
+pub(super) const FOLLOWER_INTERVAL: u64 = 5 * SECOND;
 const START: Timestamp = 1_800_000_000_000;
 
 pub(super) struct World {
@@ -53,9 +55,12 @@ impl World {
     pub(super) fn new(seed: u64) -> World {
         let mut rng = Rng::with_seed(seed);
         let (zones, instances) = super::zones::choose(&mut rng);
-        let nodes = (1..=3).map(|number| Node {
+        let is_earlier = rng.u8(..4) == 0;
+        let nodes = (1..=3).map(move |number| Node {
             host: format!("192.0.2.{number}"),
             is_member: false,
+            is_earlier,
+            has_broken_detector: false,
             saved: None,
             process: None,
         });
@@ -69,7 +74,7 @@ impl World {
             stopped_cluster: None,
             backup: None,
             snapshot: None,
-            is_standalone: rng.u8(..3) > 0,
+            is_standalone: rng.bool(),
             nodes: nodes.collect(),
             leader: None,
             zones,
@@ -121,11 +126,7 @@ impl World {
             };
             self.now = end.min(self.now + pause * SECOND);
             self.run_zones()?;
-            let was_marked = self.data.northbound.is_marked();
-            self.run_servers(self.now == end);
-            if was_marked && !self.data.northbound.is_marked() {
-                self.check_end()?;
-            }
+            self.run_servers(self.now == end)?;
             self.check_delays()?;
         }
         self.check_finding()
@@ -143,6 +144,15 @@ impl World {
     /// Ends all sessions, as they are the leader's.
     pub(super) fn set_leader(&mut self, leader: Option<usize>) {
         self.leader = leader;
+        self.knowledge.led_since = self.now;
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            if let Some(process) = &mut node.process {
+                process.is_leader = leader == Some(index);
+            }
+        }
+        for controller in self.zones.iter_mut().flat_map(|it| &mut it.controller) {
+            controller.disconnect(self.now, &mut self.rng);
+        }
         self.old_tool = None;
         self.knowledge.restart_held_since = None;
         for instance in &mut self.instances {
@@ -153,11 +163,14 @@ impl World {
     pub(super) fn start(&mut self, node: usize, file: Option<&Northbound>) {
         self.publish(None);
         self.nodes[node].is_member = true;
+        self.knowledge.last_start = self.now;
+        self.knowledge.is_joined_at_once &= !self.nodes[node].is_earlier;
         self.nodes[node].start(self.now, &self.data, file, self.is_standalone);
     }
 
     pub(super) fn kill(&mut self, node: usize) {
         self.nodes[node].process = None;
+        self.knowledge.is_joined_at_once = false;
         if self.leader == Some(node) {
             self.set_leader(None);
         }
@@ -168,6 +181,7 @@ impl World {
         let current = self.data.rows();
         let rows = changes(&self.published, &current);
         self.published = current;
+        self.note_rows();
         for (index, node) in self.nodes.iter_mut().enumerate() {
             if let Some(process) = node.process.as_mut().filter(|_| !rows.is_empty()) {
                 process.observer.commit(Commit {
@@ -180,13 +194,18 @@ impl World {
     }
 
     /// Makes one pass of the view at the leader, and at the other nodes if theirs is due or the step ends.
-    fn run_servers(&mut self, is_last: bool) {
+    fn run_servers(&mut self, is_last: bool) -> Result<(), Violation> {
         let now = self.now;
         let mut processes = self.nodes.iter().flat_map(|it| &it.process);
         let is_for_all = is_last || processes.any(|it| now >= it.last_pass + FOLLOWER_INTERVAL);
+        if is_for_all && self.leader.is_some() && self.data.northbound.is_marked() {
+            self.knowledge.last_pass = now;
+        }
         let has_peers = is_for_all && self.members() > 1;
         let leader = self.leader;
         let rests = |index| !is_for_all && leader != Some(index);
+        let members = self.nodes.iter().enumerate().filter(|it| it.1.is_member);
+        let members = Vec::from_iter(members.map(|(index, node)| (index, node.host.clone())));
         let mut reports = Vec::new();
         for index in 0..self.nodes.len() {
             if self.nodes[index].process.is_none() || rests(index) {
@@ -202,14 +221,15 @@ impl World {
             let process = self.nodes[index].process.as_mut().expect("a process");
             process.observer.sessions(now, sessions);
             process.report_hold(now, &self.data.northbound);
+            let others = members.iter().filter(|it| it.0 != index);
+            let others = others.map(|it| it.1.clone()).collect();
+            process.state.set_members(now, others);
             reports.push(has_peers.then(|| MemberReport {
-                transactions_of_hold: process.state.state_to_share(),
+                transactions_of_hold: process.state_to_share(now),
                 ..process.observer.complete_report(now, own.clone())
             }));
             process.observer.report(now, own);
         }
-        let members = self.nodes.iter().enumerate().filter(|it| it.1.is_member);
-        let members = Vec::from_iter(members.map(|(index, node)| (index, node.host.clone())));
         let id = self.new_id();
         for index in 0..self.nodes.len() {
             let Some(process) = self.nodes[index].process.as_mut().filter(|_| !rests(index)) else {
@@ -217,25 +237,29 @@ impl World {
             };
             for (other, host) in members.iter().filter(|it| has_peers && it.0 != index) {
                 let Some(mut report) = reports[*other].clone() else {
-                    process.state.learn_from_member(host, None);
+                    process
+                        .state
+                        .learn_from_member(now, host, MemberAnswer::Absent);
                     process
                         .observer
                         .member_lost(now, host, "connection refused");
                     continue;
                 };
-                if let Some(known) = report.transactions_of_hold.take() {
-                    process.state.learn_from_member(host, Some(known));
-                }
+                let own = reports[index].as_ref().expect("a report");
+                let answer = MemberAnswer::take_from(&mut report, own);
+                process.state.learn_from_member(now, host, answer);
                 process.observer.report(now, report);
             }
-            process.tick(now);
-            if self.leader == Some(index)
-                && let Some(change) = process.change_mark(now, &mut self.data.northbound, id)
-            {
-                self.log(format_args!("  mark: {change:?}"));
+            let Some(change) = self.nodes[index].run_pass(now, &mut self.data, id) else {
+                continue;
+            };
+            self.log(format_args!("  mark: {change:?}"));
+            match change {
+                MarkChange::Addition => self.check_mark()?,
+                MarkChange::Removal => self.check_end()?,
             }
-            self.nodes[index].save(now, &self.data.northbound, false);
         }
+        Ok(())
     }
 
     fn report_of(&self, index: usize) -> MemberReport {

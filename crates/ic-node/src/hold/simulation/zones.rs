@@ -14,12 +14,13 @@ use ovsdb::Uuid;
 use ovsdb_server::resume_check::{Admission, SharedResumePoints};
 
 use super::checks::Violation;
+use super::controllers::Controller;
 use super::data::{Port, Switches};
 use super::world::{SECOND, World};
 use crate::hold::state::Attempt;
 
 /// Time after which both ends close a connection that carries nothing.
-const PROBE_TIME: u64 = 10 * SECOND;
+pub(super) const PROBE_TIME: u64 = 10 * SECOND;
 /// The switch that only the other interconnection has.
 const FOREIGN_SWITCH: usize = 99;
 
@@ -31,6 +32,12 @@ pub(super) struct Zone {
     pub(super) cut_since: Option<Timestamp>,
     /// The instance that holds the zone's lock.
     pub(super) active: usize,
+    /// When it last became reachable.
+    pub(super) reconnected: Timestamp,
+    /// Whether a firewall blocks its southbound port.
+    pub(super) lacks_southbound: bool,
+    /// `None` unless it is a zone of Kube-OVN.
+    pub(super) controller: Option<Controller>,
 }
 
 pub(super) enum Link {
@@ -52,12 +59,14 @@ pub(super) struct Instance {
     /// `None` until it has got the northbound rows.
     pub(super) copy: Option<Switches>,
     pub(super) last_id: Option<Uuid>,
+    /// Whether its last request named an ID.
+    pub(super) has_resumed: bool,
     /// Number of the northbound commits that its session has passed.
     sent: usize,
     /// What the server records of that session.
     points: Option<SharedResumePoints>,
     /// The highest Raft index that it has seen of each database. It rejects a cluster with a lower one.
-    northbound_index: u64,
+    pub(super) northbound_index: u64,
     southbound_index: u64,
     pub(super) held: Option<HeldAttempts>,
     /// The last time between two held attempts at which it would have been served.
@@ -77,10 +86,16 @@ pub(super) struct HeldAttempts {
 pub(super) fn choose(rng: &mut Rng) -> (Vec<Zone>, Vec<Instance>) {
     let (mut zones, mut instances) = (Vec::new(), Vec::new());
     let (silent_share, has_nat) = (rng.u8(..3), rng.u8(..8) == 0);
+    let kube_ovn_share = [0, 0, 1, 3][rng.usize(..4)];
     let own = rng.usize(1..=3);
     for zone in 0..=own {
+        let is_silent = rng.u8(..2) < silent_share;
+        let has_controller = zone < own && rng.u8(..3) < kube_ovn_share;
         zones.push(Zone {
-            is_silent: rng.u8(..2) < silent_share,
+            is_silent,
+            reconnected: 0,
+            lacks_southbound: false,
+            controller: has_controller.then(|| Controller::new(is_silent)),
             ports: Switches::new(),
             cut_since: (zone == own).then_some(0),
             active: instances.len(),
@@ -91,7 +106,7 @@ pub(super) fn choose(rng: &mut Rng) -> (Vec<Zone>, Vec<Instance>) {
             zone
         };
         instances.push(Instance::started(zone, format!("10.0.{site}.1")));
-        if zone < own && rng.u8(..3) == 0 {
+        if zone < own && !has_controller && rng.u8(..3) == 0 {
             instances.push(Instance::started(zone, format!("10.0.{zone}.2")));
         }
     }
@@ -126,6 +141,7 @@ impl Instance {
             southbound: Link::Down(0),
             copy: None,
             last_id: None,
+            has_resumed: false,
             sent: 0,
             points: None,
             northbound_index: 0,
@@ -185,8 +201,11 @@ impl World {
             .instances
             .iter()
             .filter(|it| self.zones[it.zone].cut_since.is_none());
+        let zones = self.zones.iter().filter(|it| it.cut_since.is_none());
+        let mut controllers = zones.flat_map(|it| &it.controller);
         self.leader.is_some()
-            && reachable.any(|it| !it.northbound.is_up() || !it.southbound.is_up())
+            && (reachable.any(|it| !it.northbound.is_up() || !it.southbound.is_up())
+                || controllers.any(Controller::is_busy))
     }
 
     /// Returns the open sessions, as the view lists them.
@@ -216,6 +235,7 @@ impl World {
             return Ok(());
         }
         self.send_updates()?;
+        self.run_controllers()?;
         for index in 0..self.instances.len() {
             let instance = &mut self.instances[index];
             if let Some(since) = self.zones[instance.zone].cut_since {
@@ -227,7 +247,9 @@ impl World {
                 }
                 continue;
             }
-            if instance.southbound.is_due(self.now) {
+            if self.zones[instance.zone].lacks_southbound {
+                instance.southbound = Link::Down(0);
+            } else if instance.southbound.is_due(self.now) {
                 let is_stale =
                     !self.is_standalone && self.data.southbound.index < instance.southbound_index;
                 instance.southbound = if is_stale {
@@ -262,7 +284,6 @@ impl World {
             since: instance.last_id,
             is_daemon: true,
             is_silent: self.zones[instance.zone].is_silent,
-            is_standalone: self.is_standalone,
         };
         let leader = self.leader.and_then(|it| self.nodes[it].process.as_mut());
         let verdict = leader.expect("a leader").admit(now, northbound, &attempt);
@@ -271,6 +292,7 @@ impl World {
             instance.host.clone(),
             instance.last_id.is_some(),
         );
+        instance.has_resumed = has_id;
         match verdict.admission {
             Admission::Served(points) => instance.points = points,
             Admission::Waiting => instance.northbound = Link::Waiting,
@@ -326,7 +348,7 @@ impl World {
     }
 
     /// Deletes the zone's ports on the switches that the server lacks. A standby would do so as soon as it takes over.
-    fn receive_rows(&mut self, index: usize) -> Result<(), Violation> {
+    pub(super) fn receive_rows(&mut self, index: usize) -> Result<(), Violation> {
         let (zone, switches) = (
             self.instances[index].zone,
             self.data.northbound.switches.clone(),
@@ -345,17 +367,27 @@ impl World {
     }
 
     fn write_rows(&mut self, index: usize) {
-        let (instance, rows) = (&mut self.instances[index], &mut self.data.southbound);
+        let instance = &mut self.instances[index];
         let Link::Up { session, .. } = instance.southbound else {
             return;
         };
         if !self.is_standalone {
-            instance.southbound_index = rows.index;
+            instance.southbound_index = self.data.southbound.index;
         }
-        let (number, zone) = (instance.zone, &self.zones[instance.zone]);
+        let zone = &self.zones[instance.zone];
         let works = zone.active == index && (instance.northbound.is_up() || !zone.is_silent);
-        let Some(copy) = instance.copy.as_ref().filter(|_| works) else {
-            return;
+        if works && self.update_rows(index) {
+            let host = self.instances[index].host.clone();
+            self.publish(Some(Origin { session, host }));
+        }
+    }
+
+    /// Writes a zone's rows from the copy of its active instance. Returns whether they have changed.
+    pub(super) fn update_rows(&mut self, index: usize) -> bool {
+        let (instance, rows) = (&self.instances[index], &mut self.data.southbound);
+        let (number, zone) = (instance.zone, &self.zones[instance.zone]);
+        let Some(copy) = &instance.copy else {
+            return false;
         };
         let mut has_changed = rows.zones.insert(number) || rows.datapaths != *copy;
         rows.ports.retain(|port, _| {
@@ -378,9 +410,8 @@ impl World {
         if has_changed {
             rows.datapaths.clone_from(copy);
             rows.index += 1;
-            let host = instance.host.clone();
-            self.publish(Some(Origin { session, host }));
         }
+        has_changed
     }
 
     fn run_old_tool(&mut self) -> Result<(), Violation> {
@@ -388,7 +419,7 @@ impl World {
         let (Some(since), Some(leader)) = (self.old_tool.take(), leader) else {
             return Ok(());
         };
-        let attempt = without_id("local socket", self.is_standalone);
+        let attempt = without_id("local socket");
         let verdict = leader.admit(self.now, &self.data.northbound, &attempt);
         let Some(reason) = verdict.reason else {
             return Ok(());
@@ -414,12 +445,11 @@ fn departure(time: Timestamp, host: &str) -> Visit {
 }
 
 /// Returns the request of an `ovn-ic` that has just started.
-pub(super) fn without_id(host: &str, is_standalone: bool) -> Attempt<'_> {
+pub(super) fn without_id(host: &str) -> Attempt<'_> {
     Attempt {
         host,
         since: None,
         is_daemon: true,
         is_silent: false,
-        is_standalone,
     }
 }

@@ -1,4 +1,6 @@
-use ic_observer::hold::phase::TRUST_TIME;
+use std::sync::Arc;
+
+use ic_observer::hold::admission::Reason;
 use ic_schemas::IcDatabase;
 use ovsdb::Schema;
 use ovsdb::json::Document;
@@ -6,6 +8,7 @@ use ovsdb_engine::record::{Strictness, replay};
 use serde_json::json;
 
 use super::*;
+use crate::transit_switches::plan::generated_uuid;
 
 const FOREIGN: Option<Uuid> = Some(Uuid::from_u128(7));
 
@@ -30,7 +33,13 @@ fn attempt(host: &str, since: Option<Uuid>) -> Attempt<'_> {
         since,
         is_daemon: true,
         is_silent: true,
+    }
+}
+
+fn standalone() -> HoldState {
+    HoldState {
         is_standalone: true,
+        ..HoldState::default()
     }
 }
 
@@ -40,14 +49,27 @@ fn catch_up(state: &mut HoldState, now: Timestamp, version: &Version) {
         history: &History::default(),
         new_ids: VecDeque::new(),
         is_standalone: true,
+        is_leader: true,
+        is_newly_loaded: false,
     };
     state.catch_up(now, committed);
 }
 
+fn follow(state: &mut HoldState, version: &Version) {
+    let committed = Committed {
+        version,
+        history: &History::default(),
+        new_ids: VecDeque::new(),
+        is_standalone: false,
+        is_leader: false,
+        is_newly_loaded: false,
+    };
+    state.catch_up(1, committed);
+    state.set_members(1, BTreeSet::new());
+}
+
 fn report(state: &mut HoldState, now: Timestamp, version: &Version) -> HoldReport {
-    state
-        .report(now, version, &History::default())
-        .expect("a mark")
+    state.report(now, version, &History::default())
 }
 
 #[test]
@@ -91,10 +113,10 @@ fn host_is_no_longer_held_when_its_transaction_arrives() {
 fn silent_zone_outlasts_a_new_mark_and_a_missing_one() -> anyhow::Result<()> {
     let is_held = |state: &HoldState| state.judge(1, &attempt("a", None)) == Some(Reason::Loss);
     // The disk is full, so the mark cannot be written.
-    let mut state = HoldState::default();
+    let mut state = standalone();
     state.admit(1, &attempt("a", FOREIGN));
-    assert!(state.begin_change(MarkChange::Addition));
-    state.end_change(1);
+    assert!(state.begin_change(1, MarkChange::Addition));
+    state.end_change();
     catch_up(&mut state, 1, &empty());
     assert!(is_held(&state));
     for mark in ["backup-a", "backup-b"] {
@@ -124,6 +146,49 @@ fn only_a_release_admits_zones_that_come_later() {
 }
 
 #[test]
+fn follower_admits_later_zones_only_if_the_leader_reports_a_release() {
+    let mut leader = marked();
+    catch_up(&mut leader, 1, &empty());
+    let mut follower = marked();
+    follow(&mut follower, &empty());
+    let judge = |state: &HoldState, now| state.judge(now, &attempt("a", FOREIGN));
+    assert_eq!(judge(&follower, 1), Some(Reason::OtherData));
+    let report = MemberAnswer::Known(Box::new(leader.state_to_share(2)));
+    follower.learn_from_member(2, "leader", report);
+    assert_eq!(judge(&follower, 2), None);
+    let end = milliseconds(TRUST_TIME);
+    follower.apply(end, Event::Tick);
+    assert_eq!(judge(&follower, end), Some(Reason::OtherData));
+}
+
+#[test]
+fn follower_keeps_its_ids_only_under_a_mark_that_continues_them() -> anyhow::Result<()> {
+    let version = empty().with_id(Uuid::from_u128(8));
+    let continuing = hold_mark::added_to(&version, &hold_mark::continuing_value(&version))?;
+    for (marked, is_kept) in [(continuing, true), (hold_mark::renewed(&version)?, false)] {
+        let mut state = HoldState::default();
+        known::admit(&mut state.known, FOREIGN.map(short_id));
+        follow(&mut state, &version);
+        follow(&mut state, &marked.with_id(Uuid::from_u128(9)));
+        assert_eq!(state.judge(1, &attempt("a", FOREIGN)).is_none(), is_kept);
+    }
+    Ok(())
+}
+
+#[test]
+fn waiting_controller_is_only_named() {
+    let mut state = standalone();
+    let before = state.state_to_share(1);
+    assert!(!state.admit_controller(1, "a"));
+    let report = report(&mut state, 1, &empty());
+    assert!(report.controllers.len() == 1 && report.held.is_empty() && report.waiting.is_empty());
+    assert!(state.state_to_share(1) == before && !state.needs_mark(1));
+    state.serving_since = Some(0);
+    assert!(state.admit_controller(26_000, "a"));
+    assert!(state.controllers.is_empty() && state.sessions.hosts().is_empty());
+}
+
+#[test]
 fn id_of_a_standby_admits_no_other_host() {
     for is_writer in [false, true] {
         let mut state = marked();
@@ -134,6 +199,7 @@ fn id_of_a_standby_admits_no_other_host() {
         assert!(state.admit(0, &held).reason.is_some());
         let writers = is_writer.then(|| "a".to_owned());
         state.evidence.unaffected_hosts.extend(writers);
+        state.evidence.shown_hosts.insert("a".to_owned());
         state.own_change = Some(MarkChange::Removal);
         catch_up(&mut state, 1, &empty());
         assert_eq!(state.judge(1, &held), None);
@@ -143,10 +209,10 @@ fn id_of_a_standby_admits_no_other_host() {
 
 #[test]
 fn served_host_is_spared_until_it_shows_an_unknown_id() -> anyhow::Result<()> {
-    let mut state = HoldState::default();
+    let mut state = standalone();
     let sessions = ["a", "b"].map(|host| state.admit(1, &attempt(host, None)));
     state.admit(1, &attempt("stray", FOREIGN));
-    assert!(state.begin_change(MarkChange::Addition));
+    assert!(state.begin_change(1, MarkChange::Addition));
     let version = hold_mark::added_to(&empty(), "backup-a")?;
     catch_up(&mut state, 1, &version);
     state.admit(1, &attempt("b", FOREIGN));
@@ -169,7 +235,7 @@ fn served_host_is_spared_until_it_shows_an_unknown_id() -> anyhow::Result<()> {
 
 #[test]
 fn repair_holds_all_zones_and_keeps_the_stored_phase() -> anyhow::Result<()> {
-    let mut state = HoldState::default();
+    let mut state = standalone();
     state.suspect_repair(1);
     catch_up(&mut state, 1, &hold_mark::renewed(&empty())?);
     assert_eq!(state.judge(1, &attempt("a", None)), Some(Reason::Repair));
@@ -199,6 +265,6 @@ fn state_of_the_last_release_is_read_and_written_as_it_was() -> anyhow::Result<(
     );
     assert_eq!(state.judge(1, &attempt("a", None)), Some(Reason::Loss));
     assert_eq!(serde_json::to_value(state.state_to_save(&empty()))?, stored);
-    assert_eq!(serde_json::to_value(state.state_to_share())?, stored);
+    assert_eq!(serde_json::to_value(state.state_to_share(1))?, stored);
     Ok(())
 }
