@@ -192,7 +192,7 @@ $(TARGET)/earlier/%/ovn-ic-db: | $(TARGET)/earlier/%/source
 	mv $(@D)/build/debug/ovn-ic-db $@
 	rm -rf $(@D)/build
 
-upgrade-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## upgrade a cluster of the release EARLIER under writers, and go back
+upgrade-test: packages current-ovn test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## upgrade a cluster of the release EARLIER under writers, and go back
 	$(WITH_EARLIER) EARLIER_NODE_SCRIPT="$(abspath $(EARLIER_SOURCE))/packaging/ovn-ic-db-node" \
 		$(call system_tests,soak::upgrade::)
 

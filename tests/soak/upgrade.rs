@@ -1,5 +1,7 @@
 //! Upgrades from the last release, and back. `EARLIER_OVN_IC_DB` names its program.
 
+mod hold;
+
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::cluster::{Kind, Options};

@@ -70,6 +70,9 @@ pub fn wait_until_saved(node: &mut Node, text: &str) -> Result<()> {
 }
 
 fn wait_until_served(node: &mut Node, skipped_ms: &str) -> Result<String> {
+    // A zone without this session cannot show its switches, and stays held.
+    let mut southbound = node.client("sb")?;
+    monitor(&mut southbound, Side::Southbound)?;
     node.wait("the end of the hold", |node| {
         node.control("sb", &["ovn-ic-db/skip-time", skipped_ms])?;
         resume(node, FOREIGN)
@@ -222,11 +225,16 @@ fn hold_ends_when_the_switches_of_the_zones_exist() -> Result<()> {
 }
 
 #[test]
-fn hold_ends_some_time_after_a_client_has_added_a_switch() -> Result<()> {
+fn hold_ends_some_time_after_the_zone_has_reached_the_southbound_database() -> Result<()> {
     let mut node = Node::started()?;
     ensure!(resume(&node, FOREIGN)?.is_none());
     node.add_switch("blue")?;
-    wait_until_served(&mut node, "60000").map(drop)
+    for _ in 0..8 {
+        node.control("sb", &["ovn-ic-db/skip-time", "20000"])?;
+        node.cli().run("status")?;
+        ensure!(resume(&node, FOREIGN)?.is_none(), "time alone has ended it");
+    }
+    wait_until_served(&mut node, "20000").map(drop)
 }
 
 #[test]

@@ -17,7 +17,7 @@ use crate::empty_server::{
 };
 
 /// Writes the rows of a zone with a port on a switch.
-fn add_used_switch(node: &Node, switch: &str) -> Result<()> {
+pub fn add_used_switch(node: &Node, switch: &str) -> Result<()> {
     let rows = [
         json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "z", "row": {"name": switch}}),
         json!({"op": "insert", "table": "Datapath_Binding", "row": {"transit_switch": switch, "tunnel_key": 1}}),
@@ -70,7 +70,7 @@ fn wait_for_view(node: &mut Node, field: &str, expected: &Value) -> Result<()> {
 }
 
 /// Lets every timer of the hold pass.
-fn skip_minutes(node: &Node) -> Result<()> {
+pub fn skip_minutes(node: &Node) -> Result<()> {
     for _ in 0..4 {
         node.control("sb", &["ovn-ic-db/skip-time", "200000"])?;
         node.cli().run("status")?;
@@ -324,7 +324,7 @@ fn sound_zone_is_served_whatever_happens_to_the_file() -> Result<()> {
     node.stop()?;
     node.start()?;
     let mut seen = Vec::new();
-    for step in ["burst", "kill", "compaction", "conversion", "other program"] {
+    for step in ["burst", "kill", "compaction", "conversion"] {
         node.add_switch(step)?;
         seen.push(last_transaction(&node)?);
         match step {
@@ -332,18 +332,9 @@ fn sound_zone_is_served_whatever_happens_to_the_file() -> Result<()> {
                 .try_for_each(|it| node.add_switch(&format!("s{it}")))?,
             "kill" => kill_and_start(&mut node)?,
             "compaction" => drop(node.control("nb", &["ovsdb-server/compact"])?),
-            "conversion" => {
+            _ => {
                 node.set_variable("OVN_IC_DB_SCHEMA", "latest");
                 kill_and_start(&mut node)?;
-            }
-            _ => {
-                // Like the result of `ovsdb-tool cluster-to-standalone`, this file has none of the zones' IDs.
-                node.stop()?;
-                let rows = fs::read_to_string(node.file("nb"))?;
-                let schema: String = rows.split_inclusive('\n').take(2).collect();
-                fs::write(node.file("nb"), schema)?;
-                fs::remove_file(node.path("db/ovn_ic_zones.json"))?;
-                node.start()?;
             }
         }
         for since in &seen {

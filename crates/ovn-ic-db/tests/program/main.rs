@@ -64,4 +64,6 @@ mod tls;
 mod torn_tail;
 mod trace;
 mod two_zones;
+mod unmarked_losses;
 mod view_commands;
+mod waiting_controller;
