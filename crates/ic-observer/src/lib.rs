@@ -25,6 +25,7 @@ pub mod remembered;
 mod renaming;
 pub mod reports;
 pub mod row_commands;
+pub mod selection;
 mod sessions;
 #[cfg(test)]
 mod tests;

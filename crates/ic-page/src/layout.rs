@@ -9,7 +9,7 @@ const MAX_IN_ONE_ROW: usize = 4;
 /// Maximum number of boxes that lines connect with switches.
 const MAX_LINED_BOXES: usize = 4;
 /// Maximum number of switches that are drawn as bars.
-const MAX_BARS: usize = 4;
+pub const MAX_BARS: usize = 4;
 /// Maximum number of boxes. The smallest ones beyond share the last box.
 const MAX_BOXES: usize = 16;
 

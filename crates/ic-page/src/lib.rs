@@ -12,6 +12,7 @@ mod marks;
 mod overlap;
 mod picture;
 mod policy;
+mod selection;
 mod switch_groups;
 mod trace;
 mod tunnels;
@@ -98,7 +99,7 @@ impl<'a> Page<'a> {
 
     /// Returns the name of a switch by its place in [`SwitchGroups::switches`].
     fn switch_name(&self, place: usize) -> Markup {
-        elements::name(self.groups.switches.get(place).unwrap_or(&""))
+        selection::link(self.groups.switches.get(place).unwrap_or(&""))
     }
 }
 
@@ -120,6 +121,7 @@ pub fn render(view: &View) -> String {
             body {
                 main.page aria-labelledby="verdict" {
                     (header(&page))
+                    (selection::banner(view))
                     (verdict::verdict(view))
                     div.glance.two[!view.findings.is_empty() && !view.zones.is_empty()] {
                         (findings::findings(view))
@@ -127,13 +129,14 @@ pub fn render(view: &View) -> String {
                     }
                     (findings::pending(view))
                     (acceptances::acceptances(view))
+                    (selection::switches(&page))
                     (tunnels::tunnels(view))
                     (trace::form(view))
                     (zones::ZoneTable(&page))
                     (guard::guard(view))
                     div.pair { (databases::databases(&page)) (events::events(view)) }
                     footer.bar {
-                        span { "The same in a terminal: " (commands::code("ovn-ic-db status")) } " "
+                        span { "The same in a terminal: " (commands::code(&selection::status_command(view))) } " "
                         span { "For programs: " code { "/api/v1/interconnection" } ", " code { "/metrics" } }
                     }
                 }
@@ -147,6 +150,7 @@ pub fn render(view: &View) -> String {
 fn header(page: &Page) -> Markup {
     let view = page.view;
     let sections = [
+        ("switches", "Switches", selection::has_list(page)),
         ("tunnels", "Tunnels", view.tunnels.is_some()),
         ("trace", "Trace", !view.zones.is_empty()),
         ("zones", "Zones", !view.zones.is_empty()),

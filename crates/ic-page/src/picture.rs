@@ -7,9 +7,10 @@ use ic_view::{format, learning, protection};
 use maud::{Markup, html};
 
 use crate::Page;
-use crate::elements::{address, list, more, name, name_within, text, utc, visible};
+use crate::elements::{address, list, more, name, text, utc, visible};
 use crate::layout::{self, Place};
 use crate::marks::{class, mark, marks};
+use crate::selection::{link, link_within, switches_of};
 use crate::zone_words::{has, is_dead_path, words};
 use crate::zones::{self, hidden_marks, learned_subnets, port_end, shown_subnets};
 
@@ -82,7 +83,7 @@ fn switches(page: &Page) -> Markup {
             @for (index, switch) in page.groups.switches.iter().enumerate() {
                 li.{ "i" (index) } {
                     // A bar has one line.
-                    b { (name_within(switch, format::NAME_COLUMNS)) }
+                    b { (link_within(switch, format::NAME_COLUMNS)) }
                     @if is_router(switch) { " " span.soft { "router" } }
                     @for subnet in subnets(switch).iter().take(MAX_BAR_SUBNETS) { " " span.addr.soft { (visible(subnet)) } }
                     (more(subnets(switch).len().saturating_sub(MAX_BAR_SUBNETS)))
@@ -133,7 +134,7 @@ fn card(page: &Page, zone: &Zone, is_below: bool, has_lines: bool) -> Markup {
             h3 { a href={ "#" (zones::anchor(zone)) } { (name(&zone.name)) } (marks(own.iter().copied())) }
             ul {
                 @for subnet in &shown {
-                    li { (address(&subnet.network)) (marks(marked.subnet(&subnet.network))) }
+                    li { (address(&subnet.network)) (switches_of(zone, subnet, 1)) (marks(marked.subnet(&subnet.network))) }
                 }
                 @if left_out > 0 { li { (more(left_out)) (marks(hidden_marks(marked, &shown))) } }
             }
@@ -186,7 +187,7 @@ fn line(page: &Page, zone: &Zone, port: &Port) -> Markup {
     html! {
         p.port.{ "i" (switch.unwrap_or(0)) }.off[is_off || dead.is_some()].(dead.unwrap_or_default())[dead.is_some()] {
             @for finding in marked.iter().take(1) { (mark(finding)) }
-            span { span.sw { (name(&port.switch)) " " } (port_end(port)) }
+            span { span.sw { (link(&port.switch)) " " } (port_end(port)) }
         }
     }
 }

@@ -56,7 +56,8 @@ fn check(view: &View) -> String {
     let ids = attribute(&body, "id");
     let targets: HashSet<&str> = ids.iter().copied().collect();
     assert_eq!(targets.len(), ids.len(), "an id is there twice: {ids:?}");
-    for target in attribute(&body, "href") {
+    let links = attribute(&body, "href").into_iter();
+    for target in links.filter(|target| *target != "?" && !target.starts_with("?switch=")) {
         let target = target.strip_prefix('#').expect("links stay on the page");
         assert!(targets.contains(target), "{target} is nowhere");
     }
@@ -79,6 +80,7 @@ fn trace_takes_the_place_of_the_form_and_stays_text() {
     let query = crate::TraceQuery {
         from: typed.to_owned(),
         to: "az2".to_owned(),
+        switch: None,
         result: analysis.trace(0, typed, "az2"),
     };
     for view in [ic_view::examples::healthy(), View::default()] {
@@ -87,6 +89,37 @@ fn trace_takes_the_place_of_the_form_and_stays_text() {
         assert!(page.contains("value=\"az2\"") && page.contains("is not an address"));
         assert!(!page.contains(typed));
     }
+}
+
+#[test]
+fn each_of_many_switches_leads_to_its_view_and_back() {
+    let mut view = examples::crowded(3, 40);
+    let html = check(&view);
+    for switch in &view.switches {
+        assert!(
+            html.contains(&format!("href=\"?switch={}\"", switch.name)),
+            "{}",
+            switch.name
+        );
+    }
+    assert!(!html.contains("Show all"));
+
+    let switch = "a&b \"><script>".to_owned();
+    let link = selection::link(&switch).into_string();
+    assert_eq!(
+        attribute(&link, "href"),
+        ["?switch=a%26b+%22%3E%3Cscript%3E"]
+    );
+    view.selection = Some(ic_view::view::Selection {
+        switch,
+        unknown: None,
+        other_findings: 2,
+    });
+    let shown = seen(&check(&view));
+    assert!(
+        shown.contains("2 findings are about others. Show all"),
+        "{shown}"
+    );
 }
 
 #[test]
@@ -104,6 +137,7 @@ fn what_is_pending_or_unknown_is_neither_green_nor_red() {
     let query = TraceQuery {
         from: "az1".to_owned(),
         to: "az2".to_owned(),
+        switch: None,
         result: Ok(ic_view::view::Trace::default()),
     };
     assert!(with_trace(&html, &query).contains("warn\"></h3>"));

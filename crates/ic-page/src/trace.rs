@@ -8,32 +8,41 @@ use maud::{Markup, html};
 use crate::elements::{name, text, visible};
 use crate::{commands, marks};
 
+/// How the form's section begins.
+const SECTION_START: &str = r#"<section class="wide trace""#;
+
 /// What was typed into the form, and the trace or why there is none.
 #[derive(Debug)]
 pub struct TraceQuery {
     pub from: String,
     pub to: String,
+    /// The switch that selects the source's router. `None` if none was given.
+    pub switch: Option<String>,
     pub result: Result<Trace, Text>,
 }
 
 /// Returns the empty form. Without zones, only its place.
 pub fn form(view: &View) -> Markup {
     if view.zones.is_empty() {
-        place()
-    } else {
-        section(None)
+        return place();
     }
+    section(
+        None,
+        view.selection.as_ref().map(|selection| &selection.switch),
+    )
 }
 
 /// Returns a page with a trace in the place of its empty form. So all readers can share one rendering of the rest.
 pub fn with_trace(page: &str, query: &TraceQuery) -> String {
-    // Texts of users are escaped, so they cannot look like either.
-    let empty = [section(None), place()].map(Markup::into_string);
-    let parts = empty
-        .iter()
-        .find_map(|empty| page.split_once(empty.as_str()));
-    match parts {
-        Some((before, after)) => [before, &section(Some(query)).into_string(), after].concat(),
+    // Texts of users are escaped, so they cannot look like these tags.
+    let form = page
+        .split_once(SECTION_START)
+        .and_then(|(before, rest)| Some((before, rest.split_once("</section>")?.1)));
+    match form.or_else(|| page.split_once(&place().into_string())) {
+        Some((before, after)) => {
+            let section = section(Some(query), query.switch.as_ref());
+            [before, &section.into_string(), after].concat()
+        }
         None => page.to_owned(),
     }
 }
@@ -42,7 +51,7 @@ fn place() -> Markup {
     html! { div #trace {} }
 }
 
-fn section(query: Option<&TraceQuery>) -> Markup {
+fn section(query: Option<&TraceQuery>, switch: Option<&String>) -> Markup {
     let fields = [
         ("From", "from", query.map(|query| &query.from)),
         ("To", "to", query.map(|query| &query.to)),
@@ -57,6 +66,11 @@ fn section(query: Option<&TraceQuery>) -> Markup {
                         input name=(field) value=[value.map(|value| visible(value.trim()))] required placeholder="address, subnet or zone"
                             autocapitalize="off" autocomplete="off" spellcheck="false";
                     }
+                }
+                label {
+                    span.soft { "On" } " "
+                    input name="switch" value=[switch.map(|switch| visible(switch))] placeholder="any transit switch"
+                        autocapitalize="off" autocomplete="off" spellcheck="false";
                 }
                 button { "Trace" }
             }
@@ -74,7 +88,9 @@ fn result(trace: &Trace) -> Markup {
     html! {
         div.result.unknown[is_unknown] role="status" {
             h3.health.crit[trace.answer == Answer::NoPath].warn[is_unknown] { (text(&trace.text)) }
+            (routers(trace))
             div.ways { @for one in &trace.ways { (way(trace, one)) } }
+            @for note in &trace.notes { p.soft { (text(note)) } }
             @if !trace.remedy.is_empty() {
                 p {
                     (text(&trace.remedy))
@@ -93,6 +109,32 @@ fn result(trace: &Trace) -> Markup {
                         dd { (commands::command(&check.at, &check.line)) }
                     }
                 }
+            }
+        }
+    }
+}
+
+/// Returns the routers that the source can be behind. Each leads to the same trace from it alone.
+fn routers(trace: &Trace) -> Markup {
+    let href = |switch: &str| {
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        query.extend_pairs([
+            ("from", &*trace.from),
+            ("to", &*trace.to),
+            ("switch", switch),
+        ]);
+        format!("?{}#trace", query.finish())
+    };
+    html! {
+        @if !trace.routers.is_empty() {
+            ul {
+                @for router in &trace.routers {
+                    li {
+                        a href=(href(&router.switch)) { (name(&router.switch)) } " " (text(&router.place())) ": "
+                        span.crit[router.answer == Answer::NoPath].warn[router.answer == Answer::Unknown] { (text(&router.text)) }
+                    }
+                }
+                @if let Some(unlisted) = trace.unlisted_routers() { li.soft { (text(&unlisted)) } }
             }
         }
     }

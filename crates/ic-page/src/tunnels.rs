@@ -107,7 +107,7 @@ fn rows(view: &View, pair: &PathPair) -> Markup {
             tr {
                 th scope="row" { (end(&path.from)) }
                 td.other { (end(&path.to)) }
-                td data-is="on" { (name(&path.switch)) }
+                td data-is="on" { (crate::selection::link(&path.switch)) }
                 td.health.state { span.(state_class(path.assumed_state())) { (text(&pair.words())) } }
                 @for (label, figure) in FIGURES.iter().zip(tunnel_wording::figures(pair)) {
                     td.figure data-is=(label.to_lowercase()) { (figure.unwrap_or_default()) }

@@ -11,6 +11,7 @@ use crate::elements::{
     NAME_COLUMNS, address, age, ago, list, more, name, time, utc, visible, whole_name,
 };
 use crate::marks::{ZoneMarks, class, marks};
+use crate::selection::{link, switches_of};
 use crate::zone_words::{has, is_about_tunnel, words};
 use crate::{FlaggedZone, MAX_DETAILED_ZONES, Page};
 
@@ -159,7 +160,7 @@ pub fn port_end(port: &Port) -> Markup {
 
 fn ports(zone: &Zone, marked: &ZoneMarks) -> Markup {
     let ports = zone.ports.iter().take(MAX_PORTS).map(|port| {
-        html! { (name(&port.switch)) " " (port_end(port)) (marks(marked.port(&port.switch))) }
+        html! { (link(&port.switch)) " " (port_end(port)) (marks(marked.port(&port.switch))) }
     });
     html! {
         @if zone.ports.is_empty() { "none" }
@@ -181,7 +182,7 @@ fn subnets(zone: &Zone, marked: &ZoneMarks) -> Markup {
     let shown = shown_subnets(zone, marked, MAX_SUBNETS);
     let left_out = zone.subnet_count.saturating_sub(shown.len());
     let parts = shown.iter().map(|subnet| {
-        html! { (address(&subnet.network)) (marks(marked.subnet(&subnet.network))) }
+        html! { (address(&subnet.network)) (switches_of(zone, subnet, 1)) (marks(marked.subnet(&subnet.network))) }
     });
     html! {
         @if zone.subnet_count == 0 { "none" }
@@ -211,10 +212,12 @@ fn details(page: &Page, zone: &Zone) -> Markup {
             p.whole { bdi { (whole) } }
         }
         section { h3 { "Learns from" } (learned(page, zone)) }
-        @if zone.subnet_count > MAX_SUBNETS {
+        @if zone.subnet_count > MAX_SUBNETS || zone.has_several_switches() {
             section {
                 h3 { "Advertises" }
-                (items(zone.subnet_count, zone.subnets.iter().map(|subnet| address(&subnet.network))))
+                (items(zone.subnet_count, zone.subnets.iter().map(|subnet| html! {
+                    (address(&subnet.network)) (switches_of(zone, subnet, MAX_PORTS))
+                })))
             }
         }
         section {
@@ -226,7 +229,7 @@ fn details(page: &Page, zone: &Zone) -> Markup {
         section {
             h3 { "Ports" }
             (items(zone.ports.len(), zone.ports.iter().map(|port| html! {
-                (name(&port.switch)) @for one in &port.addresses { " " (address(one)) }
+                (link(&port.switch)) @for one in &port.addresses { " " (address(one)) }
             })))
         }
         section {

@@ -22,6 +22,7 @@
 //! | Term | Meaning |
 //! |---|---|
 //! | meeting | the zones that advertise a prefix or one that overlaps it |
+//! | tenant | a transit switch, together with those that routers connect it with |
 //! | stray | a port whose address is outside the network of the other ports of its switch |
 //! | fleeting route | a route that was just deleted, and is expected back at once |
 
@@ -34,6 +35,7 @@ pub mod reach;
 mod refresh;
 mod rival_routes;
 mod rivals;
+pub mod selection;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -41,3 +43,5 @@ mod topology;
 mod trace;
 mod tunnel_classes;
 mod walk;
+
+pub use trace::TraceRequest;

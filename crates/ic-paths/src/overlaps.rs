@@ -5,6 +5,8 @@
 //! they are on the same switch, or on two switches that a router joins. The result for a prefix depends only on the
 //! routes with that prefix and on the connected routes that contain it. So a changed route is compared only with those
 //! routes. If a connected route changes, the prefixes inside it are checked again too.
+//!
+//! Routes with different tags meet only if some router's rules admit both, which the rows do not show.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -33,6 +35,8 @@ pub struct Overlap {
     pub zones: BTreeMap<RowId, Vec<Network>>,
     /// Whether some of these networks are smaller than the outermost one.
     pub has_inner: bool,
+    /// Whether only routes with different tags conflict.
+    pub is_between_tags: bool,
 }
 
 /// A route of `zone` that takes packets from the subnet `outer` of `owner`.
@@ -41,6 +45,8 @@ pub struct Conflict {
     pub zone: RowId,
     pub outer: IpNet,
     pub owner: RowId,
+    /// Whether the route's tag differs from that of each subnet that it takes packets from.
+    pub is_between_tags: bool,
 }
 
 /// A static route of `hub` on `switch` with the very prefix of a subnet of `spoke`.
@@ -69,6 +75,8 @@ pub struct Overlaps {
     meetings: BTreeMap<IpNet, Meeting>,
     /// The conflicts by their outer subnet: how often each prefix of each zone takes part.
     by_outer: BTreeMap<IpNet, BTreeMap<RowId, BTreeMap<IpNet, usize>>>,
+    /// The number of conflicts within one tag, by their outer subnet.
+    within_tags: BTreeMap<IpNet, usize>,
     repetitions: BTreeMap<Repetition, usize>,
 }
 
@@ -125,7 +133,16 @@ impl Overlaps {
     }
 
     fn count(&mut self, prefix: IpNet, meeting: &Meeting, is_present: bool) {
-        for &Conflict { zone, outer, owner } in &meeting.conflicts {
+        for &Conflict {
+            zone,
+            outer,
+            owner,
+            is_between_tags,
+        } in &meeting.conflicts
+        {
+            if !is_between_tags {
+                count_key(&mut self.within_tags, outer, is_present);
+            }
             let zones = self.by_outer.entry(outer).or_default();
             for (zone, prefix) in [(zone, prefix), (owner, outer)] {
                 let prefixes = zones.entry(zone).or_default();
@@ -157,6 +174,7 @@ impl Overlaps {
                 outer_zones: outer_zones.map(|(zone, _)| *zone).collect(),
                 zones: zones.iter().map(|(id, all)| (*id, first(all))).collect(),
                 has_inner: prefixes.any(|prefix| prefix != outer),
+                is_between_tags: !self.within_tags.contains_key(outer),
             }
         })
     }
@@ -186,8 +204,8 @@ impl Overlaps {
     }
 }
 
-/// The zones that have a subnet, by route table and switch.
-type Owners<'a> = BTreeMap<(&'a str, &'a str), BTreeSet<RowId>>;
+/// The zones that have a subnet, by route table, switch and tag. The tag `None` has those with any tag.
+type Owners<'a> = BTreeMap<(&'a str, &'a str, Option<&'a str>), BTreeSet<RowId>>;
 
 struct Comparison<'a> {
     routes: &'a Routes,
@@ -211,14 +229,27 @@ impl<'a> Comparison<'a> {
         let mut meeting = Meeting::default();
         for route in routes.at(prefix) {
             let zone = route.zone;
-            let conflict = around().find_map(|outer| {
-                let owner = self.owner(route, outer, |owner| {
-                    route.origin.takes_packets(|| announcers.contains(&owner))
-                })?;
-                Some(Conflict { zone, outer, owner })
-            });
-            meeting.conflicts.extend(conflict);
-            if let Some(spoke) = spoke.filter(|it| route.origin == Origin::Static && *it != zone) {
+            let mut find = |tag: Option<&'a str>| {
+                around().find_map(|outer| {
+                    let owner = self.owner(route, outer, tag, |owner| {
+                        route
+                            .origin
+                            .takes_packets(outer == prefix, || announcers.contains(&owner))
+                    })?;
+                    Some(Conflict {
+                        zone,
+                        outer,
+                        owner,
+                        is_between_tags: tag.is_none(),
+                    })
+                })
+            };
+            if let Some(any) = find(None) {
+                meeting
+                    .conflicts
+                    .push(find(Some(&route.entrance.tag)).unwrap_or(any));
+            }
+            if let Some(spoke) = spoke.filter(|it| route.origin.is_static() && *it != zone) {
                 meeting.repetitions.push(Repetition {
                     hub: zone,
                     spoke,
@@ -231,11 +262,13 @@ impl<'a> Comparison<'a> {
         Some(meeting)
     }
 
-    /// Returns another zone that has the subnet `outer` where it meets the route, and that `counts`.
+    /// Returns another zone that has the subnet `outer` where it meets the route, with a tag if one is given, and that
+    /// `counts`.
     fn owner(
         &mut self,
         route: &'a Route,
         outer: IpNet,
+        tag: Option<&'a str>,
         counts: impl Fn(RowId) -> bool,
     ) -> Option<RowId> {
         let (routes, topology) = (self.routes, self.topology);
@@ -243,8 +276,10 @@ impl<'a> Comparison<'a> {
         let owners = self.owners.entry(outer).or_insert_with(|| {
             let mut owners = Owners::new();
             for subnet in routes.connected_at(outer).filter(is_learned) {
-                let key = (&*subnet.entrance.table, &*subnet.entrance.switch);
-                owners.entry(key).or_default().insert(subnet.zone);
+                for tag in [None, Some(&*subnet.entrance.tag)] {
+                    let key = (&*subnet.entrance.table, &*subnet.entrance.switch, tag);
+                    owners.entry(key).or_default().insert(subnet.zone);
+                }
             }
             owners
         });
@@ -252,7 +287,8 @@ impl<'a> Comparison<'a> {
             return None;
         }
         let switches = topology.joined.with(&route.entrance.switch);
-        let zones = switches.filter_map(|switch| owners.get(&(&*route.entrance.table, switch)));
+        let zones =
+            switches.filter_map(|switch| owners.get(&(&*route.entrance.table, switch, tag)));
         let mut zones = zones.flatten().copied();
         zones.find(|owner| *owner != route.zone && counts(*owner))
     }

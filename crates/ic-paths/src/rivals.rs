@@ -39,8 +39,9 @@ impl Analysis {
             && outer.entrance != inner.entrance
             && outer.origin == Origin::Connected
             && outer.entrance.table == inner.entrance.table
-            && prefixes
-                .is_some_and(|(a, b)| a.contains(&b) && inner.origin.takes_packets(|| a == b))
+            && prefixes.is_some_and(|(a, b)| {
+                a.contains(&b) && inner.origin.takes_packets(a == b, || false)
+            })
             && switches.any(|it| it == inner.entrance.switch)
     }
 }

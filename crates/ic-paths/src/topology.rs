@@ -13,6 +13,7 @@ use ic_rows::switches::ROUTER_PORT;
 use ipnet::IpNet;
 
 use crate::links::Clash;
+use crate::walk::Site;
 
 /// A zone's port on a transit switch or router.
 #[derive(Debug)]
@@ -77,6 +78,8 @@ pub struct JoinedSwitches {
     sets: Vec<BTreeSet<String>>,
     /// The positions of the sets that have each switch. A comparison thus reads each set only once.
     positions: BTreeMap<String, Vec<usize>>,
+    /// See [`JoinedSwitches::tenant`]. It lacks the switches that are in no set.
+    tenants: BTreeMap<String, String>,
 }
 
 impl JoinedSwitches {
@@ -85,6 +88,52 @@ impl JoinedSwitches {
         let positions = self.positions.get(switch).into_iter().flatten();
         let others = positions.flat_map(|it| self.sets[*it].iter().map(String::as_str));
         std::iter::once(switch).chain(others)
+    }
+
+    /// Returns the *tenant* of a switch: the first of all switches that routers connect it with, directly or not.
+    pub fn tenant<'a>(&'a self, switch: &'a str) -> &'a str {
+        self.tenants.get(switch).map_or(switch, String::as_str)
+    }
+
+    fn find_tenants(&mut self) {
+        let mut is_read = vec![false; self.sets.len()];
+        for first in self.positions.keys() {
+            let mut open = vec![first];
+            while let Some(switch) = open.pop() {
+                if self.tenants.contains_key(switch) {
+                    continue;
+                }
+                self.tenants.insert(switch.clone(), first.clone());
+                for &position in self.positions.get(switch).into_iter().flatten() {
+                    if !std::mem::replace(&mut is_read[position], true) {
+                        open.extend(&self.sets[position]);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The switches on which a zone has routed ports, in order.
+#[derive(Debug, Default)]
+struct ZoneSwitches {
+    all: Vec<String>,
+    by_router: HashMap<String, Vec<String>>,
+}
+
+impl ZoneSwitches {
+    /// `ports` are sorted by switch.
+    fn new(ports: &[Arc<TransitPort>]) -> ZoneSwitches {
+        let mut zone = ZoneSwitches::default();
+        for port in ports.iter().filter(|port| port.is_routed) {
+            let own = zone.by_router.entry(port.router.clone()).or_default();
+            for switches in [own, &mut zone.all] {
+                if switches.last() != Some(&port.switch) {
+                    switches.push(port.switch.clone());
+                }
+            }
+        }
+        zone
     }
 }
 
@@ -97,6 +146,8 @@ pub struct Topology {
     /// The gateways by chassis name.
     pub gateways: BTreeMap<String, Arc<TransitGateway>>,
     pub joined: JoinedSwitches,
+    /// The switches that each router of a zone has routed ports on.
+    routers: BTreeMap<RowId, ZoneSwitches>,
     /// The switches without ports on which a zone has routes, while it has ports on others. OVN 23.03 leaves such routes
     /// behind when a zone moves, and no router learns them.
     pub abandoned: BTreeMap<RowId, BTreeSet<String>>,
@@ -149,6 +200,7 @@ impl Topology {
                         .push(Arc::clone(port));
                 }
             }
+            topology.routers.insert(*zone, ZoneSwitches::new(&ports));
             topology.ports.insert(*zone, ports);
         }
         topology.joined = topology.joined_switches();
@@ -200,22 +252,40 @@ impl Topology {
     }
 
     fn joined_switches(&self) -> JoinedSwitches {
-        let mut routers: HashMap<(RowId, &str), BTreeSet<&str>> = HashMap::new();
-        for port in self.ports.values().flatten().filter(|port| port.is_routed) {
-            let switches = routers.entry((port.zone, &port.router)).or_default();
-            switches.insert(&port.switch);
-        }
-        let sets: BTreeSet<_> = routers.into_values().filter(|set| set.len() > 1).collect();
+        let routers = self
+            .routers
+            .values()
+            .flat_map(|zone| zone.by_router.values());
+        let sets: BTreeSet<&Vec<String>> = routers.filter(|set| set.len() > 1).collect();
         let mut joined = JoinedSwitches::default();
         for (position, set) in sets.into_iter().enumerate() {
-            let set = BTreeSet::from_iter(set.into_iter().map(str::to_owned));
+            let set = BTreeSet::from_iter(set.iter().cloned());
             for switch in &set {
                 let positions = joined.positions.entry(switch.clone()).or_default();
                 positions.push(position);
             }
             joined.sets.push(set);
         }
+        joined.find_tenants();
         joined
+    }
+
+    /// Returns the switches that a router has routed ports on, in order.
+    pub fn switches_of(&self, site: Site) -> &[String] {
+        let switches = self
+            .routers
+            .get(&site.zone)
+            .and_then(|zone| match site.router {
+                Some(router) => zone.by_router.get(router),
+                None => Some(&zone.all),
+            });
+        switches.map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the tenant of a router's switches. `None` for a whole zone.
+    pub fn tenant_of(&self, site: Site) -> Option<&str> {
+        site.router?;
+        Some(self.joined.tenant(self.switches_of(site).first()?))
     }
 
     /// Returns all ports of a zone.

@@ -10,13 +10,17 @@ use ipnet::IpNet;
 
 use crate::analysis::Analysis;
 use crate::links::{Clash, GatewayFault, SwitchFault, VXLAN, common_tunnel};
+use crate::rival_routes::Rivalry;
 use crate::topology::TransitPort;
 
 /// Maximum number of zones that a walk passes through. Beyond it, the rows are taken to end.
 const MAX_ZONES: usize = 16;
 
+/// Maximum number of a router's switches on which routes are looked up one by one. With more, all routes are read.
+const MAX_LOOKUPS: usize = 8;
+
 /// A router of a zone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Site<'a> {
     pub zone: RowId,
     /// See [`TransitPort::router`]. `None` for all routers of the zone.
@@ -37,13 +41,7 @@ impl<'a> Site<'a> {
 /// A missing link.
 #[derive(Debug, Clone, Copy)]
 pub enum Fault<'a> {
-    /// The subnet `outer` of `owner` also has addresses of the route `inner` of `zone`.
-    Overlap {
-        zone: RowId,
-        inner: IpNet,
-        owner: RowId,
-        outer: IpNet,
-    },
+    Overlap(Rivalry),
     /// The route is in a table that the router is not seen to use.
     Table,
     Hop(HopFault),
@@ -75,13 +73,22 @@ pub struct Step<'a> {
     pub to: Option<&'a TransitPort>,
     /// The first link that is missing.
     pub fault: Option<Fault<'a>>,
+    /// An overlap with a route of another tag, which is a missing link only if the router learns both.
+    pub rivalry: Option<Rivalry>,
+}
+
+impl Step<'_> {
+    /// Returns whether another step leads to another tenant: to another router, by another tag.
+    fn is_apart_from(&self, other: &Step) -> bool {
+        self.entrance.tag != other.entrance.tag && self.to.map(Site::of) != other.to.map(Site::of)
+    }
 }
 
 /// How a walk has ended, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     Arrived,
-    /// No route is offered, and one that was set by hand would find all its links.
+    /// No route is offered, and one that was set by hand would find all its links. Or see [`Walk::depends_on_tags`].
     Unknown,
     /// A path is there, with a missing link.
     Broken,
@@ -105,8 +112,32 @@ impl<'a> Walk<'a> {
         self.steps.iter().find_map(|step| Some((step, step.fault?)))
     }
 
+    /// Returns whether the zones' tag rules decide if packets arrive: routes with different tags overlap, or only those
+    /// of other tenants have missing links.
+    pub fn depends_on_tags(&self) -> bool {
+        let broken: Vec<&Step> = self
+            .steps
+            .iter()
+            .filter(|step| step.fault.is_some())
+            .collect();
+        let Some(first) = broken.first() else {
+            return self.steps.iter().any(|step| step.rivalry.is_some());
+        };
+        let is_shadowing = |step: &&Step| {
+            step.rivalry
+                .is_some_and(|rivalry| rivalry.inner != rivalry.outer)
+        };
+        let mut sound = self
+            .steps
+            .iter()
+            .filter(|step| step.fault.is_none() && step.from.zone == first.from.zone);
+        broken.iter().all(is_shadowing)
+            || sound.any(|step| broken.iter().all(|other| step.is_apart_from(other)))
+    }
+
     pub fn outcome(&self) -> Outcome {
         match self.fault() {
+            _ if self.depends_on_tags() => Outcome::Unknown,
             Some((_, Fault::Table | Fault::Family)) => Outcome::Unrouted,
             Some(_) => Outcome::Broken,
             None if self.end.is_some() || self.arrivals.is_empty() => Outcome::Unrouted,
@@ -161,16 +192,16 @@ impl Analysis {
         walk
     }
 
-    /// Returns the routes that a router uses for a destination: of those with the longest prefix, the connected ones or
-    /// else all.
+    /// Returns the routes that a router uses for a destination: of those with the longest prefix, those of the highest
+    /// rank.
     pub(crate) fn best_offers<'a>(&'a self, site: Site<'a>, target: IpNet) -> Vec<&'a Route> {
         for mut routes in self.offers(site, target) {
             routes.retain(|route| {
                 self.learner(site, &route.entrance)
                     .is_some_and(|(_, fault)| fault.is_none())
             });
-            let has_connected = routes.iter().any(|it| it.origin == Origin::Connected);
-            routes.retain(|it| !has_connected || it.origin == Origin::Connected);
+            let rank = routes.iter().map(|route| route.origin.rank()).max();
+            routes.retain(|route| Some(route.origin.rank()) == rank);
             if !routes.is_empty() {
                 fn way(route: &Route) -> impl Ord {
                     (&route.entrance.switch, &route.entrance.next_hop, route.zone)
@@ -186,16 +217,28 @@ impl Analysis {
     /// Returns the routes of other zones to a destination on a router's switches, by prefix, the longest first.
     fn offers<'a>(&'a self, site: Site<'a>, target: IpNet) -> impl Iterator<Item = Vec<&'a Route>> {
         self.routes.around(target).rev().map(move |prefix| {
-            self.count_examined(1);
-            let routes = self.routes.at(prefix).inspect(|_| self.count_examined(1));
+            let mut routes = self.routes_seen(site, prefix);
+            routes.retain(|route| route.zone != site.zone);
             routes
-                .filter(|it| it.zone != site.zone && self.sees(site, it))
-                .collect()
         })
     }
 
+    /// Returns the routes of all zones with a prefix on a router's switches.
+    pub(crate) fn routes_seen(&self, site: Site, prefix: IpNet) -> Vec<&Route> {
+        self.count_examined(1);
+        let switches = self.topology.switches_of(site);
+        if switches.len() > MAX_LOOKUPS {
+            let routes = self.routes.at(prefix).inspect(|_| self.count_examined(1));
+            return routes.filter(|route| self.sees(site, route)).collect();
+        }
+        let routes = switches
+            .iter()
+            .flat_map(|switch| self.routes.on_switch(prefix, switch));
+        routes.inspect(|_| self.count_examined(1)).collect()
+    }
+
     /// Returns the ports of a router on a switch.
-    fn ports_of<'a>(
+    pub(crate) fn ports_of<'a>(
         &'a self,
         site: Site<'a>,
         switch: &str,
@@ -223,9 +266,8 @@ impl Analysis {
     ) -> Option<(&'a TransitPort, Option<Fault<'a>>)> {
         let first = self.ports_of(site, &entrance.switch).next()?;
         // A port learns the main table and its own, which shows in the routes that it advertises.
-        let is_same_table =
-            |own: &Entrance| own.switch == entrance.switch && own.table == entrance.table;
-        if !entrance.table.is_empty() && !self.entrances(site.zone).any(is_same_table) {
+        let own = || self.entrances_on(site.zone, &entrance.switch);
+        if !entrance.table.is_empty() && !own().any(|own| own.table == entrance.table) {
             return Some((first, Some(Fault::Table)));
         }
         let hop = match entrance.learnable_hop() {
@@ -254,7 +296,10 @@ impl Analysis {
         let prefix = route.offered_prefix()?;
         let mut step = self.step(site, route.zone, Arc::clone(&route.entrance), prefix)?;
         step.origin = Some(route.origin);
-        step.fault = self.overlap(site, route, prefix, target).or(step.fault);
+        match self.overlap(site, route, prefix, target) {
+            Some(rivalry) if !rivalry.is_between_tags => step.fault = Some(Fault::Overlap(rivalry)),
+            rivalry => step.rivalry = rivalry,
+        }
         Some(step)
     }
 
@@ -280,6 +325,7 @@ impl Analysis {
             from,
             to: to.ok().map(|(port, _)| port.as_ref()),
             fault,
+            rivalry: None,
         })
     }
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ic_view::text::Text;
 use ic_view::view::Trace;
 use serde::{Deserialize, Serialize};
-/// Returns the view, or with `[{"zone": NAME}]` one zone whole.
+/// Returns the view, or the part of it that `[PART]` names: see [`ViewPart`].
 pub const INTERCONNECTION: &str = "ovn_ic_db.interconnection";
 /// Returns the events, or with `[{"after": NUMBER}]` those with higher numbers.
 pub const EVENTS: &str = "ovn_ic_db.events";
@@ -17,7 +17,7 @@ pub const EXPECTED: &str = "ovn_ic_db.expected";
 pub const RECORD: &str = "ovn_ic_db.record";
 /// Takes `[[PORT, ...]]`, the ports that a restore has brought back.
 pub const RESTORED_PORTS: &str = "ovn_ic_db.restored_ports";
-/// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].
+/// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`]. `"switch"` is optional.
 pub const TRACE: &str = "ovn_ic_db.trace";
 /// Takes `[PUBLICATION]` from a gateway, and returns a `Receipt`. With `[]`, it only says whether the caller may publish.
 pub const PUBLISH: &str = "ovn_ic_db.publish";
@@ -39,6 +39,21 @@ pub const SETTINGS: &str = "ovn_ic_db.settings";
 
 /// How the error begins that a server replies with in the place of a view that has stopped.
 pub const VIEW_STOPPED_PREFIX: &str = "the view stopped";
+
+/// The words with which a server rejects parameters that it does not know, as 0.12.0 does a switch.
+pub const UNKNOWN_PARAMETERS: &str = "request params must be";
+
+/// The parameter of [`INTERCONNECTION`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ViewPart {
+    /// The view with all subnets of a zone.
+    Zone(String),
+    /// The view of one transit switch.
+    Switch(String),
+    /// With `true`, only what tells which server has the best view.
+    Brief(bool),
+}
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.
 pub const MAX_TEXT: usize = 200;

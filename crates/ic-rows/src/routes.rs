@@ -5,19 +5,22 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ic_addresses::is_link_local_hop;
+use ic_view::hashes::fnv;
 use ipnet::IpNet;
 
 use crate::claims::count_key;
 use crate::network::{Address, Network};
-use crate::row::RowId;
+use crate::row::{RouteMarks, RowId};
 use crate::shrink::shrink_if_sparse;
 
-/// Where a zone has a route from. Of routes with the same prefix, a router prefers connected ones.
+/// Where a zone has a route from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
     /// A subnet of the zone itself.
     Connected,
     Static,
+    /// A static route with `override-connected`.
+    Overriding,
     /// Learned by a routing protocol.
     Dynamic,
     /// The address of a load balancer.
@@ -26,23 +29,43 @@ pub enum Origin {
 
 impl Origin {
     /// Reads `Route.origin`. The oldest schemas lack the column.
-    pub fn new(text: &str) -> Origin {
+    ///
+    /// A subnet in a route table has `override-connected` too. It only makes that row win against its twin in the main
+    /// table, so the option counts for static routes alone.
+    pub fn new(text: &str, marks: &RouteMarks) -> Origin {
         match text {
+            "connected" if marks.is_from_protocol => Origin::Dynamic,
             "" | "connected" => Origin::Connected,
             "connected-dynamic" => Origin::Dynamic,
             "loadbalancer" => Origin::LoadBalancer,
+            _ if marks.overrides_connected => Origin::Overriding,
             _ => Origin::Static,
         }
     }
 
-    /// Returns whether such a route takes packets from another zone's subnet that contains it or is the same.
-    /// `has_same_prefix` tells whether that zone also advertises the very prefix.
-    pub fn takes_packets(self, has_same_prefix: impl FnOnce() -> bool) -> bool {
+    /// Returns whether somebody has set the route by hand.
+    pub fn is_static(self) -> bool {
+        matches!(self, Origin::Static | Origin::Overriding)
+    }
+
+    /// Returns the rank among routes with the same prefix, as in OVN 26.09. A router uses those with the highest.
+    pub fn rank(self) -> u8 {
         match self {
+            Origin::Static | Origin::LoadBalancer => 0,
+            Origin::Connected | Origin::Dynamic => 1,
+            Origin::Overriding => 2,
+        }
+    }
+
+    /// Returns whether such a route takes packets from another zone's subnet that contains it or `is_equal` to it.
+    /// `has_same_prefix` tells whether that zone also advertises the very prefix.
+    pub fn takes_packets(self, is_equal: bool, has_same_prefix: impl FnOnce() -> bool) -> bool {
+        match self {
+            _ if is_equal => self.rank() >= Origin::Connected.rank(),
             Origin::Connected => true,
-            // A static route that repeats a subnet loses against it. One for a part of it wins, and sends even the
-            // owner's packets away, unless the owner has such a route itself.
-            Origin::Static => !has_same_prefix(),
+            // A route for a part of a subnet wins, and sends even the owner's packets away, unless the owner has such a
+            // route itself.
+            Origin::Static | Origin::Overriding => !has_same_prefix(),
             // Anycast, and hosts that move between zones.
             Origin::Dynamic | Origin::LoadBalancer => false,
         }
@@ -52,7 +75,7 @@ impl Origin {
     pub fn name(self) -> &'static str {
         match self {
             Origin::Connected => "connected",
-            Origin::Static => "static",
+            Origin::Static | Origin::Overriding => "static",
             Origin::Dynamic => "connected-dynamic",
             Origin::LoadBalancer => "loadbalancer",
         }
@@ -67,6 +90,8 @@ pub struct Entrance {
     /// The route table. Empty for the main one.
     pub table: String,
     pub next_hop: Address,
+    /// See [`RouteMarks::tag`].
+    pub tag: String,
 }
 
 /// A route, in less memory than its row: there are more routes than other rows.
@@ -91,12 +116,39 @@ impl Route {
     }
 }
 
+/// The place of an offered route among all others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    prefix: IpNet,
+    /// Whether it is no subnet. Subnets thus come first.
+    is_other: bool,
+    /// A hash of its switch's name. Hundreds of tenants can have the same prefix, each on a switch of its own.
+    switch: u32,
+    id: RowId,
+}
+
+impl Key {
+    fn new(prefix: IpNet, is_other: bool, switch: u32, id: RowId) -> Key {
+        Key {
+            prefix,
+            is_other,
+            switch,
+            id,
+        }
+    }
+
+    fn of(prefix: IpNet, route: &Route, id: RowId) -> Key {
+        let switch = fnv(route.entrance.switch.bytes());
+        Key::new(prefix, route.origin != Origin::Connected, switch, id)
+    }
+}
+
 /// All routes.
 #[derive(Debug, Default)]
 pub struct Routes {
     by_id: HashMap<RowId, Route>,
     /// The routes that are offered. In this order, each prefix is directly followed by those within it.
-    by_prefix: BTreeSet<(IpNet, Origin, RowId)>,
+    by_prefix: BTreeSet<Key>,
     /// The number of offered routes for each address family and prefix length. The key's flag is true for IPv6.
     lengths: BTreeMap<(bool, u8), usize>,
 }
@@ -104,7 +156,7 @@ pub struct Routes {
 impl Routes {
     pub fn insert(&mut self, id: RowId, route: Route) {
         if let Some(prefix) = route.offered_prefix() {
-            self.by_prefix.insert((prefix, route.origin, id));
+            self.by_prefix.insert(Key::of(prefix, &route, id));
             count_key(&mut self.lengths, family_and_length(prefix), true);
         }
         self.by_id.insert(id, route);
@@ -114,7 +166,7 @@ impl Routes {
         let route = self.by_id.remove(&id)?;
         shrink_if_sparse(&mut self.by_id);
         if let Some(prefix) = route.offered_prefix() {
-            self.by_prefix.remove(&(prefix, route.origin, id));
+            self.by_prefix.remove(&Key::of(prefix, &route, id));
             count_key(&mut self.lengths, family_and_length(prefix), false);
         }
         Some(route)
@@ -130,9 +182,26 @@ impl Routes {
 
     /// Returns the offered routes with this prefix, the connected ones first.
     pub fn at(&self, prefix: IpNet) -> impl Iterator<Item = &Route> {
-        let range = (prefix, Origin::Connected, 0)..=(prefix, Origin::LoadBalancer, RowId::MAX);
-        let ids = self.by_prefix.range(range);
-        ids.filter_map(|(.., id)| self.by_id.get(id))
+        let keys = self
+            .keys_from(prefix)
+            .take_while(move |key| key.prefix == prefix);
+        keys.filter_map(|key| self.by_id.get(&key.id))
+    }
+
+    /// Returns the offered routes with this prefix on one switch, without reading the others.
+    pub fn on_switch<'a>(&'a self, prefix: IpNet, switch: &str) -> impl Iterator<Item = &'a Route> {
+        let hash = fnv(switch.bytes());
+        let keys = [false, true].into_iter().flat_map(move |is_other| {
+            let first = Key::new(prefix, is_other, hash, 0);
+            let rest = self.by_prefix.range(first..);
+            rest.take_while(move |key| Key { id: 0, ..**key } == first)
+        });
+        let routes = keys.filter_map(|key| self.by_id.get(&key.id));
+        routes.filter(move |route| route.entrance.switch == switch)
+    }
+
+    fn keys_from(&self, prefix: IpNet) -> impl Iterator<Item = &Key> {
+        self.by_prefix.range(Key::new(prefix, false, 0, 0)..)
     }
 
     /// Returns the connected routes with this prefix.
@@ -152,14 +221,14 @@ impl Routes {
 
     /// Returns the prefixes of the offered routes within the given one, in order, once for each route.
     pub fn within(&self, prefix: IpNet) -> impl Iterator<Item = IpNet> {
-        let rest = self.by_prefix.range((prefix, Origin::Connected, 0)..);
-        rest.map(|(inner, ..)| *inner)
+        self.keys_from(prefix)
+            .map(|key| key.prefix)
             .take_while(move |inner| prefix.contains(inner))
     }
 
     /// Returns the prefixes of all offered routes, in order, once for each route.
     pub fn prefixes(&self) -> impl Iterator<Item = IpNet> {
-        self.by_prefix.iter().map(|(prefix, ..)| *prefix)
+        self.by_prefix.iter().map(|key| key.prefix)
     }
 }
 

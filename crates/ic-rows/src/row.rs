@@ -91,6 +91,7 @@ pub enum Row {
         origin: String,
         /// Whether it has `external_ids:lr-id`, which OVN 23.03 does not write yet. `None` if no `ovn-ic` has written it.
         names_router: Option<bool>,
+        marks: RouteMarks,
     },
     /// `Service_Monitor`. It has no owner, as several zones write it.
     HealthCheck {
@@ -111,6 +112,18 @@ pub enum Row {
     },
     /// A [`Row::Route`] or [`Row::Port`] that has the guard's mark.
     Withheld(Box<Row>),
+}
+
+/// What `external_ids` and `options` of a route say about it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RouteMarks {
+    /// The `ic-route-tag` of the router port that advertises it. Empty if it has none.
+    pub tag: String,
+    /// Whether the router has learned it by a routing protocol. Such a route stems from no northbound row, so its
+    /// `nb-id` is the router's. Its origin is `connected` in OVN 26.03, and in a route table.
+    pub is_from_protocol: bool,
+    /// Whether it has `override-connected`.
+    pub overrides_connected: bool,
 }
 
 impl Row {

@@ -25,6 +25,13 @@ const MAX_ACCEPTED: usize = 5;
 pub fn status(view: &View) -> String {
     let mut out = String::new();
     write_verdict(&mut out, view);
+    if let Some(selection) = &view.selection {
+        let text = view
+            .selection_error()
+            .cloned()
+            .unwrap_or_else(|| selection.text());
+        write_paragraph(&mut out, &crate::names::sentence(&text, &[]), DIM);
+    }
     let findings: Vec<_> = view.findings.iter().take(MAX_FINDINGS).collect();
     write_findings(&mut out, &findings, view, false);
     if let hidden @ 1.. = view.findings.len() - findings.len() {

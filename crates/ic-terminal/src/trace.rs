@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use ic_view::format::age;
-use ic_view::text::Text;
+use ic_view::text::{Text, text};
 use ic_view::view::{Answer, Check, Subject, Trace, Way};
 use unicode_width::UnicodeWidthStr;
 
@@ -29,6 +29,16 @@ pub fn trace(trace: &Trace) -> String {
 
     let mut out = String::new();
     write_paragraph(&mut out, &text(&trace.text), BOLD);
+    if !trace.routers.is_empty() {
+        out.push('\n');
+        for router in &trace.routers {
+            let line = text!("{:name} {}: {}", router.switch, router.place(), router.text);
+            write_item(&mut out, "  ", &text(&line));
+        }
+        if let Some(unlisted) = trace.unlisted_routers() {
+            write_item(&mut out, "  ", &text(&unlisted));
+        }
+    }
     let rows: Vec<Row> = trace
         .ways
         .iter()

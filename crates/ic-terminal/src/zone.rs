@@ -1,7 +1,10 @@
 //! The screen of `zone show`.
 
+use std::collections::BTreeMap;
+
 use ic_view::format::{age, counted};
 use ic_view::learning::learned;
+use ic_view::name_order::OrderedName;
 use ic_view::view::{Connection, Evidence, Gateway, Port, Timestamp, View, Writer, Zone};
 
 use crate::acceptances::write_acceptances;
@@ -81,14 +84,11 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
             (Some(writer), Connection::Connected { .. }) if writer.connected => origin(writer),
             (Some(writer), _) => format!("last from {}", line(&writer.host)),
         };
-        let subnets: Vec<_> = zone.subnets.iter().map(|it| it.network.clone()).collect();
-        let facts = facts(
-            writer,
-            &zone.gateways,
-            &zone.ports,
-            &subnets,
-            zone.subnet_count,
-        );
+        let mut subnets = subnets_by_switch(zone);
+        if let hidden @ 1.. = zone.subnet_count.saturating_sub(zone.subnets.len()) {
+            subnets.push(format!("and {hidden} more"));
+        }
+        let facts = facts(writer, &zone.gateways, &zone.ports, subnets);
         return table(&[("", facts)]).write(out);
     }
     let facts = zone.writers.iter().map(|writer| cluster_facts(writer, now));
@@ -122,22 +122,48 @@ fn cluster_facts(writer: &Writer, now: Timestamp) -> Facts {
         (true, Some(since)) => format!("{}, for {}", origin(writer), age(now, since)),
         (true, None) => origin(writer),
     };
-    facts(
-        host,
-        &writer.gateways,
-        &writer.ports,
-        &writer.subnets,
-        writer.subnets.len(),
-    )
+    let subnets = subnet_lines(&writer.subnets, writer.subnets.len());
+    facts(host, &writer.gateways, &writer.ports, subnets)
 }
 
-fn facts(
-    writer: String,
-    gateways: &[Gateway],
-    ports: &[Port],
-    subnets: &[String],
-    subnet_count: usize,
-) -> Facts {
+/// Returns the lines of a zone's subnets. If it has several switches, each line names those of its subnets.
+fn subnets_by_switch(zone: &Zone) -> Vec<String> {
+    let is_labeled = zone.has_several_switches();
+    let mut groups: BTreeMap<Vec<OrderedName>, Vec<String>> = BTreeMap::new();
+    for subnet in &zone.subnets {
+        let switches = subnet.switches.iter().filter(|_| is_labeled).cloned();
+        let group = groups
+            .entry(switches.map(OrderedName).collect())
+            .or_default();
+        group.push(subnet.network.clone());
+    }
+    let mut lines = Vec::new();
+    for (switches, subnets) in groups {
+        let switches: Vec<String> = switches.iter().map(|switch| name(&switch.0)).collect();
+        let label = if is_labeled {
+            format!(" on {}", switches.join(", "))
+        } else {
+            String::new()
+        };
+        lines.extend(
+            subnet_lines(&subnets, zone.subnets.len())
+                .into_iter()
+                .map(|line| line + &label),
+        );
+    }
+    lines
+}
+
+/// Returns a line for each subnet, or one for all of them if the zone has many. `count` is how many it has.
+fn subnet_lines(subnets: &[String], count: usize) -> Vec<String> {
+    let lines: Vec<String> = subnets.iter().map(|subnet| line(subnet)).collect();
+    if count > MAX_SUBNET_LINES {
+        return vec![lines.join(", ")];
+    }
+    lines
+}
+
+fn facts(writer: String, gateways: &[Gateway], ports: &[Port], subnets: Vec<String>) -> Facts {
     let gateway = |gateway: &Gateway| {
         let is_bound = |port: &Port| port.gateway.as_ref() == Some(&gateway.host);
         // With one gateway there is no choice to show.
@@ -159,14 +185,6 @@ fn facts(
             Some((last, lines)) if *last == label => lines.push(addresses),
             _ => facts.push((label, vec![addresses])),
         }
-    }
-    let mut subnets: Vec<String> = subnets.iter().map(|subnet| line(subnet)).collect();
-    let hidden = subnet_count.saturating_sub(subnets.len());
-    if subnets.len() > MAX_SUBNET_LINES {
-        subnets = vec![subnets.join(", ")];
-    }
-    if hidden > 0 {
-        subnets.push(format!("and {hidden} more"));
     }
     facts.push(("Advertises".to_owned(), subnets));
     facts

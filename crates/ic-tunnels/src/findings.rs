@@ -297,6 +297,7 @@ impl<'a> Survey<'a> {
         if !group.gateways.is_empty() {
             issue.extent = self.far_zones(group);
         }
+        issue.set_switches(self.switches_of(&group.paths));
         issue.evidence = self.evidence(&group.paths);
         issue.grace = GRACE;
         let cause = group

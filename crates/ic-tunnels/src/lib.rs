@@ -19,6 +19,7 @@ pub mod pairs;
 pub mod port_mtus;
 pub mod publication;
 pub mod saved;
+mod selection;
 mod silence;
 pub mod store;
 mod summary;

@@ -9,15 +9,23 @@ use crate::findings::named;
 use crate::survey::{Listed, Survey};
 
 /// Maximum number of paths in the view, besides their ways back.
-const MAX_SHOWN: usize = 500;
+pub(crate) const MAX_SHOWN: usize = 500;
 
 impl Survey<'_> {
     /// Returns the view's part, with the paths of one zone or of all.
     pub fn view(&self, zone: Option<&str>) -> Tunnels {
-        let zones = self.zones();
+        Survey::summarize(self.zones(), self.shown_paths(zone), self.stale.len())
+    }
+
+    /// Adds the counts and the sentence. `unmeasured_faults` is the number of stale paths.
+    pub(crate) fn summarize(
+        zones: Vec<ZoneTunnels>,
+        paths: Vec<TunnelPath>,
+        unmeasured_faults: usize,
+    ) -> Tunnels {
         let counts = zones.iter().map(|it| it.counts).sum();
         let mut text = sentence(counts, &zones);
-        match self.stale.len() {
+        match unmeasured_faults {
             0 => {}
             1 => text = text!("{} 1 path failed when it was last measured.", text),
             number => {
@@ -31,14 +39,14 @@ impl Survey<'_> {
         }
         Tunnels {
             text,
-            unmeasured_faults: self.stale.len(),
+            unmeasured_faults,
             counts,
             zones,
-            paths: self.shown_paths(zone),
+            paths,
         }
     }
 
-    fn zones(&self) -> Vec<ZoneTunnels> {
+    pub(crate) fn zones(&self) -> Vec<ZoneTunnels> {
         let layout = self.layout;
         let mut zones = vec![ZoneTunnels::default(); layout.of_zone.len()];
         let place = |gateway| {
@@ -111,7 +119,7 @@ impl Survey<'_> {
             .collect()
     }
 
-    fn shown_path(&self, from: usize, to: usize) -> TunnelPath {
+    pub(crate) fn shown_path(&self, from: usize, to: usize) -> TunnelPath {
         let end = |port| PathEnd {
             zone: self.layout.port(port).zone.clone(),
             port: self.layout.port(port).name.clone(),

@@ -63,6 +63,10 @@ impl StoredAcceptance {
 
     /// Returns whether a finding with this acceptance's key is the accepted one, or what is left of it.
     pub fn covers(&self, finding: &Finding) -> bool {
+        // A large fingerprint is a single hash, which does not show that a warning is what is left of a critical finding.
+        if finding.is_overlap_of_tags() && self.fingerprint == finding.confirmed_fingerprint() {
+            return true;
+        }
         let is_accepted = |it: &String| extent::is_extent(it) || self.fingerprint.contains(it);
         if finding.fingerprint.is_empty() || !finding.fingerprint.iter().all(is_accepted) {
             return false;
@@ -160,6 +164,8 @@ mod tests {
         assert_eq!(fingerprint(&large).len(), 1);
         assert!(covers(&large, overlap(critical, 0..200)));
         assert!(!covers(&large, overlap(critical, 1..201)));
+        assert!(covers(&large, overlap(warning, 0..200)));
+        assert!(!covers(&overlap(warning, 0..200), large));
     }
 
     #[test]

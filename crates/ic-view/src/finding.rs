@@ -37,6 +37,8 @@ pub struct Issue {
     pub commands: Vec<Command>,
     /// What it is about. The first one is the main one.
     pub subjects: Vec<Subject>,
+    /// See [`Finding::switches`]. They are not part of the fingerprint.
+    pub switches: Vec<String>,
     /// How many of the zones in `subjects` it does not affect, if it is not known which ones it does.
     pub unaffected: usize,
     /// What tells it from another trouble with the same key, beyond its subjects and the names and addresses in `what`.
@@ -69,6 +71,7 @@ impl Issue {
             evidence: Text::new(),
             commands: Vec::new(),
             subjects: Vec::new(),
+            switches: Vec::new(),
             unaffected: 0,
             details: Vec::new(),
             extent: Vec::new(),
@@ -102,7 +105,28 @@ impl Issue {
             evidence: self.evidence,
             commands: printable(self.commands),
             subjects: self.subjects,
+            switches: self.switches,
         }
+    }
+
+    /// Limits the issue to some transit switches.
+    pub fn set_switches<'a>(&mut self, switches: impl IntoIterator<Item = &'a str>) {
+        let switches: BTreeSet<&str> = switches.into_iter().collect();
+        self.switches = switches.into_iter().map(str::to_owned).collect();
+    }
+}
+
+impl Finding {
+    /// Returns whether it is an overlap between different route tags, which the zones' rules may keep apart.
+    pub fn is_overlap_of_tags(&self) -> bool {
+        self.kind == FindingKind::SubnetOverlap && self.severity == Severity::Warning
+    }
+
+    /// Returns the fingerprint that an overlap of tags has once the zones confirm it.
+    pub fn confirmed_fingerprint(&self) -> Vec<String> {
+        let mut issue = Issue::critical(self.kind, String::new(), self.what.clone(), Text::new());
+        issue.subjects.clone_from(&self.subjects);
+        fingerprint(&issue)
     }
 }
 

@@ -15,6 +15,7 @@ pub mod guard_wording;
 pub mod hashes;
 pub mod kube_ovn;
 pub mod learning;
+pub mod lookup;
 pub mod name_order;
 pub mod ovn_bugs;
 pub mod protection;

@@ -81,6 +81,27 @@ fn with_flags(command: &[&str], flags: &str) -> String {
     words.join(" ")
 }
 
+/// Returns the command that traces from the router on a transit switch.
+pub fn trace_on_switch(from: &str, to: &str, switch: &str) -> String {
+    let arguments = with_flags(&["trace", from, to], &switch_flag(switch));
+    format!("ovn-ic-db {arguments}")
+}
+
+/// Adds a transit switch to a command line, if that runs `trace` without one.
+pub fn add_switch(line: &mut String, switch: &str) {
+    let (command, flag) = ("ovn-ic-db trace ", switch_flag(switch));
+    if !line.contains(&flag) {
+        *line = line.replacen(command, &format!("{command}{flag} "), 1);
+    }
+}
+
+/// Returns `--switch` with a name, as words of a shell.
+pub fn switch_flag(switch: &str) -> String {
+    // A value that looks like a flag must be joined to its own.
+    let separator = if switch.starts_with('-') { '=' } else { ' ' };
+    format!("--switch{separator}{}", shell_word(switch))
+}
+
 /// Returns the check that repeats a command with the databases of two zones.
 pub fn zone_check(command: &[&str]) -> Check {
     Check {

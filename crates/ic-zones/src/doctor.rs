@@ -32,7 +32,9 @@ pub fn examine<'t>(evidence: &Evidence, tracer: &'t mut Tracer<'t>) -> Examinati
         }
         examination.faults.extend(faults);
         examination.notes.extend(zone.few_keys_left());
+        examination.notes.extend(evidence.learning_notes(zone));
     }
+    examination.tag_overlaps = evidence.tag_overlaps();
     let mut runs = Runs::new(evidence, tracer);
     let echoes = examination.follow_echoes(evidence, &mut runs);
     examination.add_losses(&echoes);
@@ -169,7 +171,8 @@ impl Examination {
                 zone.as_str() == loss.zone() && !(is_filter && loss.kind == Kind::PacketLost)
             })
         };
-        for loss in echoes.journeys.iter().filter_map(|it| it.outcome.fault()) {
+        let losses = echoes.journeys.iter().filter_map(|it| it.outcome.fault());
+        for loss in losses.filter(|loss| !matches!(loss.kind, Kind::Filtered | Kind::TagOverlap)) {
             match self
                 .faults
                 .iter_mut()

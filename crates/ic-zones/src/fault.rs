@@ -29,6 +29,10 @@ pub enum Kind {
     WrongRoute,
     /// `ovn-trace` shows that a packet is dropped or diverted.
     PacketLost,
+    /// A tag rule keeps a router from learning a route. That is what such rules are for, so it is no finding.
+    Filtered,
+    /// A router has overlapping routes with different tags. It confirms a warning of the server.
+    TagOverlap,
 }
 
 impl Kind {
@@ -39,10 +43,11 @@ impl Kind {
             Kind::MissingKey => "tunnel_key_missing",
             Kind::NoGateway => "no_gateway",
             Kind::NotAdvertised => "subnet_not_advertised",
-            Kind::NotLearned => "route_not_learned",
+            Kind::NotLearned | Kind::Filtered => "route_not_learned",
             Kind::OutOfSync => "zone_out_of_sync",
             Kind::WrongRoute => "wrong_route",
             Kind::PacketLost => "packet_lost",
+            Kind::TagOverlap => "subnet_overlap",
         }
     }
 

@@ -6,6 +6,7 @@ use ic_view::text::{Text, text};
 use ipnet::IpNet;
 
 use crate::tables::is_on;
+use crate::tags::TagRule;
 use crate::zone::{Router, RouterPort, Zone};
 
 /// Whether a zone learns a route or advertises it. OVN has separate options for each direction.
@@ -120,14 +121,7 @@ pub fn obstacle(
     {
         return Some(holder.obstacle(text!("{} lacks it", holder.option(&allow))));
     }
-    // Tags are columns of the offered routes that are not read, so this is only a possible reason.
-    let key = tag_filter(zone, port).filter(|_| exchange == Exchange::Learn)?;
-    let why = text!(
-        "port {:name} has {:code}, which may exclude it",
-        port.name,
-        key
-    );
-    Some(Holder::Port(port).obstacle(why))
+    None
 }
 
 /// Returns the name of the one zone-wide deny list that `ovn-ic` reads.
@@ -143,24 +137,29 @@ fn deny_list(zone: &Zone) -> &'static str {
     }
 }
 
-/// Returns the option by which a port selects the routes to learn by their tags.
-///
-/// From OVN 26.09 on, valid rules override the older option. `ovn-ic` ignores rules without an action or a tag.
-fn tag_filter(zone: &Zone, port: &RouterPort) -> Option<&'static str> {
-    const RULES: &str = "ic-route-learn-tag-rules";
-    const FILTER: &str = "ic-route-filter-tag";
-    let rules = port.options.get(RULES).and_then(|it| it.split_once(':'));
-    let has_rules = rules.is_some_and(|(action, tags)| {
-        matches!(action, "allow" | "block") && tags.split(',').any(|tag| !tag.is_empty())
-    });
-    if has_rules && release(zone).is_none_or(|it| it >= (26, 9)) {
-        return Some(RULES);
-    }
-    port.options.contains_key(FILTER).then_some(FILTER)
+/// Returns the rule by which a port does not learn the routes with a tag. `None` if it learns them.
+pub fn tag_obstacle(zone: &Zone, port: &RouterPort, tag: &str) -> Option<Obstacle> {
+    let rule = TagRule::of(zone, port).filter(|rule| !rule.admits(tag))?;
+    let route = match tag {
+        "" => text!("routes without a tag"),
+        tag => text!("its tag {:name}", tag),
+    };
+    let why = text!(
+        "port {:name} has {}, which excludes {}",
+        port.name,
+        rule.text(),
+        route
+    );
+    Some(Obstacle {
+        remedy: text!(
+            "If the two are meant to reach each other, correct this rule, or the other port's `ic-route-tag`."
+        ),
+        ..Holder::Port(port).obstacle(why)
+    })
 }
 
 /// Returns the year and the month of the zone's OVN release, or `None` if its `ovn-northd` has not recorded them.
-fn release(zone: &Zone) -> Option<(u32, u32)> {
+pub fn release(zone: &Zone) -> Option<(u32, u32)> {
     let mut parts = zone.options.get("northd_internal_version")?.split('.');
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }

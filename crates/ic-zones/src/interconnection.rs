@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use ic_addresses::{Mac, PortAddresses, route_prefix};
 use ic_rows::listing::{ListedZone, Listing};
+use ic_rows::routes::Origin;
 use ic_rows::row::{Row, RowChange, RowId};
 use ipnet::IpNet;
 
@@ -42,10 +43,18 @@ pub struct Offer {
     pub table: String,
     pub prefix: IpNet,
     pub next_hop: IpAddr,
-    /// Whether it is a subnet of the zone's router, rather than a static route or a load balancer.
-    pub is_connected: bool,
+    pub origin: Origin,
+    /// Its `ic-route-tag`. Empty if it has none.
+    pub tag: String,
     /// Whether the guard hides it from other zones.
     pub is_withheld: bool,
+}
+
+impl Offer {
+    /// Returns whether it is a subnet of the zone's router.
+    pub fn is_connected(&self) -> bool {
+        self.origin == Origin::Connected
+    }
 }
 
 /// The rows that can be read. The view has findings about the others.
@@ -136,7 +145,8 @@ impl Interconnection {
                 table: it.route_table,
                 prefix: route_prefix(&it.prefix)?,
                 next_hop: it.next_hop.parse().ok()?,
-                is_connected: it.origin == "connected",
+                origin: it.kind,
+                tag: it.tag,
                 is_withheld: it.withheld,
             })
         }));
@@ -181,12 +191,12 @@ impl Interconnection {
                 && !it.is_withheld
                 && self.ports_of(zone).any(|port| port.switch == it.switch)
         });
-        offers.max_by_key(|it| (it.prefix.prefix_len(), it.is_connected))
+        offers.max_by_key(|it| (it.prefix.prefix_len(), it.origin.rank()))
     }
 
     /// Returns the subnets that a zone advertises as its own.
     pub(crate) fn subnets_of<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = IpNet> {
-        let connected = self.offers_of(zone).filter(|it| it.is_connected);
+        let connected = self.offers_of(zone).filter(|it| it.is_connected());
         connected.map(|it| it.prefix)
     }
 

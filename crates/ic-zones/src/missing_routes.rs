@@ -5,10 +5,11 @@ use ipnet::IpNet;
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
-use crate::filters::{Exchange, Obstacle, ipv6_deny_bug, obstacle};
+use crate::filters::{Exchange, Obstacle, ipv6_deny_bug, obstacle, tag_obstacle};
 use crate::interconnection::{Offer, TransitPort};
 use crate::journey::Host;
 use crate::tables::is_on;
+use crate::tags;
 use crate::zone::{Router, RouterPort, Zone};
 
 impl Evidence {
@@ -27,13 +28,20 @@ impl Evidence {
         {
             return cause;
         }
-        for attachment @ (transit, _, port) in own.iter().copied() {
-            let mut offers = self.interconnection.offers.iter();
-            if let Some(offer) = offers.find(|it| {
-                it.is_for(transit, port) && it.is_connected && it.prefix.contains(&to.address)
-            }) {
-                return self.not_learned(zone, attachment, offer);
-            }
+        let offers = own.iter().flat_map(|attachment @ (transit, _, port)| {
+            let offers = self.interconnection.offers.iter().filter(move |offer| {
+                offer.is_for(transit, port)
+                    && offer.is_connected()
+                    && offer.prefix.contains(&to.address)
+            });
+            offers.map(move |offer| (*attachment, offer))
+        });
+        // Of several tenants' routes, the router is meant to learn the one that its rules admit.
+        let offer = offers.min_by_key(|((.., port), offer)| {
+            (!tags::admits(zone, port, offer), offer.zone != to.zone)
+        });
+        if let Some((attachment, offer)) = offer {
+            return self.not_learned(zone, attachment, offer);
         }
         // A zone that does not learn needs a route by hand, whatever the other one advertises.
         if !own.is_empty()
@@ -74,6 +82,9 @@ impl Evidence {
             offer.prefix,
             offer.zone
         );
+        if let Some(cause) = tag_obstacle(zone, port, &offer.tag) {
+            return by_option(Kind::Filtered, zone, &what, cause);
+        }
         let option = obstacle(zone, router, port, Exchange::Learn, offer.prefix);
         if let Some(cause) = option.or_else(|| ipv6_deny_bug(zone, offer.prefix)) {
             return by_option(Kind::NotLearned, zone, &what, cause);

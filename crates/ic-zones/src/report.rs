@@ -9,6 +9,7 @@ use ic_view::view::{Check, Finding, FindingKind, Severity, Subject, View};
 
 use crate::Evidence;
 use crate::fault::{EVIDENCE, Fault, Kind};
+use crate::tag_overlaps::TagOverlap;
 
 /// The result of comparing the zones with the interconnection.
 #[derive(Debug, Default)]
@@ -18,6 +19,7 @@ pub struct Examination {
     /// The commands that repeat the examination in the zones that need their own `ovn-trace`.
     pub further: Vec<Check>,
     pub(crate) faults: Vec<Fault>,
+    pub(crate) tag_overlaps: Vec<TagOverlap>,
     /// The zones that answer the echoes of all their neighbors.
     pub(crate) reached_zones: HashSet<String>,
     pub(crate) checks: Vec<Text>,
@@ -29,6 +31,7 @@ impl Examination {
     pub fn add_to(mut self, view: &mut View, evidence: &Evidence) {
         self.end_no_subnet(view);
         self.remove_symptoms(view);
+        self.settle_tag_overlaps(view, evidence);
         let mut groups: BTreeMap<(String, Kind), Vec<Fault>> = BTreeMap::new();
         let mut seen = HashSet::new();
         for fault in self.faults {
@@ -81,6 +84,60 @@ impl Examination {
         self.faults.retain(|fault| {
             fault.kind != Kind::NoGateway || !is_symptom(fault.zone(), FindingKind::NoPort)
         });
+    }
+
+    /// Confirms or clears the server's warnings about overlaps between tags. One stays if an unread zone may learn both.
+    fn settle_tag_overlaps(&mut self, view: &mut View, evidence: &Evidence) {
+        let overlaps = &self.tag_overlaps;
+        let proof = |finding: &Finding| overlaps.iter().find(|overlap| overlap.is_part_of(finding));
+        let mut confirmed = Vec::new();
+        for acceptance in &mut view.accepted {
+            confirmed.extend(
+                acceptance
+                    .finding
+                    .take_if(|it| it.is_overlap_of_tags() && proof(it).is_some()),
+            );
+        }
+        for findings in [&mut view.findings, &mut view.pending] {
+            findings.retain(|finding| {
+                if !finding.is_overlap_of_tags() {
+                    return true;
+                }
+                if proof(finding).is_some() {
+                    confirmed.push(finding.clone());
+                    return false;
+                }
+                let unread = evidence.unread_learner(finding);
+                // Without the interconnection's rows, no zone was looked into.
+                let is_cleared = unread.is_none() && !evidence.zones.is_empty();
+                if is_cleared {
+                    self.checks.push(text!(
+                        "{}, but with different tags, and no router has both.",
+                        finding.what
+                    ));
+                }
+                self.notes.extend(unread.map(|zone| {
+                    text!(
+                        "{}. To see whether the tags keep them apart, read {:name} too.",
+                        finding.what,
+                        zone
+                    )
+                }));
+                !is_cleared
+            });
+        }
+        for finding in confirmed {
+            if let Some(overlap) = proof(&finding) {
+                add(view, evidence, overlap.confirm(finding, evidence));
+            }
+        }
+        let within_zone = overlaps.iter().find(|overlap| !overlap.is_between_zones());
+        self.notes.extend(within_zone.map(|overlap| {
+            text!(
+                "{} Unless both lead to the same network, traffic reaches the wrong tenant.",
+                overlap.text()
+            )
+        }));
     }
 
     /// Removes the findings about zones that advertise nothing, and are reached all the same.

@@ -12,6 +12,7 @@ use crate::fault::{Fault, Kind};
 use crate::filters::{Exchange, obstacle};
 use crate::routing::{Decision, disabled, wrong_route};
 use crate::tables::is_on;
+use crate::tags;
 use crate::zone::{Router, RouterPort, Zone};
 
 impl Evidence {
@@ -41,7 +42,7 @@ impl Evidence {
                 .interconnection
                 .offers
                 .iter()
-                .filter(|it| it.is_for(transit, port))
+                .filter(|it| it.is_for(transit, port) && tags::admits(zone, port, it))
             {
                 // Zones commonly decline default routes, summaries and load balancers. The view compares own subnets.
                 let is_own = || {
@@ -52,7 +53,7 @@ impl Evidence {
                         .any(|it| offer.prefix.contains(it) || it.contains(&offer.prefix))
                 };
                 let is_plain = learned.contains(&offer.prefix) && !by_hand.contains(&offer.prefix);
-                if is_plain || !offer.is_connected || is_link_local(offer.prefix) || is_own() {
+                if is_plain || !offer.is_connected() || is_link_local(offer.prefix) || is_own() {
                     continue;
                 }
                 for branch in self.route(zone, (router, port), None, offer.prefix) {

@@ -18,7 +18,7 @@ pub const MAX_SUBNETS: usize = 32;
 pub struct Site<'a> {
     pub zone: &'a str,
     pub router: Option<&'a Router>,
-    ports: Vec<&'a TransitPort>,
+    pub ports: Vec<&'a TransitPort>,
     pub subnets: Vec<Subnet<'a>>,
     /// Whether the router shares a network with another router of its zone.
     is_linked: bool,
@@ -121,7 +121,7 @@ impl Evidence {
 
     fn all_sites<'a>(&'a self, name: &'a str) -> Vec<Site<'a>> {
         let offers = self.interconnection.offers_of(name);
-        let offers = offers.filter(|it| it.is_connected && !it.is_withheld);
+        let offers = offers.filter(|it| it.is_connected() && !it.is_withheld);
         let mut advertised: Vec<IpNet> = offers.map(|it| it.prefix).collect();
         let overdue = self
             .zone(name)
@@ -188,26 +188,38 @@ impl Evidence {
             return Vec::new();
         };
         let mut sites: Vec<Site> = zones.iter().flat_map(|it| self.all_sites(it)).collect();
-        let prefixes = sites.iter().flat_map(|it| &it.subnets).map(|it| it.prefix);
-        let longest = prefixes
-            .filter(|it| it.contains(&network))
-            .max_by_key(IpNet::prefix_len);
         sites.retain_mut(|site| {
-            let subnet = site.subnets.iter().find(|it| Some(it.prefix) == longest);
+            let subnets = site
+                .subnets
+                .iter()
+                .filter(|it| it.prefix.contains(&network));
+            let subnet = subnets.max_by_key(|it| it.prefix.prefix_len());
             site.subnets = Vec::from_iter(subnet.map(|it| Subnet {
                 asked: Some(network),
                 ..*it
             }));
             !site.subnets.is_empty()
         });
+        sites
+    }
+
+    /// Keeps the sites that an address most likely stands for, of those that one router can reach.
+    pub(crate) fn keep_likeliest(&self, sites: &mut Vec<&Site>) {
+        let length = |site: &Site| {
+            let asked = site.subnets.iter().filter(|it| it.asked.is_some());
+            asked.map(|it| it.prefix.prefix_len()).max()
+        };
+        let Some(longest) = sites.iter().filter_map(|site| length(site)).max() else {
+            return;
+        };
+        sites.retain(|site| length(site) == Some(longest));
         // An address without a port would pass untraced, and so hide the loss of the pod that has it.
-        prefer(&mut sites, |site| {
+        prefer(sites, |site| {
             site.subnets
                 .iter()
                 .flat_map(|it| self.hosts(it))
                 .any(|it| it.port.is_some())
         });
-        sites
     }
 
     /// Returns the pairs that `doctor` tries: those to which the first site has a route.
@@ -276,7 +288,11 @@ impl Evidence {
             match self.interconnection.port_at(&exit.switch, hop) {
                 // Separate VPCs may have the same subnets, so the route must lead to the subnet's own router.
                 Some(port) if port.zone == to.zone => {
-                    to.is_on(&port.switch) && (subnet.is_advertised || !route.is_learned)
+                    if route.is_learned {
+                        subnet.is_advertised && to.ports.iter().any(|own| own.name == port.name)
+                    } else {
+                        to.is_on(&port.switch)
+                    }
                 }
                 // A route by hand may lead through a hub, or have a wrong next hop.
                 _ => to.router.is_some() && !route.is_learned && route.prefix == subnet.prefix,

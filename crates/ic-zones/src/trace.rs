@@ -5,18 +5,21 @@ use std::net::IpAddr;
 use ic_view::format::sentence_list;
 use ic_view::text::{Text, text};
 use ic_view::unseen;
-use ic_view::view::{Answer, Trace};
+use ic_view::view::{Answer, RouterTraces, Trace};
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind, Scope};
 use crate::journey::{Host, Journey, Outcome};
 use crate::probe::Probe;
-use crate::sites::{Site, prefer};
+use crate::sites::Site;
+use crate::tenants::{Pairs, select_sources};
 use crate::tracer::{Runs, Tracer, push_new};
 use crate::zone::Zone;
 
 /// Maximum number of pairs of routers that are tried for the two ends.
 const MAX_ROUTER_PAIRS: usize = 9;
+/// Maximum number of tenants that are followed. With more, the answer is unknown.
+const MAX_TENANTS: usize = 64;
 /// Maximum number of echoes, and of unadvertised subnets, that the notes name.
 const MAX_NAMED: usize = 4;
 
@@ -47,6 +50,7 @@ pub fn refine_trace<'t>(trace: &mut Trace, evidence: &Evidence, tracer: &'t mut 
         .checks
         .extend(runs.checks_in_zones(evidence, &command));
     trace.notes.extend([runs.notes, runs.failures].concat());
+    trace.select(trace.switch.clone());
 }
 
 fn conclude_unknown(trace: &mut Trace, why: &Text) {
@@ -78,16 +82,55 @@ impl Evidence {
     }
 
     fn follow(&self, trace: &mut Trace, runs: &mut Runs) {
-        let (sources, targets) = (self.sites_of(&trace.from), self.sites_of(&trace.to));
-        let pairs = sources
-            .iter()
-            .flat_map(|from| targets.iter().map(move |to| (from, to)));
-        let mut pairs: Vec<_> = pairs.filter(|(from, to)| from.zone != to.zone).collect();
-        prefer(&mut pairs, |(from, to)| from.is_neighbor_of(to));
+        let (mut sources, targets) = (self.sites_of(&trace.from), self.sites_of(&trace.to));
+        if let Some(switch) = &trace.switch {
+            select_sources(&mut sources, switch);
+        }
         let are_zones = [&trace.from, &trace.to]
             .iter()
             .all(|it| self.interconnection.zones.contains(it));
-        let probe = self.probe_routers(runs, &pairs, are_zones);
+        let mut tenants = if are_zones {
+            vec![self.zone_pairs(&sources, &targets)]
+        } else {
+            self.tenant_pairs(&sources, &targets)
+        };
+        // The server has judged more routers than were read, and those that were read cannot speak for the others.
+        if tenants.len() < trace.router_count && !trace.has_path {
+            let note = "The zones do not show all routers that can be the source. Select one with `--switch`.";
+            return trace.notes.push(note.into());
+        }
+        if let [pairs] = &tenants[..] {
+            return self.follow_tenant(trace, runs, pairs, are_zones);
+        }
+        let skipped = tenants.split_off(tenants.len().min(MAX_TENANTS)).len();
+        let by_rows = std::mem::take(&mut trace.routers);
+        (trace.router_count, trace.notes) = Default::default();
+        let traces = tenants.iter().map(|pairs| {
+            let (router, mut own) = (self.source_router(pairs), trace.clone());
+            let known = by_rows.iter().find(|it| {
+                (&it.zone, &it.switch, &it.tag) == (&router.zone, &router.switch, &router.tag)
+            });
+            if let Some(known) = known.filter(|known| known.answer != own.answer) {
+                own.conclude(known.answer, known.text.clone());
+                (own.remedy, own.commands) = Default::default();
+            }
+            // A missing link stays one, whatever the zones show.
+            if known.is_none_or(|known| known.answer != Answer::NoPath) {
+                self.follow_tenant(&mut own, runs, pairs, false);
+            }
+            (router, own)
+        });
+        let (traces, judged) = (traces.collect(), tenants.len());
+        *trace = RouterTraces {
+            traces,
+            judged,
+            skipped,
+        }
+        .combined();
+    }
+
+    fn follow_tenant(&self, trace: &mut Trace, runs: &mut Runs, pairs: &Pairs, are_zones: bool) {
+        let probe = self.probe_routers(runs, pairs, are_zones);
         // The rows of a zone that advertises nothing say too little. Other findings make them unreliable.
         let has_finding = trace.finding.is_some() && !trace.has_path && !is_about_no_subnet(trace);
         let is_reliable = trace.answer != Answer::Unknown || !has_finding;
@@ -109,14 +152,14 @@ impl Evidence {
             .iter()
             .filter(|it| it.outcome.fault().is_none());
         notes.extend(followed.flat_map(|it| it.gaps.iter().cloned()));
-        notes.extend(self.side_notes(&pairs, &probe));
+        notes.extend(self.side_notes(pairs, &probe));
         for note in notes {
             push_new(&mut trace.notes, note);
         }
     }
 
-    /// Returns the echoes that decide. Between zones, each two routers on a common switch count. Of several routers
-    /// that an address may be behind, as in separate VPCs, the one with a path is meant.
+    /// Returns the echoes that decide. Between zones, each two routers on a common switch count. Otherwise the pairs
+    /// are the ways of one tenant, of which the best counts.
     fn probe_routers<'a>(
         &'a self,
         runs: &mut Runs,

@@ -171,6 +171,7 @@ mod tests {
             evidence: Text::new(),
             commands: Vec::new(),
             subjects: vec![Subject::Member(server.to_owned())],
+            switches: Vec::new(),
             fingerprint: Vec::new(),
         }));
         view

@@ -4,6 +4,7 @@ mod choice;
 mod failure;
 mod reports;
 pub mod rows;
+mod selection;
 mod trace;
 
 use std::process::ExitCode;
@@ -13,7 +14,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use ic_observer::reports::backups::RestoredPort;
 use ic_protocol::methods::{
-    INTERCONNECTION, MAX_TEXT, PORT_MTUS, RECORD, RESTORED_PORTS, VIEW_STOPPED_PREFIX,
+    INTERCONNECTION, MAX_TEXT, PORT_MTUS, RECORD, RESTORED_PORTS, UNKNOWN_PARAMETERS,
+    VIEW_STOPPED_PREFIX, ViewPart,
 };
 use ic_schemas::IcDatabase;
 use ic_settings::Environment;
@@ -127,7 +129,8 @@ impl ViewQuery {
     /// If no server replies.
     pub async fn view(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
         let servers = self.servers.of(IcDatabase::Southbound);
-        if let Some(reply) = self.server_view(servers, zone).await? {
+        let part = zone.map(|zone| ViewPart::Zone(zone.to_owned()));
+        if let Some(reply) = self.server_view(servers, part.as_ref()).await? {
             return Ok(reply);
         }
         let view = rows::read_view(&self.servers, zone, self.limit).await;
@@ -140,17 +143,18 @@ impl ViewQuery {
     }
 
     /// Returns the best view that one of `servers` has made itself. `None` if only servers without a view reply.
+    /// A server of 0.12.0 gives its whole view in the place of a switch's or a brief one.
     ///
     /// # Errors
     /// If no server replies.
     pub async fn server_view(
         &self,
         servers: &[Address],
-        zone: Option<&str>,
+        part: Option<&ViewPart>,
     ) -> Result<Option<ViewReply>, NoReply> {
         let started = Instant::now();
         loop {
-            let mut reply = self.current_view(servers, zone).await;
+            let mut reply = self.current_view(servers, part).await;
             if let Err(NoReply::Servers(failures)) = &reply
                 && failures
                     .iter()
@@ -158,7 +162,7 @@ impl ViewQuery {
             {
                 // A server whose process was paused makes its next view at once.
                 sleep(VIEW_DELAY).await;
-                reply = self.current_view(servers, zone).await;
+                reply = self.current_view(servers, part).await;
             }
             let Some(reply) = reply? else {
                 return Ok(None);
@@ -216,8 +220,14 @@ impl ViewQuery {
     async fn current_view(
         &self,
         servers: &[Address],
-        zone: Option<&str>,
+        part: Option<&ViewPart>,
     ) -> Result<Option<ViewReply>, NoReply> {
+        // Only the chosen server is asked for a zone.
+        let (params, zone) = match part {
+            Some(ViewPart::Zone(zone)) => (json!([]), Some(zone.as_str())),
+            Some(part) => (json!([part]), None),
+            None => (json!([]), None),
+        };
         let silent = |server: &Address| ServerFailure {
             server: server.clone(),
             why: "timed out".to_owned(),
@@ -225,7 +235,7 @@ impl ViewQuery {
         let mut failures: Vec<_> = servers.iter().map(silent).collect();
         let mut views = Vec::new();
         let mut has_other_servers = false;
-        let calls = call_all(servers, INTERCONNECTION, &json!([]), self.limit);
+        let calls = call_all(servers, INTERCONNECTION, &params, self.limit);
         let calls = calls.into_iter().enumerate();
         let mut replies: FuturesUnordered<_> = calls
             .map(|(position, (server, call))| async move { (position, server, read(call).await) })
@@ -305,7 +315,7 @@ impl ViewQuery {
         let Some(shortened) = shortened else {
             return view;
         };
-        let params = json!([{ "zone": shortened.name }]);
+        let params = json!([ViewPart::Zone(shortened.name.clone())]);
         let servers = std::slice::from_ref(server);
         for (_, call) in call_all(servers, INTERCONNECTION, &params, self.limit) {
             if let ServerReply::View(whole) = read(call).await {
@@ -374,7 +384,18 @@ fn call_all(
 ) -> Vec<(Address, JoinHandle<CallReply>)> {
     let start = |server: &Address| {
         let (to, params) = (server.clone(), params.to_string());
-        let call = async move { Client::connect(&to).await?.call(method, &params).await };
+        let call = async move {
+            let mut client = Client::connect(&to).await?;
+            match client.call(method, &params).await {
+                Err(error)
+                    if method == INTERCONNECTION
+                        && error.to_string().contains(UNKNOWN_PARAMETERS) =>
+                {
+                    client.call(method, "[]").await
+                }
+                reply => reply,
+            }
+        };
         let task = tokio::spawn(async move {
             match within(limit, call).await {
                 Ok(Ok(reply)) => Ok(Some(reply)),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ic_observer::observer::Observer;
 use ic_observer::reports::member::Commit;
+use ic_paths::analysis::Analysis;
 use ic_rows::listing::{DatabaseRows, RowsResult};
 use ic_rows::row::{Row, RowChange};
 use ic_schemas::IcDatabase;
@@ -119,6 +120,33 @@ pub fn publish_withheld([_, southbound]: &mut [RowsResult; 2]) {
             *row = Some((**route).clone());
         }
     }
+}
+
+/// Analyzes the rows.
+///
+/// # Errors
+/// If those of the southbound database could not be read.
+pub(super) fn analyze([northbound, southbound]: [RowsResult; 2]) -> Result<Analysis, String> {
+    let mut analysis = Analysis::default();
+    analysis.apply(southbound?.rows);
+    match northbound {
+        Ok(northbound) => analysis.apply(northbound.rows),
+        Err(_) => analysis.set_northbound_unknown(),
+    }
+    Ok(analysis)
+}
+
+/// Limits a whole view to a transit switch. Such a view does not count the tunnels by switch, so they are left out.
+///
+/// # Errors
+/// If the rows of the southbound database could not be read.
+pub fn select(view: View, rows: [RowsResult; 2], switch: &str) -> Result<View, String> {
+    Ok(ic_observer::selection::select(
+        view,
+        &mut analyze(rows)?,
+        switch,
+        |_| None,
+    ))
 }
 
 /// Returns the current time.

@@ -1,7 +1,7 @@
 //! Requests a trace from the server with the best view, or computes the trace from the rows.
 
-use ic_paths::analysis::Analysis;
-use ic_protocol::methods::{TRACE, TraceReply};
+use ic_paths::TraceRequest;
+use ic_protocol::methods::{TRACE, TraceReply, UNKNOWN_PARAMETERS, ViewPart};
 use ic_schemas::IcDatabase;
 use ic_view::view::{Answer, Finding};
 use serde_json::{Value, json};
@@ -11,50 +11,69 @@ use super::{NoReply, ViewQuery, call_all, rows};
 use crate::server_status::query;
 
 impl ViewQuery {
-    /// Returns the paths between two addresses, subnets or zones.
+    /// Returns the paths between two addresses, subnets or zones. `switch` selects the source's router.
     ///
     /// # Errors
     /// If no server replies.
-    pub async fn trace(&self, from: &str, to: &str) -> Result<TraceReply, NoReply> {
+    pub async fn trace(
+        &self,
+        from: &str,
+        to: &str,
+        switch: Option<&str>,
+    ) -> Result<TraceReply, NoReply> {
         let servers = self.servers.of(IcDatabase::Southbound);
-        let best = self.server_view(servers, None).await?;
+        let best = self
+            .server_view(servers, Some(&ViewPart::Brief(true)))
+            .await?;
         best.iter().for_each(|reply| self.name_server(reply));
         let (server, findings) = best.map(|it| (it.server, it.view.findings)).unzip();
-        let params = json!([{"from": from, "to": to}]);
+        let has_view = findings.is_some();
+        let params = match switch {
+            Some(switch) => json!([{"from": from, "to": to, "switch": switch}]),
+            None => json!([{"from": from, "to": to}]),
+        };
         let mut earlier = None;
         for (server, call) in call_all(server.flatten().as_slice(), TRACE, &params, self.limit) {
             let reply = call.await.unwrap_or_else(|error| Err(error.to_string()));
-            let reply =
-                reply.map_err(|why| NoReply::Servers(vec![ServerFailure { server, why }]))?;
+            let reply = match reply {
+                Err(why) if why.contains(UNKNOWN_PARAMETERS) => None,
+                reply => {
+                    reply.map_err(|why| NoReply::Servers(vec![ServerFailure { server, why }]))?
+                }
+            };
             match reply.and_then(|json| read_reply(&json)) {
                 Some((reply, true)) => return Ok(reply),
                 Some((reply, false)) => earlier = Some(reply),
                 None => {}
             }
         }
-        // An `ovsdb-server` and an older ovn-ic-db lack the method, or its third answer.
+        // An `ovsdb-server` and an older ovn-ic-db lack the method, its third answer, or the switch.
         let replies = query::query_all(&self.servers, self.limit).await;
         let mut rows = rows::read_both(&self.servers, &replies, self.limit).await;
-        // A server with the method has the guard, too.
-        if earlier.is_none() {
+        // A server with a view has the guard, too.
+        if !has_view {
             rows::publish_withheld(&mut rows);
         }
-        let [northbound, southbound] = rows;
-        let mut analysis = Analysis::default();
-        match southbound {
-            Ok(southbound) => analysis.apply(southbound.rows),
+        let mut analysis = match rows::analyze(rows) {
+            Ok(analysis) => analysis,
             Err(why) => return earlier.ok_or(NoReply::Rows(why)),
-        }
-        match northbound {
-            Ok(northbound) => analysis.apply(northbound.rows),
-            Err(_) => analysis.set_northbound_unknown(),
-        }
+        };
         let findings: Vec<Finding> = findings.unwrap_or_else(|| {
             let issues = analysis.issues();
             issues.iter().map(|it| it.clone().into_finding(0)).collect()
         });
-        let mut trace = analysis.trace(rows::now(), from, to);
-        trace.iter_mut().for_each(|it| it.check_against(&findings));
+        let request = TraceRequest {
+            from,
+            to,
+            switch,
+            ..TraceRequest::default()
+        };
+        let trace = analysis.traces(rows::now(), &request).map(|mut all| {
+            for (_, trace) in &mut all.traces {
+                trace.check_against(&findings);
+            }
+            all.combined()
+        });
         Ok(trace.into())
     }
 }

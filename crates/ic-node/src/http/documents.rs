@@ -50,6 +50,7 @@ impl CachedPage {
 pub struct TraceRequest {
     from: String,
     to: String,
+    switch: Option<String>,
 }
 
 impl TraceRequest {
@@ -59,6 +60,7 @@ impl TraceRequest {
         (from.is_some() || to.is_some()).then(|| TraceRequest {
             from: from.unwrap_or_default(),
             to: to.unwrap_or_default(),
+            switch: selected_switch(query),
         })
     }
 
@@ -71,14 +73,35 @@ impl TraceRequest {
         html: Bytes,
         handle: &InterconnectionHandle,
     ) -> Result<Bytes, String> {
-        let (TraceRequest { from, to }, handle) = (self, handle.clone());
+        let (TraceRequest { from, to, switch }, handle) = (self, handle.clone());
         let made = THREADS.catch_blocking(move || {
-            let result = handle.trace(&from, &to);
-            let query = ic_page::TraceQuery { from, to, result };
+            let result = handle.trace(&from, &to, switch.as_deref());
+            let query = ic_page::TraceQuery {
+                from,
+                to,
+                switch,
+                result,
+            };
             ic_page::with_trace(&String::from_utf8_lossy(&html), &query).into()
         });
         made.await
     }
+}
+
+/// Returns the transit switch that a query string selects. The form sends an empty one for none.
+pub fn selected_switch(query: &str) -> Option<String> {
+    parameter(query, "switch").filter(|name| !name.trim().is_empty())
+}
+
+/// Returns the page of one transit switch. It is not cached, as few readers share it.
+///
+/// # Errors
+/// If it cannot be made.
+pub async fn page_of_switch(name: String, handle: &InterconnectionHandle) -> Result<Bytes, String> {
+    let handle = handle.clone();
+    THREADS
+        .catch_blocking(move || ic_page::render(&handle.switch(&name)).into())
+        .await
 }
 
 fn parameter(query: &str, wanted: &str) -> Option<String> {
@@ -90,7 +113,8 @@ fn parameter(query: &str, wanted: &str) -> Option<String> {
 /// The response to an API request.
 pub enum ApiAnswer {
     Json(Bytes),
-    NoZone,
+    /// What does not exist.
+    NotFound(String),
     /// Why the request is not valid.
     Invalid(String),
 }
@@ -102,6 +126,8 @@ pub enum ApiRequest {
     View,
     /// The view with the full details of one zone.
     Zone(String),
+    /// The view of one transit switch.
+    Switch(String),
     /// The events after this event number.
     Events(u64),
     /// The paths between two endpoints.
@@ -114,7 +140,7 @@ impl ApiRequest {
         let parameter = |wanted| parameter(query, wanted);
         match path {
             "/api/v1/interconnection" => Some(Ok(match parameter("zone") {
-                None => ApiRequest::View,
+                None => selected_switch(query).map_or(ApiRequest::View, ApiRequest::Switch),
                 Some(zone) => ApiRequest::Zone(zone),
             })),
             "/api/v1/events" => Some(match parameter("after") {
@@ -142,15 +168,26 @@ impl ApiRequest {
             ApiRequest::View => handle.json().map(ApiAnswer::Json),
             ApiRequest::Zone(name) => match handle.zone(&name) {
                 Some(view) => json(&view).map(ApiAnswer::Json),
-                None => Ok(ApiAnswer::NoZone),
+                None => Ok(ApiAnswer::NotFound("no such zone".to_owned())),
             },
+            ApiRequest::Switch(name) => {
+                let view = handle.switch(&name);
+                match view.selection_error() {
+                    Some(why) => Ok(ApiAnswer::NotFound(
+                        ovsdb_util::text::line(&why.to_string()).into_owned(),
+                    )),
+                    None => json(&view).map(ApiAnswer::Json),
+                }
+            }
             ApiRequest::Events(after) => json(&handle.events_after(after)).map(ApiAnswer::Json),
-            ApiRequest::Trace(TraceRequest { from, to }) => match handle.trace(&from, &to) {
-                Ok(trace) => json(&trace).map(ApiAnswer::Json),
-                Err(why) => Ok(ApiAnswer::Invalid(
-                    ovsdb_util::text::line(&why.to_string()).into_owned(),
-                )),
-            },
+            ApiRequest::Trace(TraceRequest { from, to, switch }) => {
+                match handle.trace(&from, &to, switch.as_deref()) {
+                    Ok(trace) => json(&trace).map(ApiAnswer::Json),
+                    Err(why) => Ok(ApiAnswer::Invalid(
+                        ovsdb_util::text::line(&why.to_string()).into_owned(),
+                    )),
+                }
+            }
         });
         made.await?
     }
@@ -169,6 +206,11 @@ mod tests {
         let zone = |name: &str| Some(Ok(ApiRequest::Zone(name.to_owned())));
         assert_eq!(parse(view, "zone=az1"), zone("az1"));
         assert_eq!(parse(view, "zone=a%26b+c%C3%A9%"), zone("a&b cé%"));
+        assert_eq!(
+            parse(view, "switch=a+b"),
+            Some(Ok(ApiRequest::Switch("a b".to_owned())))
+        );
+        assert_eq!(parse(view, "switch=+"), Some(Ok(ApiRequest::View)));
         let events = "/api/v1/events";
         assert_eq!(parse(events, ""), Some(Ok(ApiRequest::Events(0))));
         assert_eq!(parse(events, "after=7"), Some(Ok(ApiRequest::Events(7))));
@@ -181,7 +223,11 @@ mod tests {
             assert!(matches!(parse(events, wrong), Some(Err(_))), "{wrong}");
         }
         let (from, to) = ("[fd00::1]".to_owned(), String::new());
-        let trace = ApiRequest::Trace(TraceRequest { from, to });
+        let trace = ApiRequest::Trace(TraceRequest {
+            from,
+            to,
+            switch: None,
+        });
         assert_eq!(
             parse("/api/v1/trace", "from=%5Bfd00::1%5D"),
             Some(Ok(trace))

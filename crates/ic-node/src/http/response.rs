@@ -16,7 +16,7 @@ use hyper::{Method, Response, StatusCode};
 use prometheus::TEXT_FORMAT;
 
 use super::client::Client;
-use super::documents::{ApiAnswer, ApiRequest, TraceRequest};
+use super::documents::{ApiAnswer, ApiRequest, TraceRequest, page_of_switch, selected_switch};
 use super::{HttpState, metrics, readiness};
 use crate::view::InterconnectionHandle;
 
@@ -79,7 +79,7 @@ async fn respond_to_reader(
         Some(Ok(api)) => match api.answer(handle).await {
             Ok(ApiAnswer::Json(json)) => text_response(StatusCode::OK, JSON, json),
             Ok(ApiAnswer::Invalid(why)) => error_response(StatusCode::BAD_REQUEST, &why),
-            Ok(ApiAnswer::NoZone) => text_response(StatusCode::NOT_FOUND, PLAIN, "no such zone\n"),
+            Ok(ApiAnswer::NotFound(what)) => error_response(StatusCode::NOT_FOUND, &what),
             Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error),
         },
         Some(Err(error)) => error_response(StatusCode::BAD_REQUEST, &error),
@@ -115,13 +115,16 @@ fn foreign_host() -> Response<Body> {
     error_response(StatusCode::FORBIDDEN, why)
 }
 
-/// Returns the page, with the trace that the query asks for.
+/// Returns the page, with the switch and the trace that the query asks for.
 async fn page(
     query: &str,
     state: &HttpState,
     handle: &InterconnectionHandle,
 ) -> Result<Bytes, String> {
-    let html = state.page.get(state.updates.current(), handle).await?;
+    let html = match selected_switch(query) {
+        Some(name) => page_of_switch(name, handle).await?,
+        None => state.page.get(state.updates.current(), handle).await?,
+    };
     match TraceRequest::parse(query) {
         Some(trace) => trace.add_to(html, handle).await,
         None => Ok(html),

@@ -121,12 +121,17 @@ impl InterconnectionHandle {
         self.observer().zone(timestamp(), name)
     }
 
-    /// Returns the paths between two addresses, subnets or zones.
+    /// Returns the view of one transit switch. Its selection says if there is none of that name.
+    pub fn switch(&self, name: &str) -> View {
+        self.observer().switch(timestamp(), name)
+    }
+
+    /// Returns the paths between two addresses, subnets or zones. `switch` selects the source's router.
     ///
     /// # Errors
     /// A sentence that says why the two cannot be traced.
-    pub fn trace(&self, from: &str, to: &str) -> Result<Trace, Text> {
-        self.observer().trace(timestamp(), from, to)
+    pub fn trace(&self, from: &str, to: &str, switch: Option<&str>) -> Result<Trace, Text> {
+        self.observer().trace(timestamp(), from, to, switch)
     }
 
     /// Returns the events after `number`, oldest first.

@@ -10,7 +10,8 @@ use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::MemberReport;
 use ic_protocol::methods::{
     ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PORT_MTUS, PUBLICATIONS, PUBLISH,
-    RECORD, REPORT, RESTORED_PORTS, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply,
+    RECORD, REPORT, RESTORED_PORTS, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply, UNKNOWN_PARAMETERS,
+    ViewPart,
 };
 use ic_settings::startup::StartupSettings;
 use ic_tunnels::publication::{Batch, Publication, Receipt};
@@ -49,12 +50,6 @@ const RECORD_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ZoneParameter {
-    zone: String,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct AfterParameter {
     after: u64,
 }
@@ -64,6 +59,7 @@ struct AfterParameter {
 struct TraceParameter {
     from: String,
     to: String,
+    switch: Option<String>,
 }
 
 /// Returns the function that answers the methods.
@@ -84,9 +80,11 @@ fn answer(
         return Err("not allowed: the client may only read".to_owned());
     }
     match &*call.method {
-        INTERCONNECTION => match parameter::<ZoneParameter>(call, r#"{"zone": NAME}"#)? {
-            None => interconnection.json(),
-            Some(ZoneParameter { zone }) => match interconnection.zone(&zone) {
+        INTERCONNECTION => match parameter(call, r#"{"zone": NAME}] or [{"switch": NAME}"#)? {
+            None | Some(ViewPart::Brief(false)) => interconnection.json(),
+            Some(ViewPart::Brief(true)) => json(&interconnection.view().brief()),
+            Some(ViewPart::Switch(name)) => json(&interconnection.switch(&name)),
+            Some(ViewPart::Zone(zone)) => match interconnection.zone(&zone) {
                 Some(view) => json(&view),
                 None => Err(format!("no zone {zone}")),
             },
@@ -94,9 +92,11 @@ fn answer(
         TRACE => {
             let ends = parameter::<TraceParameter>(call, r#"{"from": END, "to": END}"#)?;
             let ends = ends.ok_or_else(|| format!("{TRACE} needs both ends"))?;
-            json(&TraceReply::from(
-                interconnection.trace(&ends.from, &ends.to),
-            ))
+            json(&TraceReply::from(interconnection.trace(
+                &ends.from,
+                &ends.to,
+                ends.switch.as_deref(),
+            )))
         }
         EVENTS => {
             let after = parameter::<AfterParameter>(call, r#"{"after": NUMBER}"#)?;
@@ -217,7 +217,7 @@ fn only_parameter<T>(
     match parameters {
         Ok(mut parameters) if parameters.len() <= 1 => Ok(parameters.pop()),
         _ => Err(format!(
-            "{} request params must be [] or [{expected}]",
+            "{} {UNKNOWN_PARAMETERS} [] or [{expected}]",
             call.method
         )),
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use ic_guard::rules::NetworkOwners;
+use ic_paths::TraceRequest;
 use ic_paths::analysis::Analysis;
 use ic_rows::network::Network;
 use ic_rows::row::{Row, RowId};
@@ -269,7 +270,14 @@ fn select_sources<'a>(
         if analysis.examined_rows() > max_rows {
             return (selected, false);
         }
-        if analysis.trace(0, from, &subnet).is_ok_and(|it| it.has_path) == has_path {
+        let request = TraceRequest {
+            from,
+            to: &subnet,
+            ..TraceRequest::default()
+        };
+        // A tenant that is broken already must not hide that another one loses its path.
+        let routers = analysis.traces(0, &request).unwrap_or_default();
+        if routers.traces.iter().any(|(_, trace)| trace.has_path) == has_path {
             selected.push(*from);
         }
     }

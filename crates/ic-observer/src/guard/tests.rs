@@ -29,6 +29,7 @@ fn route(zone: u128, prefix: &str) -> Row {
         next_hop: format!("169.254.100.{zone}"),
         origin: "connected".to_owned(),
         names_router: None,
+        marks: Default::default(),
     }
 }
 
@@ -130,13 +131,13 @@ Refused   10.0.7.3           in no rule; 4 connections (2 s ago)
     assert_eq!(findings(&view, FindingKind::NoSubnet), []);
     assert!(ic_page::render(&view).contains("not among its prefixes; az1 owns it"));
 
-    let trace = observer.trace(240_000, "az1", "11.0.0.1").unwrap();
+    let trace = observer.trace(240_000, "az1", "11.0.0.1", None).unwrap();
     let text = "There is no path to 11.0.0.1: the guard withholds 0.0.0.0/1 of az2 (not among its prefixes).";
     assert_eq!(
         (trace.text.to_string().as_str(), trace.finding.as_deref()),
         (text, Some("withheld-az2"))
     );
-    let trace = observer.trace(240_000, "az1", "az2").unwrap();
+    let trace = observer.trace(240_000, "az1", "az2", None).unwrap();
     assert!(
         trace
             .text

@@ -419,6 +419,7 @@ impl Observer {
     /// Returns the view of the whole interconnection. Each zone lists only its first subnets.
     pub fn view(&self, now: Timestamp) -> View {
         let mut view = self.step.applied(View {
+            selection: None,
             server: self.host.clone(),
             time: now,
             verdict: Verdict::default(),
@@ -470,6 +471,13 @@ impl Observer {
             view.verdict.text = text;
         }
         reservations::qualify_verdict(view)
+    }
+
+    /// Returns the view of one transit switch.
+    pub fn switch(&mut self, now: Timestamp, name: &str) -> View {
+        let (view, survey) = (self.view(now), self.tunnels.survey(now));
+        let tunnels = |switch: &str| Some(self.step.applied(survey?.view_of_switch(switch)));
+        crate::selection::select(view, &mut self.contents, name, tunnels)
     }
 
     /// Returns the view with all subnets of one zone, and only its paths. `None` if it is not registered.

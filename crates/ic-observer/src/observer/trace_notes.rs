@@ -1,30 +1,63 @@
 //! Adds to a trace what only the observer's history shows: since when a link has been missing, and which zones are
 //! gone.
 
+use ic_paths::TraceRequest;
+use ic_tunnels::survey::Survey;
 use ic_view::text::{Text, text};
 use ic_view::unseen::add_key_flags;
-use ic_view::view::{Connection, Finding, FindingKind, Timestamp, Trace};
+use ic_view::view::{Connection, Finding, FindingKind, PathState, Timestamp, Trace};
 
 use super::Observer;
 
 impl Observer {
-    /// Returns the paths between two addresses, subnets or zones, as of the last commit.
+    /// Returns the paths between two addresses, subnets or zones, as of the last commit. `switch` selects the
+    /// source's router.
     ///
     /// # Errors
     /// A sentence that says why the two cannot be traced.
-    pub fn trace(&mut self, now: Timestamp, from: &str, to: &str) -> Result<Trace, Text> {
+    pub fn trace(
+        &mut self,
+        now: Timestamp,
+        from: &str,
+        to: &str,
+        switch: Option<&str>,
+    ) -> Result<Trace, Text> {
         if self.members.databases(now).iter().any(|it| it.removed) {
             let text = Text::from(
                 "This node was removed from its cluster, so its data is stale: query a member with ",
             );
             return Err(text!("{}`--host`.", text));
         }
-        let mut trace = self.contents.trace(now, from, to)?;
-        let finding = self.finding_of(&trace);
+        let paths = self.tunnels.view.iter().flat_map(|tunnels| &tunnels.paths);
+        let dead = paths.filter(|path| path.assumed_state() == PathState::Down);
+        let dead_paths = dead
+            .map(|path| (&*path.from.port, &*path.to.port))
+            .collect();
+        let mut all = self.contents.traces(
+            now,
+            &TraceRequest {
+                from,
+                to,
+                switch,
+                dead_paths,
+            },
+        )?;
+        let survey = self.tunnels.survey(now);
+        for (_, trace) in &mut all.traces {
+            self.complete_trace(trace, survey.as_ref());
+        }
+        Ok(self.step.applied(all.combined()))
+    }
+
+    fn complete_trace(&self, trace: &mut Trace, survey: Option<&Survey>) {
+        let finding = self.finding_of(trace);
         if let Some(finding) = finding {
             trace.finding = Some(finding.key.clone());
-            trace.remedy = finding.remedy.clone();
-            trace.commands.clone_from(&finding.commands);
+            // The trace has the advice for its own switch, which a finding about several may lack.
+            if finding.switches.len() <= 1 {
+                trace.remedy = finding.remedy.clone();
+                trace.commands.clone_from(&finding.commands);
+            }
         }
         let mut accepted = self.tracker.accepted().iter();
         let accepted = accepted.find(|it| Some(&it.key) == trace.finding.as_ref());
@@ -33,10 +66,10 @@ impl Observer {
             trace.conclude_unknown(&text!("{} (an accepted finding)", finding.what));
             (trace.remedy, trace.commands) = Default::default();
         }
-        self.guard.explain_trace(&self.contents, &mut trace);
+        self.guard.explain_trace(&self.contents, trace);
         trace.check_against(self.tracker.findings());
-        if let Some(survey) = self.tunnels.survey(now) {
-            survey.explain(&mut trace, self.tracker.findings());
+        if let Some(survey) = survey {
+            survey.explain(trace, self.tracker.findings());
         }
         add_key_flags(
             &mut trace.checks,
@@ -57,7 +90,6 @@ impl Observer {
                 way.notes.push(text!("{:name}{}", zone.name, note));
             }
         }
-        Ok(self.step.applied(trace))
     }
 
     /// Returns the finding about the missing link of a trace, or about the cause that hides it.

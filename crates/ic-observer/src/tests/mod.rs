@@ -10,6 +10,7 @@ mod operator;
 mod outages;
 mod scene;
 mod script;
+mod selection;
 mod shut_out;
 mod trace;
 mod tunnels;

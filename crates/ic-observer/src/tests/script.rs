@@ -391,6 +391,7 @@ fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 };
                 let route = Row::Route {
                     names_router: None,
+                    marks: Default::default(),
                     origin: "connected".to_owned(),
                     zone: id,
                     switch: (*switch).to_owned(),

@@ -26,7 +26,9 @@ fn observe(rows: &str) -> Observer {
 }
 
 fn answer(observer: &mut Observer) -> (Answer, bool) {
-    let trace = observer.trace(LATER, "az1", "10.17.0.2").expect("a trace");
+    let trace = observer
+        .trace(LATER, "az1", "10.17.0.2", None)
+        .expect("a trace");
     (trace.answer, trace.has_path)
 }
 

@@ -48,6 +48,15 @@ struct Tracked {
 }
 
 impl Tracker {
+    /// Returns a tracker that only has some findings, so that they can get a verdict of their own.
+    pub fn of(mut findings: Vec<Finding>) -> Tracker {
+        Tracker {
+            outage_size: rank(&mut findings, |_| 0),
+            findings,
+            ..Tracker::default()
+        }
+    }
+
     /// Sets the start times known from other members or from the previous run.
     pub fn set_known_starts<'a>(&mut self, starts: impl Iterator<Item = &'a FindingStart>) {
         self.known_starts.clear();

@@ -14,15 +14,17 @@ use super::remedies::{self, FreeAddresses, MAX_FIXES};
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::analysis::Analysis;
 use crate::links::Clash;
+use crate::selection::Scope;
 use crate::topology::TransitPort;
 
 /// A switch, an address, and the ports that have it.
 type Shared<'a> = (&'a str, Clash, &'a [Arc<TransitPort>]);
 
 /// Returns an issue for each group of zones that use the same IP or MAC addresses.
-pub fn addresses_twice(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+pub fn addresses_twice(analysis: &Analysis, free: &mut FreeAddresses, scope: Scope) -> Vec<Issue> {
     let clashes = analysis.topology.clashes();
-    let clashes = clashes.filter(|(_, clash, _)| !matches!(clash, Clash::TunnelKey(_)));
+    let clashes = clashes
+        .filter(|(switch, clash, _)| scope.has(switch) && !matches!(clash, Clash::TunnelKey(_)));
     let groups = by_owners(clashes.map(|shared| {
         let zones: BTreeSet<RowId> = shared.2.iter().map(|port| port.zone).collect();
         (shared, zones.into_iter().collect())
@@ -95,6 +97,7 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
             })
         })
         .collect();
+    issue.set_switches(addresses.iter().map(|(switch, ..)| *switch));
     issue.grace = CONFLICT_GRACE;
     Some(issue)
 }

@@ -10,21 +10,23 @@ use super::{
     zones,
 };
 use crate::analysis::Analysis;
+use crate::selection::Scope;
 
 /// Returns the issues that only depend on ports, gateways, switches and the entrances of zones.
 pub fn find_link_issues(analysis: &Analysis) -> Vec<Issue> {
     let free = &mut remedies::FreeAddresses::new(&analysis.topology);
+    let all = Scope::default();
     let kinds = [
-        addresses::addresses_twice(analysis, free),
+        addresses::addresses_twice(analysis, free, all),
         withheld_ports::issues(analysis, free),
-        gateways::ports_without_gateway(analysis),
+        gateways::ports_without_gateway(analysis, all),
         joining::no_port(analysis, free),
         joining::alone(analysis, free),
-        networks::other_networks(analysis, free),
+        networks::other_networks(analysis, free, all),
         shared_networks::networks_twice(analysis, free),
         zones::no_subnet(analysis),
-        zones::silent_routers(analysis),
-        next_hops::unknown_next_hops(analysis, free),
+        zones::silent_routers(analysis, all),
+        next_hops::unknown_next_hops(analysis, free, all),
         tunnels::tunnel_mismatches(analysis),
         tunnels::tunnel_keys_twice(analysis),
         tunnels::port_keys_twice(analysis),
@@ -42,7 +44,7 @@ pub fn find_link_issues(analysis: &Analysis) -> Vec<Issue> {
 /// Returns all issues: those that any route can change, and those that [`find_link_issues`] has found.
 pub fn find_issues(analysis: &Analysis) -> Vec<Issue> {
     let kinds = [
-        overlaps::subnet_overlaps(analysis),
+        overlaps::subnet_overlaps(analysis, Scope::default()),
         zones::no_gateway(analysis),
         joining::no_way_back(analysis),
         zones::old_routes(analysis),
@@ -61,4 +63,18 @@ pub fn find_issues(analysis: &Analysis) -> Vec<Issue> {
         }
     }
     issues
+}
+
+/// Runs the checks that put the faults of several switches into one issue, for one of these switches.
+pub(crate) fn find_issues_on(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
+    let free = &mut remedies::FreeAddresses::new(&analysis.topology);
+    let kinds = [
+        addresses::addresses_twice(analysis, free, scope),
+        gateways::ports_without_gateway(analysis, scope),
+        networks::other_networks(analysis, free, scope),
+        zones::silent_routers(analysis, scope),
+        next_hops::unknown_next_hops(analysis, free, scope),
+        overlaps::subnet_overlaps(analysis, scope),
+    ];
+    kinds.into_iter().flatten().collect()
 }

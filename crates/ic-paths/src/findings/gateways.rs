@@ -14,6 +14,7 @@ use super::named_zones::NamedZone;
 use super::remedies::{self, MAX_FIXES};
 use crate::analysis::Analysis;
 use crate::links::GatewayFault;
+use crate::selection::Scope;
 use crate::topology::TransitPort;
 
 /// How long a port may be bound to a chassis that is no gateway. Its `ovn-ic` has seen the chassis
@@ -24,10 +25,11 @@ const UNKNOWN_GATEWAY_GRACE: Duration = Duration::from_secs(20);
 const TOP_PRIORITY: u16 = 32767;
 
 /// Returns an issue for each zone with such a port. A zone without any gateway has an issue of its own.
-pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
+pub fn ports_without_gateway(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
     let issues = analysis.zone_names.iter().filter_map(|(_, id)| {
         let gateway = analysis.zones.get(id)?.gateways.iter();
-        let ports = lacking_ports(analysis, *id);
+        let mut ports = lacking_ports(analysis, *id);
+        ports.retain(|port| scope.has(&port.switch));
         let first = ports
             .iter()
             .find(|port| port.chassis.is_some())
@@ -35,6 +37,7 @@ pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
         let gateway = gateway.filter_map(|id| analysis.gateway(*id)).min()?;
         let zone = NamedZone::new(analysis, *id);
         let mut issue = issue(&zone, first, &gateway.host);
+        issue.set_switches(ports.iter().map(|port| port.switch.as_str()));
         let (chosen, others): (Vec<&TransitPort>, Vec<&TransitPort>) = ports
             .iter()
             .partition(|port| is_on_chosen_chassis(analysis, &zone, port));

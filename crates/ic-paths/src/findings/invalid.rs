@@ -29,6 +29,8 @@ pub fn invalid_routes(analysis: &Analysis) -> Vec<Issue> {
         );
         let remedy = "Remove the route, and fix the program that wrote it.".into();
         let mut issue = zone.warning(FindingKind::InvalidRow, "invalid", what, remedy);
+        let routes = ids.iter().filter_map(|id| analysis.routes.get(id));
+        issue.set_switches(routes.map(|route| route.entrance.switch.as_str()));
         issue.effect = "No zone learns the route.".into();
         if ids.len() > 1 {
             issue.evidence = text!("{} of the zone's routes have an invalid prefix.", ids.len());

@@ -349,6 +349,9 @@ pub fn no_way_back(analysis: &Analysis) -> Vec<Issue> {
         let kube_ovn = hub.command(kube_ovn::SHOW_ROUTES);
         issue.commands = hub.platform.commands([kube_ovn], plain);
         issue.subjects.extend([other.subject(), hub.subject()]);
+        let of_spokes = [spoke.id, other.id].into_iter().flat_map(|id| topology.routed(id));
+        let to_hub = of_spokes.filter(|port| !topology.routed_on(hub.id, &port.switch).is_empty());
+        issue.set_switches(to_hub.map(|port| port.switch.as_str()));
         issue.grace = MISSING_GRACE;
         issue
     });

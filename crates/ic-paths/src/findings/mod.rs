@@ -5,6 +5,7 @@ pub mod all;
 pub mod duplicate_routes;
 mod gateways;
 pub mod incus;
+mod intruders;
 mod invalid;
 pub mod joining;
 mod named_zones;
@@ -42,8 +43,16 @@ const MISSING_GRACE: Duration = Duration::from_secs(30);
 fn limit(mut issues: Vec<Issue>) -> Vec<Issue> {
     let rest = issues.split_off(issues.len().min(MAX_OF_KIND));
     let count = rest.len();
+    // One issue that is not limited to switches lifts the limit of all.
+    let is_limited = rest.iter().all(|issue| !issue.switches.is_empty());
+    let switches = rest
+        .iter()
+        .flat_map(|issue| &issue.switches)
+        .filter(|_| is_limited);
+    let switches: BTreeSet<String> = switches.cloned().collect();
     let mut rest = rest.into_iter();
     if let Some(mut issue) = rest.next() {
+        issue.switches = switches.into_iter().collect();
         // The zones of all of them still count as zones with problems.
         let subjects = rest.flat_map(|other| other.subjects);
         let zones: BTreeSet<String> = subjects

@@ -12,15 +12,18 @@ use super::MISSING_GRACE;
 use super::named_zones::NamedZone;
 use super::remedies::{self, FreeAddresses, MAX_FIXES};
 use crate::analysis::Analysis;
+use crate::selection::Scope;
 use crate::survey::Stray;
 use crate::topology::TransitPort;
 
 /// Returns an issue for each zone with such ports.
-pub fn other_networks(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+pub fn other_networks(analysis: &Analysis, free: &mut FreeAddresses, scope: Scope) -> Vec<Issue> {
     let mut zones: BTreeMap<RowId, Vec<&Stray>> = BTreeMap::new();
     let mut astray: HashSet<(RowId, &str)> = HashSet::new();
     for stray in &analysis.survey.strays {
-        zones.entry(stray.port.zone).or_default().push(stray);
+        if scope.has(&stray.port.switch) {
+            zones.entry(stray.port.zone).or_default().push(stray);
+        }
         astray.insert((stray.port.zone, &stray.port.switch));
     }
     let named = NamedZone::sorted(analysis, zones.keys().copied());
@@ -42,6 +45,7 @@ pub fn other_networks(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issu
             })
             .collect();
         issue.subjects.dedup();
+        issue.set_switches(strays.iter().map(|stray| stray.port.switch.as_str()));
         Some(issue)
     });
     issues.collect()

@@ -17,10 +17,15 @@ use super::named_zones::NamedZone;
 use super::remedies::{self, FreeAddresses, MAX_FIXES};
 use super::{CONFLICT_GRACE, MISSING_GRACE, list};
 use crate::analysis::Analysis;
+use crate::selection::Scope;
 use crate::topology::TransitPort;
 
 /// Returns an issue for each zone with such routes.
-pub fn unknown_next_hops(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+pub fn unknown_next_hops(
+    analysis: &Analysis,
+    free: &mut FreeAddresses,
+    scope: Scope,
+) -> Vec<Issue> {
     let present = analysis
         .zones
         .keys()
@@ -32,7 +37,8 @@ pub fn unknown_next_hops(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<I
     let mut zones: BTreeMap<RowId, BTreeSet<(HopFault, &Entrance)>> = BTreeMap::new();
     for (zone, entrance) in present.chain(deleted) {
         let topology = &analysis.topology;
-        if !topology.is_abandoned(zone, &entrance.switch)
+        if scope.has(&entrance.switch)
+            && !topology.is_abandoned(zone, &entrance.switch)
             && let Err(fault) = topology.next_hop(zone, entrance)
         {
             zones.entry(zone).or_default().insert((fault, entrance));
@@ -49,11 +55,13 @@ pub fn unknown_next_hops(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<I
             .iter()
             .filter(|(fault, _)| *fault == HopFault::LinkLocal);
         let switches: BTreeSet<&str> = link_local.map(|(_, it)| it.switch.as_str()).collect();
-        Some(if switches.is_empty() {
+        let mut issue = if switches.is_empty() {
             unknown(analysis, zone, faults.iter().map(|(_, entrance)| *entrance))
         } else {
             without_ipv6(analysis, zone, &switches, &mut added)
-        })
+        };
+        issue.set_switches(faults.iter().map(|(_, entrance)| entrance.switch.as_str()));
+        Some(issue)
     });
     issues.collect()
 }

@@ -3,40 +3,55 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ic_rows::network::Network;
-use ic_rows::routes::{Origin, Route};
+use ic_rows::routes::Route;
 use ic_rows::row::RowId;
 use ic_view::finding::Issue;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, Subject};
+use ic_view::view::{Command, FindingKind, Severity, Subject};
 
+use super::intruders::Intruder;
 use super::named_zones::{NamedZone, names, zones_key};
 use super::remedies::{self, MAX_FIXES};
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::analysis::Analysis;
 use crate::overlaps::Overlap;
+use crate::selection::Scope;
 
 /// Maximum number of subnets that an issue marks. Each zone has at least one.
 const MAX_SUBNETS: usize = 1000;
 
 /// Returns an issue for each group of zones whose subnets overlap.
-pub fn subnet_overlaps(analysis: &Analysis) -> Vec<Issue> {
-    let groups = by_owners(analysis.overlaps.overlaps().map(|overlap| {
+pub fn subnet_overlaps(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
+    let overlaps = analysis.overlaps.overlaps().filter(|overlap| {
+        scope.is_all()
+            || switches(analysis, std::slice::from_ref(overlap))
+                .iter()
+                .any(|switch| scope.has(switch))
+    });
+    let groups = by_owners(overlaps.map(|overlap| {
         let zones = overlap.zones.keys().copied().collect();
         (overlap, zones)
     }));
-    let mut issues: Vec<(&Network, Issue)> = groups
-        .iter()
+    let mut issues: Vec<(Network, Issue)> = groups
+        .into_iter()
         .filter_map(|(zones, overlaps)| {
-            let zones = NamedZone::sorted(analysis, zones.iter().copied());
-            let first = &overlaps.first()?.network;
-            Some((first, issue(analysis, &zones, overlaps, first)))
+            let zones = NamedZone::sorted(analysis, zones);
+            let first = overlaps.first()?.network.clone();
+            let issue = issue(analysis, &zones, &overlaps, &first, scope);
+            Some((first, issue))
         })
         .collect();
-    issues.sort_by(|a, b| a.0.cmp(b.0).then_with(|| a.1.key.cmp(&b.1.key)));
+    issues.sort_by(|a, b| a.0.cmp(&b.0).then_with(|| a.1.key.cmp(&b.1.key)));
     issues.into_iter().map(|(_, issue)| issue).collect()
 }
 
-fn issue(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap], first: &Network) -> Issue {
+fn issue(
+    analysis: &Analysis,
+    zones: &[NamedZone],
+    overlaps: &[Overlap],
+    first: &Network,
+    scope: Scope,
+) -> Issue {
     let inner = overlaps
         .iter()
         .filter(|overlap| overlap.has_inner)
@@ -45,8 +60,19 @@ fn issue(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap], first: 
         Some(inner) => inner.issue(analysis, zones, overlaps),
         None => same_subnets(analysis, zones, overlaps),
     };
-    // A name in the first sentence would void stored acceptances, and `doctor` does not print the evidence.
-    let switches = switches(analysis, overlaps).into_iter();
+    // All of this leaves the first sentence as it is: another name in it would void stored acceptances.
+    match overlaps.iter().find(|overlap| !overlap.is_between_tags) {
+        None => warn_of_tags(&mut issue),
+        Some(overlap) if let Some(intruder) = Intruder::find(analysis, overlap) => {
+            intruder.explain(analysis, &mut issue)
+        }
+        Some(_) => {}
+    }
+    // `doctor` does not print the evidence, so the remedy names the switches.
+    let mut switches = switches(analysis, overlaps);
+    switches.retain(|switch| scope.has(switch));
+    issue.set_switches(switches.iter().copied());
+    let switches = switches.into_iter();
     let noun = if switches.len() == 1 {
         "switch"
     } else {
@@ -77,6 +103,20 @@ fn issue(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap], first: 
         })
         .collect();
     issue
+}
+
+/// Turns the issue of an overlap between different tags into a warning.
+fn warn_of_tags(issue: &mut Issue) {
+    issue.severity = Severity::Warning;
+    issue.remedy = "The routes have different tags, so check whether a router's tag rules admit both. If none does, \
+        accept this finding."
+        .into();
+    issue.effect = "A router that learns both tags sends traffic to the wrong tenant.".into();
+    issue.evidence =
+        "The routes' tags are in these databases, but the rules for them are only in the zones."
+            .into();
+    let check = ic_view::unseen::zone_check(&["doctor"]);
+    issue.commands = vec![Command::new(check.at, check.line)];
 }
 
 /// Returns the first networks of a zone that take part.
@@ -170,17 +210,7 @@ impl<'a> Inner<'a> {
             outer_zone.name
         );
         issue.commands = match static_route {
-            Some(route) => {
-                let port = analysis
-                    .topology
-                    .routed_on(changed.id, &route.entrance.switch)
-                    .first();
-                let router = remedies::router("ovn-nbctl", port.map(AsRef::as_ref));
-                let remove = changed.command(format!("ovn-nbctl lr-route-del {router} {network}"));
-                changed
-                    .platform
-                    .commands([changed.command(ic_view::kube_ovn::SHOW_ROUTES)], [remove])
-            }
+            Some(route) => remove_route(analysis, changed, route),
             None => commands(changed, overlaps),
         };
         issue
@@ -246,7 +276,28 @@ fn static_route<'a>(
         .routes
         .at(*prefix)
         .find(|route| route.zone == zone.id);
-    route.filter(|route| route.origin == Origin::Static)
+    route.filter(|route| route.origin.is_static())
+}
+
+/// Returns the commands that remove a static route from a zone, or that show where Kube-OVN has it.
+pub(super) fn remove_route(analysis: &Analysis, zone: &NamedZone, route: &Route) -> Vec<Command> {
+    let topology = &analysis.topology;
+    let port = topology
+        .next_hop(zone.id, &route.entrance)
+        .ok()
+        .map(|(port, _)| port);
+    let port = port.or(topology.routed_on(zone.id, &route.entrance.switch).first());
+    let router = remedies::router("ovn-nbctl", port.map(AsRef::as_ref));
+    let table = match route.entrance.table.as_str() {
+        "" => String::new(),
+        table => format!("--route-table={} ", ovsdb_util::text::shell_word(table)),
+    };
+    let remove = zone.command(format!(
+        "ovn-nbctl {table}lr-route-del {router} {}",
+        route.network
+    ));
+    zone.platform
+        .commands([zone.command(ic_view::kube_ovn::SHOW_ROUTES)], [remove])
 }
 
 /// Returns the transit switches on which routes of different zones meet. A zone can have the same subnet on another

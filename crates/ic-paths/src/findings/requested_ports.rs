@@ -56,6 +56,7 @@ pub fn without_binding(analysis: &Analysis) -> Vec<Issue> {
             .or(meant)
             .map(|it| Subject::Zone(analysis.zone_name(it.zone)));
         issue.subjects = Vec::from_iter(zone.or(router.cloned().map(Subject::Switch)));
+        issue.set_switches(router.map(String::as_str));
         issue.effect = "No zone has the port, so it carries no traffic.".into();
         issue.evidence = text!(
             "The port has a {} row, but no Port_Binding row.",

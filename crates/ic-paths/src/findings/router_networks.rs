@@ -105,6 +105,7 @@ fn overlap(analysis: &Analysis, both: [PortNetwork; 2]) -> Issue {
         )
     };
     let mut issue = clash(FindingKind::SubnetOverlap, "router-overlap", both, &what);
+    issue.set_switches([both[0].port.switch.as_str()]);
     let subject = |it: PortNetwork| Subject::Subnet {
         zone: analysis.zone_name(it.port.zone),
         network: it.network.trunc().to_string(),

@@ -109,6 +109,7 @@ fn issue(analysis: &Analysis, switch: &str, renumbering: &Renumbering) -> Issue 
         "A router may send a packet through any port whose network contains the next hop.".into();
     issue.effect = "Traffic meant for one switch is sent through the other switch and lost.".into();
     issue.subjects = zones.iter().map(NamedZone::subject).collect();
+    issue.set_switches([switch, renumbering.other]);
     issue.grace = CONFLICT_GRACE;
     issue
 }

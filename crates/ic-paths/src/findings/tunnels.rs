@@ -129,6 +129,7 @@ pub fn port_keys_twice(analysis: &Analysis) -> Vec<Issue> {
             issue.commands = vec![Command::new("", line)];
             let zones = NamedZone::sorted(analysis, ports.iter().map(|port| port.zone));
             issue.subjects = zones.iter().map(NamedZone::subject).collect();
+            issue.set_switches([switch]);
             issue.grace = CONFLICT_GRACE;
             Some(issue)
         });

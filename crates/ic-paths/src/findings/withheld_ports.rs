@@ -86,6 +86,7 @@ fn issue(analysis: &Analysis, port: &TransitPort, free: &mut FreeAddresses) -> O
     );
     let about = format!("withheld-port-{}", text_key(&port.name));
     let mut issue = zone.critical(FindingKind::PortWithheld, &about, what, remedy);
+    issue.set_switches([port.switch.as_str()]);
     issue.effect = Text::from(
         "The other zones learn neither the port nor its routes, so they are not affected.",
     );

@@ -13,6 +13,7 @@ use super::named_zones::{NamedZone, names, text_key, zones_key};
 use super::remedies::{MARK_GATEWAY, MAX_FIXES, create_switch, mark_gateway};
 use super::{MISSING_GRACE, list};
 use crate::analysis::Analysis;
+use crate::selection::Scope;
 
 /// Maximum number of zones that have an issue of their own if all lack the same. More have one together.
 const MAX_ALIKE: usize = 10;
@@ -157,23 +158,26 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
 
 /// Returns an issue for each zone that advertises subnets, but none of one router whose neighbors advertise theirs.
 /// That router may have none, so it is a warning.
-pub fn silent_routers(analysis: &Analysis) -> Vec<Issue> {
+pub fn silent_routers(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
     let topology = &analysis.topology;
     let with_routes = switches_with_routes(analysis);
-    let silent_port = |zone: RowId| {
+    let silent_ports = |zone: RowId| {
         let own: BTreeSet<&String> = analysis.entrances(zone).map(|it| &it.switch).collect();
         let shared = topology
             .routed(zone)
             .filter(|it| topology.is_shared(&it.switch));
         let advertising = shared.clone().filter(|port| own.contains(&port.switch));
         let advertising: BTreeSet<&String> = advertising.map(|port| &port.router).collect();
-        let mut others =
+        let others =
             shared.filter(|port| !advertising.is_empty() && !advertising.contains(&port.router));
-        others.find(|port| !port.router.is_empty() && with_routes.contains(&port.switch))
+        Vec::from_iter(others.filter(|port| {
+            !port.router.is_empty() && with_routes.contains(&port.switch) && scope.has(&port.switch)
+        }))
     };
-    let zones = find(analysis, |id, _| silent_port(id).is_some());
+    let zones = find(analysis, |id, _| !silent_ports(id).is_empty());
     let issues = zones.iter().filter_map(|zone| {
-        let port = silent_port(zone.id)?;
+        let ports = silent_ports(zone.id);
+        let port = ports.first()?;
         let what = text!(
             "{:name} advertises no subnet on {:name}",
             zone.name,
@@ -182,6 +186,7 @@ pub fn silent_routers(analysis: &Analysis) -> Vec<Issue> {
         let remedy =
             "Check that the zone's router on that switch has subnets, and that no filter excludes them.";
         let mut issue = zone.warning(FindingKind::NoSubnet, "silent-router", what, remedy.into());
+        issue.set_switches(ports.iter().map(|port| port.switch.as_str()));
         issue.effect = "No zone learns a route to the subnets of that router.".into();
         issue.evidence = "Other zones advertise routes on that switch. This zone advertises routes only \
          from another router, on a different switch."

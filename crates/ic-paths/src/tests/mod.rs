@@ -6,6 +6,7 @@ mod pairs;
 mod paths;
 mod random_changes;
 mod summaries;
+mod tenants;
 
 use std::fmt::Write;
 
@@ -13,6 +14,7 @@ use ic_rows::testing::rows::changes;
 use ic_view::finding::{Issue, MAX_SENTENCES};
 use ic_view::view::{Severity, Subject};
 
+use crate::TraceRequest;
 use crate::analysis::Analysis;
 
 /// Returns contents with the given rows.
@@ -20,6 +22,15 @@ fn analysis(rows: &str) -> Analysis {
     let mut analysis = Analysis::default();
     analysis.apply(changes(rows));
     analysis
+}
+
+fn request<'a>(from: &'a str, to: &'a str, switch: Option<&'a str>) -> TraceRequest<'a> {
+    TraceRequest {
+        from,
+        to,
+        switch,
+        ..TraceRequest::default()
+    }
 }
 
 /// Returns the lines of a text without their common indentation.

@@ -2,14 +2,14 @@
 //! the output.
 //!
 //! A line is a row (see `ic_rows::testing::rows`), a comment, `new` for empty databases with the switch `ts`, `findings`, or
-//! `trace FROM TO`. Indented lines are the output of the line before them.
+//! `trace FROM TO [SWITCH]`. Indented lines are the output of the line before them.
 
 use std::path::Path;
 
 use ic_rows::row::Row;
 use ic_rows::testing::rows::id;
 
-use super::{analysis, changes, describe};
+use super::{analysis, changes, describe, request};
 use crate::analysis::Analysis;
 
 fn output(analysis: &mut Analysis, line: &str) -> String {
@@ -18,8 +18,11 @@ fn output(analysis: &mut Analysis, line: &str) -> String {
             let issues: String = analysis.issues().iter().map(describe).collect();
             format!("{issues}paths: {:?}", analysis.reach())
         }
-        ["trace", from, to] => match analysis.trace(0, from, to) {
-            Ok(trace) => {
+        ["trace", from, to, ref switch @ ..] => match analysis
+            .traces(0, &request(from, to, switch.first().copied()))
+        {
+            Ok(routers) => {
+                let trace = routers.combined();
                 let screen = anstream::adapter::strip_str(&ic_terminal::trace(&trace)).to_string();
                 let screen = format!("{:?}: {screen}", trace.answer);
                 // The checks are alike in most traces.
@@ -80,7 +83,7 @@ fn transit_router_and_requested_ports_need_no_gateway() {
 
 #[test]
 fn set_ups_are_as_expected() {
-    for name in ["healthy", "mistakes", "newer_tables"] {
+    for name in ["healthy", "mistakes", "newer_tables", "tenants"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("testdata/{name}.txt"));
         let expected = std::fs::read_to_string(&path).expect("a script");
         let mut analysis = Analysis::default();

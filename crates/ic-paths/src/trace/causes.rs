@@ -4,7 +4,8 @@ use ic_rows::row::RowId;
 use ic_view::finding::Issue;
 use ic_view::view::{FindingKind, Subject};
 
-use super::journey::{Direction, End};
+use super::ends::End;
+use super::journey::Direction;
 use crate::analysis::Analysis;
 use crate::walk::Fault;
 
@@ -29,7 +30,7 @@ pub fn cause<'a>(
             )
         }
         Some((step, fault)) => match fault {
-            Fault::Overlap { zone, .. } => (&[SubnetOverlap], vec![zone], None),
+            Fault::Overlap(rivalry) => (&[SubnetOverlap], vec![rivalry.zone], None),
             Fault::Table => return None,
             Fault::Hop(_) => (&[UnknownNextHop], vec![step.zone], None),
             Fault::Family | Fault::Network => (&[NoPath], vec![step.zone, step.from.zone], None),
@@ -54,8 +55,19 @@ pub fn cause<'a>(
         Subject::Switch(name) => switch == Some(name),
         subject => zones.iter().any(|zone| subject.zone() == Some(zone)),
     };
+    // A zone's issue can be limited to the switches of other tenants.
+    let tenant = analysis.topology.tenant_of(direction.start);
+    let is_of_tenant = |issue: &Issue| {
+        let mut tenants = issue
+            .switches
+            .iter()
+            .map(|switch| analysis.topology.joined.tenant(switch));
+        issue.switches.is_empty() || tenant.is_none_or(|own| tenants.any(|other| other == own))
+    };
     kinds.iter().find_map(|kind| {
-        let mut issues = issues.iter().filter(|issue| issue.kind == *kind);
+        let mut issues = issues
+            .iter()
+            .filter(|issue| issue.kind == *kind && is_of_tenant(issue));
         issues.find(|issue| issue.subjects.iter().any(is_about))
     })
 }

@@ -8,6 +8,7 @@ use ic_view::view::{Check, Leg, Link, LinkKind};
 use super::wording::network_text;
 use crate::analysis::Analysis;
 use crate::links::{GatewayFault, MAX_VXLAN_KEY, SwitchFault, common_tunnel};
+use crate::rival_routes::Rivalry;
 use crate::topology::{TransitGateway, TransitPort};
 use crate::walk::{Fault, Step};
 
@@ -53,6 +54,7 @@ impl Analysis {
             next_hop: entrance.next_hop.to_string(),
             origin: step.origin.map(|origin| origin.name().to_owned()),
             route_table: entrance.table.clone(),
+            tag: entrance.tag.clone(),
             switch: entrance.switch.clone(),
             links,
             tunnel_state: None,
@@ -89,12 +91,13 @@ impl Analysis {
         let switch = || text!("{:name}", step.entrance.switch);
         let port = |port: &TransitPort| text!("port {:name}", port.name);
         match fault {
-            Fault::Overlap {
+            Fault::Overlap(Rivalry {
                 zone,
                 inner,
                 owner,
                 outer,
-            } => {
+                ..
+            }) => {
                 let mut zones = [zone, owner];
                 zones.sort_by_key(|zone| ic_view::name_order::OrderedName(self.zone_name(*zone)));
                 let both = text!(
@@ -246,7 +249,7 @@ impl TransitGateway {
 
 fn link_of(fault: Fault) -> LinkKind {
     match fault {
-        Fault::Overlap { .. } | Fault::Table | Fault::Hop(_) => LinkKind::Route,
+        Fault::Overlap(_) | Fault::Table | Fault::Hop(_) => LinkKind::Route,
         Fault::Family | Fault::Network | Fault::Exit(_) | Fault::Clash(..) | Fault::Switch(_) => {
             LinkKind::Switch
         }
@@ -263,11 +266,16 @@ fn route_text(step: &Step) -> Text {
     let text = match origin {
         Origin::Connected => text,
         Origin::Static => text!("{}, static", text),
+        Origin::Overriding => text!("{}, static with `override-connected`", text),
         Origin::Dynamic => text!("{}, dynamic", text),
         Origin::LoadBalancer => text!("{}, load balancer", text),
     };
-    match step.entrance.table.as_str() {
+    let text = match step.entrance.table.as_str() {
         "" => text,
         table => text!("{}, in table {:name}", text, table),
+    };
+    match step.entrance.tag.as_str() {
+        "" => text,
+        tag => text!("{}, tag {:name}", text, tag),
     }
 }

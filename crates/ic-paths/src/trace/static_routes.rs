@@ -4,7 +4,6 @@
 //! switch that it shares, or nothing at all. So a trace reports that there is no path only if the path to every silent
 //! zone has a missing link.
 
-use ic_rows::routes::Origin;
 use ic_rows::row::RowId;
 use ic_view::finding::Issue;
 use ic_view::text::text;
@@ -12,7 +11,8 @@ use ic_view::view::{Answer, Severity, Trace};
 use ipnet::IpNet;
 
 use super::endpoint::Endpoint;
-use super::journey::{Direction, End};
+use super::ends::End;
+use super::journey::Direction;
 use crate::analysis::Analysis;
 use crate::walk::Step;
 
@@ -20,10 +20,15 @@ use crate::walk::Step;
 const MAX_PAIRS: usize = 16;
 
 impl Analysis {
-    fn is_silent(&self, zone: RowId) -> bool {
+    /// With a selected switch, only what its tenant has of the zone counts.
+    fn is_silent(&self, zone: RowId, selected: Option<&str>) -> bool {
         self.count_examined(self.topology.ports(zone).len());
-        let mut switches = self.topology.ports(zone).iter().map(|port| &port.switch);
-        self.entrances(zone).next().is_none()
+        let joined = &self.topology.joined;
+        let switches = self.topology.ports(zone).iter().map(|port| &port.switch);
+        let mut switches = switches.filter(|switch| {
+            selected.is_none_or(|own| joined.tenant(own) == joined.tenant(switch))
+        });
+        (selected.is_none() && self.entrances(zone).next().is_none())
             || switches.any(|it| self.topology.is_shared(it) && !self.advertises_on(zone, it))
     }
 
@@ -33,7 +38,7 @@ impl Analysis {
         let (zone, switch) = (step.from.zone, &step.entrance.switch);
         let ids = self.zones.get(&zone).into_iter().flat_map(|it| &it.routes);
         let routes = ids.filter_map(|id| self.routes.get(id));
-        let statics = routes.filter(|route| route.origin == Origin::Static);
+        let statics = routes.filter(|route| route.origin.is_static());
         let mut prefixes = statics.filter_map(|route| route.offered_prefix());
         step.fault.is_none()
             && !self.advertises_on(step.zone, switch)
@@ -45,7 +50,7 @@ impl Analysis {
     pub(crate) fn may_have_detour(&self, direction: &Direction, to: &End) -> bool {
         let zones = || to.owners.iter().copied().chain([direction.start.zone]);
         zones().all(|zone| self.topology.has_neighbor(zone))
-            && zones().any(|zone| self.is_silent(zone))
+            && zones().any(|zone| self.is_silent(zone, to.switch))
     }
 
     /// Returns the address of an end that no zone advertises as its own.
@@ -63,7 +68,7 @@ impl Analysis {
             return vec![end.clone()];
         };
         let place = |zone: &RowId| {
-            let mut place = self.end(Endpoint::Zone(*zone));
+            let mut place = self.source(Endpoint::Zone(*zone), end.switch);
             place.assumed = Some(network);
             place
         };
@@ -84,7 +89,9 @@ impl Analysis {
             return trace;
         };
         let zones = self.zone_names.iter().map(|(_, id)| *id);
-        let silent: Vec<RowId> = zones.filter(|zone| self.is_silent(*zone)).collect();
+        let silent: Vec<RowId> = zones
+            .filter(|zone| self.is_silent(*zone, to.switch))
+            .collect();
         let (sources, goals) = (self.places(from, &silent), self.places(to, &silent));
         let pairs = sources
             .iter()

@@ -10,7 +10,8 @@ use ipnet::IpNet;
 
 use super::causes::cause;
 use super::endpoint::Endpoint;
-use super::journey::{Direction, End, Journey};
+use super::ends::End;
+use super::journey::{Direction, Journey};
 use crate::analysis::Analysis;
 use crate::walk::{Fault, Outcome, Step};
 
@@ -67,7 +68,37 @@ impl Analysis {
         trace
     }
 
+    /// Returns the trace from a switch or router that has ports, but none that routes are exchanged over.
+    pub(crate) fn describe_unrouted_switch(
+        &self,
+        from: &End,
+        to: &End,
+        switch: &str,
+    ) -> Option<Trace> {
+        self.topology
+            .switches
+            .get(switch)
+            .filter(|ports| ports.routed.is_empty())?;
+        let mut trace = self.headline(from, to, Answer::Unknown, Text::new());
+        trace.conclude_unknown(&text!(
+            "no routes are exchanged over the ports of {:name}",
+            switch
+        ));
+        Some(trace)
+    }
+
     pub(crate) fn describe_unadvertised(&self, from: &End, to: &End) -> Trace {
+        if let Some(switch) = from.switch.filter(|_| !to.owners.is_empty()) {
+            let why = match from.endpoint {
+                Endpoint::Zone(_) => text!("it has no router on {:name}", switch),
+                Endpoint::Network(_) => text!(
+                    "no router on {:name} advertises a subnet that contains it",
+                    switch
+                ),
+            };
+            let text = text!("There is no path from {}: {}.", self.end_text(from), why);
+            return self.headline(from, to, Answer::NoPath, text);
+        }
         let (word, end) = if to.owners.is_empty() {
             ("to ", to)
         } else {
@@ -117,9 +148,7 @@ impl Analysis {
         // A missing link decides, even if the other direction is unknown.
         let Some((direction, end)) = open.min_by_key(|(it, _)| it.outcome == Outcome::Unknown)
         else {
-            let steps = std::iter::once(there)
-                .chain(back)
-                .flat_map(|it| &it.walk.steps);
+            let steps = journey.steps();
             trace.checks = ic_view::unseen::distinct(steps.filter_map(|it| self.tunnel_check(it)));
             trace.checks.push(zone_check);
             return trace;
@@ -136,7 +165,11 @@ impl Analysis {
         };
         if is_unknown {
             trace.conclude_unknown(&reason);
-            trace.remedy = "Check that the routers have routes to each other.".into();
+            trace.remedy = Text::from(if direction.depends_on_tags() {
+                "Read the zones' tag rules, which decide what each router learns."
+            } else {
+                "Check that the routers have routes to each other."
+            });
             trace.commands = vec![Command::new(zone_check.at, zone_check.line)];
             return trace;
         }
@@ -160,6 +193,9 @@ impl Analysis {
         trace.conclude(Answer::NoPath, text);
         if let Some(issue) = issue {
             trace.finding = Some(issue.key.clone());
+            let switch = direction.walk.fault().map(|(step, _)| &step.from.switch);
+            let own = switch.and_then(|switch| self.part_on(issue, switch));
+            let issue = own.as_ref().unwrap_or(issue);
             trace.remedy = issue.remedy.clone();
             trace.commands = ic_view::finding::printable(issue.commands.clone());
         }
@@ -193,6 +229,14 @@ impl Analysis {
 
     /// Returns why a direction has no path, as the second half of a sentence.
     fn reason(&self, direction: &Direction, to: &End) -> Text {
+        if direction.depends_on_tags() {
+            let mut steps = direction.walk.steps.iter();
+            let overlap = steps.find_map(|step| Some((step, Fault::Overlap(step.rivalry?))));
+            if let Some((step, fault)) = direction.walk.fault().or(overlap) {
+                let what = self.fault_texts(step, fault).0;
+                return text!("{}, but the routes have different tags", what);
+            }
+        }
         match direction
             .walk
             .fault()
@@ -212,6 +256,9 @@ impl Analysis {
             let zone = self.end_text(to);
             return match to.assumed {
                 _ if !has_others => text!("{} advertises no subnet", zone),
+                None if let Some(switch) = to.switch => {
+                    text!("{} advertises no such subnet on {:name}", zone, switch)
+                }
                 Some(it) => text!("{} does not advertise {}", zone, network_text(it)),
                 None => text!("{} advertises no subnet of that address family", zone),
             };
@@ -284,7 +331,9 @@ impl Analysis {
             }
             _ => {}
         }
-        let is_unrouted = direction.outcome != Outcome::Arrived && direction.walk.fault().is_none();
+        let is_unrouted = direction.outcome != Outcome::Arrived
+            && !direction.depends_on_tags()
+            && direction.walk.fault().is_none();
         if is_unrouted {
             notes.push("Unadvertised static routes are not visible here.".into());
             notes.extend(self.common_router(direction.start.zone, to));

@@ -84,6 +84,7 @@ fn rows(line: Line) -> Interconnection {
                 next_hop: format!("169.254.{s}.{n}"),
                 origin: "connected".into(),
                 names_router: None,
+                marks: Default::default(),
             });
         }
     }

@@ -85,7 +85,9 @@ impl Contents {
                     next_hop,
                     origin,
                     names_router,
+                    marks,
                 }) => {
+                    let origin = Origin::new(&origin, &marks);
                     let zone = zone.unwrap_or_default();
                     let next_hop = Address::new(&next_hop);
                     let route = Route {
@@ -96,11 +98,12 @@ impl Contents {
                                 switch,
                                 table,
                                 next_hop,
+                                tag: marks.tag,
                             },
                         ),
                         network: Network::new(&prefix),
                         written: ic_addresses::parse_subnet(&prefix).ok(),
-                        origin: Origin::new(&origin),
+                        origin,
                         names_router,
                     };
                     self.index_route(id, &route, true, notify);
@@ -258,7 +261,7 @@ impl Contents {
             let summary = match &rows.summary {
                 // The platform also depends on rows that are not the zone's.
                 Some(summary) if summary.platform == self.platform(rows) => Arc::clone(summary),
-                _ => Arc::new(summarize(self, id, rows, SUMMARY_SUBNETS)),
+                _ => Arc::new(summarize(self, id, rows, SUMMARY_SUBNETS, None)),
             };
             zones.push(Arc::clone(&summary));
             if let Some(rows) = self.zones.get_mut(&id) {
@@ -271,7 +274,20 @@ impl Contents {
     /// Returns a registered zone with all its subnets.
     pub fn zone(&self, name: &str) -> Option<Zone> {
         let id = self.zone_id(name)?;
-        Some(summarize(self, id, self.zones.get(&id)?, usize::MAX))
+        Some(summarize(self, id, self.zones.get(&id)?, usize::MAX, None))
+    }
+
+    /// Returns a registered zone with only its ports and its first subnets on one switch. `None` if it has neither.
+    pub fn zone_on(&self, name: &str, switch: &str) -> Option<Zone> {
+        let id = self.zone_id(name)?;
+        let zone = summarize(
+            self,
+            id,
+            self.zones.get(&id)?,
+            SUMMARY_SUBNETS,
+            Some(switch),
+        );
+        (!zone.ports.is_empty() || zone.subnet_count > 0).then_some(zone)
     }
 
     /// Returns the UUID of a registered zone.

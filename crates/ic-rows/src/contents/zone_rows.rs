@@ -92,8 +92,15 @@ impl Offer {
     }
 }
 
-/// Returns a summary of a zone, with as many of its subnets as wanted.
-pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: usize) -> Zone {
+/// Returns a summary of a zone, with as many of its subnets as wanted. `only` leaves out the rows of other switches.
+pub fn summarize(
+    contents: &Contents,
+    id: RowId,
+    rows: &ZoneRows,
+    max_subnets: usize,
+    only: Option<&str>,
+) -> Zone {
+    let is_shown = |switch: &str| only.is_none_or(|only| only == switch);
     let gateways = rows.gateways.iter();
     let mut gateways: Vec<Gateway> = gateways.filter_map(|id| contents.gateway(*id)).collect();
     gateways.sort_by(|a, b| compare_names(&a.host, &b.host).then_with(|| a.cmp(b)));
@@ -101,7 +108,9 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
         .iter()
         .map(|gateway| (gateway.chassis.as_str(), gateway.host.as_str()))
         .collect();
-    let ports = rows.ports.iter();
+    let ports = rows.ports.iter().filter(
+        |id| matches!(contents.rows.get(*id), Some(Row::Port { switch, .. }) if is_shown(switch)),
+    );
     let mut ports: Vec<Port> = ports.filter_map(|id| contents.port(*id)).collect();
     for chassis in ports.iter_mut().filter_map(|port| port.gateway.as_mut()) {
         if let Some(host) = hosts.get(chassis.as_str()) {
@@ -113,6 +122,7 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
     let routes = rows.routes.iter().filter_map(|id| contents.routes.get(id));
     let mut networks: Vec<(&Network, &str)> = routes
         .map(|route| (&route.network, route.entrance.switch.as_str()))
+        .filter(|(_, switch)| is_shown(switch))
         .collect();
     networks.sort();
     networks.dedup();
@@ -159,6 +169,7 @@ impl Contents {
             switch: switch.to_owned(),
             table: String::new(),
             next_hop: Address::Ip(Ipv4Addr::UNSPECIFIED.into()),
+            tag: String::new(),
         };
         let rows = self.zones.get(&zone);
         let rest = rows.map(|it| it.entrances.range::<Entrance, _>(lowest..));

@@ -6,6 +6,7 @@ use super::{
     ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedTunnel, ListedZone, Listing,
 };
 use crate::network::Network;
+use crate::routes::Origin;
 use crate::row::{Row, RowChange, RowId};
 
 type Rows<'a> = HashMap<RowId, &'a Row>;
@@ -105,13 +106,16 @@ fn add_row(
             prefix,
             next_hop,
             origin,
+            marks,
             ..
         } => zone.routes.push(ListedRoute {
             switch,
             prefix,
             next_hop,
+            kind: Origin::new(&origin, &marks),
             origin,
             route_table: table,
+            tag: marks.tag,
             withheld: false,
         }),
         Row::Withheld(route) => {

@@ -7,6 +7,7 @@ mod build;
 
 use serde::Serialize;
 
+use crate::routes::Origin;
 use crate::row::RowChange;
 
 /// The rows of one database, and the address of the server that they were read from.
@@ -100,13 +101,29 @@ pub struct ListedRoute {
     pub prefix: String,
     pub next_hop: String,
     pub origin: String,
+    /// What that origin means, given the route's other columns.
+    #[serde(skip)]
+    pub kind: Origin,
     pub route_table: String,
+    /// Its `ic-route-tag`. Empty if it has none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub tag: String,
     /// Whether the guard hides it from the other zones.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub withheld: bool,
 }
 
 impl Listing {
+    /// Leaves out the other switches, their ports and routes, and the zones that have nothing else.
+    pub fn select_switch(&mut self, name: &str) {
+        self.switches.retain(|switch| switch.name == name);
+        self.zones.retain_mut(|zone| {
+            zone.ports.retain(|port| port.switch == name);
+            zone.routes.retain(|route| route.switch == name);
+            !zone.ports.is_empty() || !zone.routes.is_empty()
+        });
+    }
+
     /// Returns a line for each database that could not be read.
     pub fn read_errors(&self) -> impl Iterator<Item = String> {
         let sources = [

@@ -157,6 +157,7 @@ fn table_reader(table: &TableSchema) -> Option<TableReader> {
             let prefix = table.find("ip_prefix");
             let next_hop = table.find("nexthop");
             let origin = table.find("origin");
+            let options = table.find("options");
             let external_ids = table.find("external_ids");
             withheld_if_marked(external_ids, move |row: &Row| model::Row::Route {
                 zone: id(row, zone),
@@ -166,6 +167,7 @@ fn table_reader(table: &TableSchema) -> Option<TableReader> {
                 next_hop: text(row, next_hop),
                 origin: text(row, origin),
                 names_router: names_router(row, external_ids),
+                marks: route_marks(row, external_ids, options),
             })
         }
         "Service_Monitor" => {
@@ -271,6 +273,17 @@ fn names_router(row: &Row, external_ids: MaybeColumn) -> Option<bool> {
     let ids = row.get(external_ids?);
     ids.map_value("nb-id")
         .map(|_| ids.map_value("lr-id").is_some())
+}
+
+fn route_marks(row: &Row, external_ids: MaybeColumn, options: MaybeColumn) -> model::RouteMarks {
+    let value = |column: MaybeColumn, key| row.get(column?).map_value(key);
+    let router = value(external_ids, "lr-id");
+    let overrides = value(options, "override-connected");
+    model::RouteMarks {
+        tag: map_value(row, external_ids, "ic-route-tag").unwrap_or_default(),
+        is_from_protocol: router.is_some() && router == value(external_ids, "nb-id"),
+        overrides_connected: overrides.is_some_and(|text| text.eq_ignore_ascii_case("true")),
+    }
 }
 
 /// Returns the keys of accepted findings in `external_ids`, each with its value.

@@ -20,13 +20,16 @@
 //! `vip` are routes of other origins; a route's table may follow its next hop. `ts` has the mark of Kube-OVN.
 //! `join` is what a zone of Kube-OVN writes: its row, a gateway, a port on `ts`, and a route to each subnet.
 //!
+//! `tenant NAME ZONE NUMBER SUBNET` is a router NAME with a port and a route on the switch NAME; `none` unbinds the port.
+//!
 //! `request` is the northbound row of a port on `tr` or a switch, with its gateway: `none`, a host, or `=CHASSIS`.
 //! `binding` is the southbound row of that port, which an address may follow. `datapath tr` belongs to `router tr`.
-//! `old-route` is a route of OVN 23.03.
+//! `old-route` is a route of OVN 23.03. `bgp` is one that a router has learned, and `override` a static one with
+//! `override-connected`. A route's last word may be `#TAG`.
 
 use ic_view::view::Platform;
 
-use crate::row::{Row, RowChange, RowId};
+use crate::row::{RouteMarks, Row, RowChange, RowId};
 use crate::switches::ROUTER_PORT;
 
 /// Returns the UUID of the row with this name.
@@ -73,7 +76,10 @@ fn line_changes(line: &str) -> Vec<RowChange> {
         let rows = line_changes(line.trim());
         return rows.into_iter().map(|(id, _)| (id, None)).collect();
     }
-    let words: Vec<&str> = line.split_whitespace().collect();
+    let mut words: Vec<&str> = line.split_whitespace().collect();
+    let tag = words
+        .pop_if(|word| word.starts_with('#'))
+        .map_or("", |word| &word[1..]);
     let word = |i: usize| words.get(i).copied().unwrap_or_default().to_owned();
     let zone = Some(id(&format!("zone {}", word(1))));
     // Ports of different zones and routers differ in their keys and MAC addresses: az1 has the number 1.
@@ -169,11 +175,18 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             key: number.into(),
             router: word(5),
         },
-        kind @ ("route" | "old-route" | "static" | "vip") => Row::Route {
+        kind @ ("route" | "old-route" | "static" | "vip" | "bgp" | "override") => Row::Route {
+            marks: RouteMarks {
+                tag: tag.to_owned(),
+                is_from_protocol: kind == "bgp",
+                overrides_connected: kind == "override",
+            },
             names_router: (kind == "old-route").then_some(false),
             origin: kind
                 .trim_start_matches("old-")
                 .replace("route", "connected")
+                .replace("bgp", "connected")
+                .replace("override", "static")
                 .replace("vip", "loadbalancer"),
             zone,
             switch: word(2),
@@ -196,6 +209,20 @@ fn line_changes(line: &str) -> Vec<RowChange> {
                 lines += &format!("route {zone} ts {subnet} {address}\n");
             }
             return changes(&lines);
+        }
+        "tenant" => {
+            let (name, zone, address) = (word(1), word(2), format!("169.254.100.{}", word(3)));
+            let gateway = words
+                .get(5)
+                .map_or_else(|| format!("{zone}-gw"), |it| (*it).to_owned());
+            return changes(&format!(
+                "switch {name}
+                datapath {name} {}
+                plain-port {zone} {name} {address} {gateway} {name}
+                route {zone} {name} {} {address}",
+                id(&name) as u32,
+                word(4)
+            ));
         }
         _ => panic!("unknown row: {line}"),
     };

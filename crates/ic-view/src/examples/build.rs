@@ -157,6 +157,7 @@ pub fn finding(
         evidence: text(evidence),
         commands: commands.collect(),
         subjects,
+        switches: Vec::new(),
         fingerprint: Vec::new(),
     }
 }

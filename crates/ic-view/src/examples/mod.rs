@@ -13,7 +13,7 @@ mod without_zones;
 
 use crate::view::{GuardMode, View};
 pub use build::NOW;
-pub use dual_stack::{five_hundred, four_zones, partly_ipv4};
+pub use dual_stack::{crowded, five_hundred, four_zones, partly_ipv4};
 pub use findings::findings;
 pub use healthy::healthy;
 pub use many::many;

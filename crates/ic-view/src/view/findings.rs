@@ -39,6 +39,9 @@ pub struct Finding {
     /// What it is about. The first one is the main one.
     #[serde(default, deserialize_with = "known_subjects")]
     pub subjects: Vec<Subject>,
+    /// The transit switches that it is limited to. Empty if its subjects tell which ones it affects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub switches: Vec<String>,
     /// Hashes of what makes it this trouble and no other with its key. Empty if the server knows no acceptances.
     #[serde(default)]
     pub fingerprint: Vec<String>,
@@ -189,9 +192,10 @@ macro_rules! finding_kinds {
 }
 
 finding_kinds! {
-    /// Paths: Different zones have overlapping subnets, so traffic can reach the wrong zone.
+    /// Paths: Different zones have overlapping subnets, or a dynamic or overriding route equals another zone's subnet, so
+    /// traffic can reach the wrong zone. Between different route tags, it is a warning that `--zone` confirms or clears.
     ///
-    /// Fix: Renumber one subnet, or remove the static route that causes the overlap. Do not use the route deny list,
+    /// Fix: Renumber one subnet, or remove the route that causes the overlap. Do not use the route deny list,
     /// which also stops the zone from learning those addresses.
     SubnetOverlap,
     /// Paths: Ports on a transit switch or router have the same IP or MAC address.

@@ -11,6 +11,8 @@ mod later_versions;
 mod other_gateways;
 mod platform;
 mod role;
+mod selection;
+mod source_routers;
 mod trace;
 mod tunnels;
 
@@ -33,6 +35,8 @@ pub use later_versions::KindName;
 pub use other_gateways::{OtherGateway, Reach};
 pub use platform::Platform;
 pub use role::Role;
+pub use selection::Selection;
+pub use source_routers::{RouterTraces, SourceRouter};
 pub use trace::{Answer, Check, Leg, Link, LinkKind, Trace, Way};
 pub use tunnels::{
     Figures, MIN_PACKET, PathCounts, PathEnd, PathPair, PathState, TunnelPath, Tunnels, ZoneTunnels,
@@ -96,6 +100,9 @@ pub struct View {
     pub load: Vec<LoadSeries>,
     /// The guard. `None` if the server has none.
     pub guard: Option<GuardView>,
+    /// The transit switch that the view is limited to. `None` if it shows all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selection: Option<Selection>,
 }
 
 impl View {
@@ -103,7 +110,8 @@ impl View {
     /// step would cost the former zones their ports.
     pub fn first_step(&self) -> Option<Text> {
         let is_served = !self.databases.is_empty() && self.databases.iter().all(|it| it.served);
-        (is_served && self.zones.is_empty() && !self.misses_zones()).then(|| {
+        let has_no_zone = self.zones.is_empty() && self.selection.is_none();
+        (is_served && has_no_zone && !self.misses_zones()).then(|| {
             text!(
                 "Next, give each zone a name and the addresses of all nodes; a zone without a name connects, but \
                  does not register. With Kube-OVN, set `az-name` and `ic-db-host` in the ConfigMap `ovn-ic-config`. \
@@ -363,6 +371,16 @@ pub struct Zone {
     pub subnet_count: usize,
     /// The last change of its rows, as far as known.
     pub changed: Option<Timestamp>,
+}
+
+impl Zone {
+    /// Returns whether it has ports or subnets on several switches, so that a subnet must say to which it belongs.
+    pub fn has_several_switches(&self) -> bool {
+        let of_subnets = self.subnets.iter().flat_map(|subnet| &subnet.switches);
+        let mut switches = self.ports.iter().map(|port| &port.switch).chain(of_subnets);
+        let first = switches.next();
+        switches.any(|switch| Some(switch) != first)
+    }
 }
 
 /// Whether a zone's `ovn-ic` is connected.

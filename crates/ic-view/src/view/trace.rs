@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Finding, FindingKind, PathState, Severity, Timestamp};
+use super::{Command, Finding, FindingKind, PathState, Severity, SourceRouter, Timestamp};
 use crate::text::{Span, Text, text};
 
 /// Whether there is a path.
@@ -28,6 +28,14 @@ pub struct Trace {
     /// The ends, as they were understood.
     pub from: String,
     pub to: String,
+    /// The transit switch that has selected the source's router. `None` if none was given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub switch: Option<String>,
+    /// The first routers that the source can be behind. Empty if there is only one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub routers: Vec<SourceRouter>,
+    /// The number of these routers, listed or not. 0 if there is only one.
+    pub router_count: usize,
     pub answer: Answer,
     /// Whether the answer is [`Answer::Path`]. The manual shows it to scripts.
     pub has_path: bool,
@@ -51,6 +59,26 @@ impl Trace {
     pub fn conclude(&mut self, answer: Answer, text: Text) {
         (self.answer, self.has_path, self.text) = (answer, answer == Answer::Path, text);
         self.checks.retain(|_| self.has_path);
+    }
+
+    /// Records the selected switch, and adds it to the commands that repeat the trace.
+    pub fn select(&mut self, switch: Option<String>) {
+        if let Some(switch) = &switch {
+            let commands = self.commands.iter_mut().map(|command| &mut command.line);
+            for line in commands.chain(self.checks.iter_mut().map(|check| &mut check.line)) {
+                crate::unseen::add_switch(line, switch);
+            }
+        }
+        self.switch = switch;
+    }
+
+    /// Returns the sentence that counts the routers that are not listed. `None` if there are none.
+    pub fn unlisted_routers(&self) -> Option<Text> {
+        match self.router_count.saturating_sub(self.routers.len()) {
+            0 => None,
+            1 => Some("1 more router is not listed.".into()),
+            count => Some(text!("{} more routers are not listed.", count)),
+        }
     }
 
     /// Concludes that the answer is unknown. The reason is the second half of a sentence.
@@ -148,6 +176,9 @@ pub struct Leg {
     pub origin: Option<String>,
     /// Empty for the main one.
     pub route_table: String,
+    /// The route's `ic-route-tag`. Empty if it has none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub tag: String,
     pub switch: String,
     /// Its links, up to the first one that is missing.
     pub links: Vec<Link>,

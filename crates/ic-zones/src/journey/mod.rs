@@ -280,6 +280,18 @@ impl<'a> Walk<'a, '_, '_> {
     fn cross(&mut self, at: &mut Position, (from, to): Crossing<'a>) -> Exit<'a> {
         let evidence = self.evidence;
         (at.leg.to, at.leg.switch) = (to.zone.clone(), to.switch.clone());
+        evidence
+            .interconnection
+            .tag_of(to)
+            .clone_into(&mut at.leg.tag);
+        let route = at
+            .leg
+            .links
+            .iter_mut()
+            .rfind(|link| link.kind == LinkKind::Route);
+        if let Some(route) = route.filter(|_| !at.leg.tag.is_empty()) {
+            route.text = text!("{}, tag {:name}", route.text, at.leg.tag);
+        }
         at.link(
             LinkKind::Switch,
             false,

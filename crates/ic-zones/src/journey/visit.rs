@@ -5,6 +5,7 @@ use ic_view::view::LinkKind;
 
 use super::{Exit, Outcome, Position, Walk};
 use crate::fault::Fault;
+use crate::interconnection::Offer;
 use crate::ovn_trace::{Course, Packet};
 use crate::routing::{Branch, Decision, MAX_PATHS, wrong_route};
 use crate::southbound::Untranslated;
@@ -27,7 +28,8 @@ impl<'a> Walk<'a, '_, '_> {
         let branches = self
             .evidence
             .route(zone, entry, Some(start.source), self.to.address.into());
-        if let Some(fault) = self.untranslated(zone, start, &branches) {
+        let overlap = || self.evidence.tag_overlap_at(zone, entry.0, self.to.address);
+        if let Some(fault) = self.untranslated(zone, start, &branches).or_else(overlap) {
             return vec![(start.clone(), Err(Outcome::lost(fault)))];
         }
         let outputs = self.trace(zone, start, entry.1);
@@ -186,6 +188,24 @@ impl<'a> Walk<'a, '_, '_> {
         })
     }
 
+    /// Returns the routes to the destination's subnet that its own router offers to a zone. Empty if it was not read.
+    fn offers_to_own_router(&self, zone: &str) -> Vec<&'a Offer> {
+        let (evidence, to) = (self.evidence, self.to);
+        let Some((owner, (router, _))) = evidence.zone(to.zone).zip(to.gateway) else {
+            return Vec::new();
+        };
+        let all = &evidence.interconnection;
+        let own = evidence.attachments(owner).filter(|(port, behind, _)| {
+            std::ptr::eq(*behind, router)
+                && all.ports_of(zone).any(|near| near.switch == port.switch)
+        });
+        let offers =
+            own.flat_map(|(port, ..)| all.offers.iter().filter(move |offer| offer.leads_to(port)));
+        offers
+            .filter(|offer| !offer.is_withheld && offer.prefix == to.subnet)
+            .collect()
+    }
+
     /// Passes a zone that was not read, by the routes that it is offered.
     fn assume(&mut self, start: &Position<'a>) -> Exits<'a> {
         let (zone, all) = (start.zone, &self.evidence.interconnection);
@@ -200,12 +220,16 @@ impl<'a> Walk<'a, '_, '_> {
         if zone == self.to.zone {
             return vec![(start.clone(), Err(Outcome::Arrived))];
         }
-        let best = all.best_offer(zone, self.to.address);
-        let equal = all.offers.iter().filter(|it| {
-            !it.is_withheld
-                && best.is_some_and(|best| (&best.zone, best.prefix) == (&it.zone, it.prefix))
-        });
-        let exits = equal.filter_map(|offer| {
+        // Other tenants may have the address too, so the routes to the destination's own router go first.
+        let mut equal = self.offers_to_own_router(zone);
+        if equal.is_empty() {
+            let best = all.best_offer(zone, self.to.address);
+            equal.extend(all.offers.iter().filter(|it| {
+                !it.is_withheld
+                    && best.is_some_and(|best| (&best.zone, best.prefix) == (&it.zone, it.prefix))
+            }));
+        }
+        let exits = equal.into_iter().filter_map(|offer| {
             let from = all.ports_of(zone).find(|it| it.switch == offer.switch)?;
             let to = all.port_at(&offer.switch, offer.next_hop)?;
             let mut at = start.clone();

@@ -11,13 +11,14 @@
 //! | `prints ZONE WORD FILE OLD>NEW...` | the output of `ovn-trace` if its arguments have the word; the last such line wins |
 //! | `warns ZONE FILE` | its standard error |
 //! | `read` | an earlier reading, for the commands that follow |
-//! | `doctor`, `trace FROM TO` | with `pending` for new findings of the server, `only-az1`, `unreachable`, `no-tool` or `links` |
+//! | `doctor`, `trace FROM TO` | with `pending` for new findings of the server, `only-az1`, `unreachable`, `no-tool`, `on-SWITCH` or `links` |
 
 mod rows;
 
 use std::collections::HashMap;
 use std::{fs, io};
 
+use ic_paths::TraceRequest;
 use ic_paths::analysis::Analysis;
 use ic_view::view::{Check, Command, View};
 use ic_zones::{Evidence, Packet, TraceOutput};
@@ -130,7 +131,16 @@ impl Script {
         examination.add_to(&mut view, &evidence);
         for finding in &view.findings {
             out.extend([
-                format!("! {}: {}", finding.key, finding.what),
+                format!(
+                    "{} {}: {}",
+                    if finding.is_overlap_of_tags() {
+                        '~'
+                    } else {
+                        '!'
+                    },
+                    finding.key,
+                    finding.what
+                ),
                 format!("  {}", finding.remedy),
             ]);
             out.extend(finding.commands.iter().map(command));
@@ -145,11 +155,19 @@ impl Script {
 
     fn trace(&self, line: Line) -> Vec<String> {
         let (mut analysis, evidence) = self.inputs(line);
-        let mut trace = analysis.trace(0, line.word(1), line.word(2)).expect(line.0);
+        let request = TraceRequest {
+            from: line.word(1),
+            to: line.word(2),
+            switch: line.0.split(' ').find_map(|word| word.strip_prefix("on-")),
+            ..TraceRequest::default()
+        };
+        let mut trace = analysis.traces(0, &request).expect(line.0).combined();
         ic_zones::refine_trace(&mut trace, &evidence, &mut |zone, it| {
             self.ovn_trace(line, zone, it)
         });
         let mut out = vec![format!("{:?}: {}", trace.answer, trace.text)];
+        let routers = trace.routers.iter();
+        out.extend(routers.map(|it| format!("{} {}: {:?}", it.switch, it.place(), it.answer)));
         if line.has("links") {
             let links = trace
                 .ways

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ic_rows::row::{Row, RowChange};
+use ic_rows::row::{RouteMarks, Row, RowChange};
 use ic_zones::Evidence;
 use ic_zones::interconnection::Interconnection;
 use ic_zones::tables::{Database, NORTHBOUND, SOUTHBOUND};
@@ -137,13 +137,17 @@ impl Rows {
                     gateway: row.get("gateway").cloned(),
                     address: get("address"),
                     key,
-                    router: "router".into(),
+                    router: row.get("router").map_or("router", |it| it).into(),
                 },
                 "Route" => Row::Route {
                     zone,
-                    switch: "ts".into(),
+                    switch: row.get("switch").map_or("ts", |it| it).into(),
                     table: String::new(),
-                    prefix: name,
+                    prefix: row.get("prefix").cloned().unwrap_or(name),
+                    marks: RouteMarks {
+                        tag: get("tag"),
+                        ..RouteMarks::default()
+                    },
                     next_hop: get("via"),
                     origin: row.get("origin").map_or("connected", |it| it).into(),
                     names_router: Some(true),

@@ -5,16 +5,16 @@ use clap::Command;
 /// The exit statuses of a command that is not in [`SPECIAL`].
 pub const USUAL: &str = "0 on success, 1 on failure, 2 for invalid arguments";
 
-/// The exit statuses of the commands that show whether the databases are served.
-const SERVED: &str = "0 if both databases are available and have a leader, 1 if not";
-
 /// The commands with other exit statuses.
 pub const SPECIAL: &[(&str, &str)] = &[
     (
         "config check",
         "0 if the server would start, 1 if a key, file or port is unusable or a certificate is not valid, 2 if a setting is invalid",
     ),
-    ("status", SERVED),
+    (
+        "status",
+        "0 if both databases are available and have a leader, 1 if not, 2 for an unknown transit switch",
+    ),
     (
         "doctor",
         "0 if there are no findings, 1 if a finding is critical or no server replies, 3 if there are only warnings or \
@@ -23,7 +23,7 @@ pub const SPECIAL: &[(&str, &str)] = &[
     (
         "trace",
         "0 if a path exists in both directions, 1 if a link is missing or no server replies, 2 for an invalid \
-         endpoint, 3 if the path is unknown",
+         endpoint or switch, 3 if the path is unknown",
     ),
     (
         "ping",
@@ -38,7 +38,10 @@ pub const SPECIAL: &[(&str, &str)] = &[
         "check",
         "0 if all files are valid, 1 if one is damaged, 2 if one cannot be read or a directory has only one of the two databases",
     ),
-    ("cluster members", SERVED),
+    (
+        "cluster members",
+        "0 if both databases are available and have a leader, 1 if not",
+    ),
     (
         "cluster ok-to-stop",
         "0 if it is safe to stop, 1 if quorum or the zones' last port would be lost, 2 if the answer is unknown, 3 if the \

@@ -20,6 +20,18 @@ pub struct StatusFlags {
     /// Keep refreshing the status until you press Ctrl-C; piped output shows the status only when it changes
     #[arg(long, conflicts_with = "all")]
     pub watch: bool,
+    /// Show only the zones, ports, subnets and tunnels of this transit switch
+    #[arg(long, value_name = "NAME", value_parser = parse_switch)]
+    pub switch: Option<String>,
+}
+
+/// Rejects an empty name of a switch, such as an unset variable leaves. It must not select all tenants.
+pub fn parse_switch(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() {
+        Err("must be the name of a transit switch".to_owned())
+    } else {
+        Ok(text.to_owned())
+    }
 }
 
 /// The subcommands of `zone`.
@@ -98,6 +110,9 @@ pub struct TraceFlags {
     /// Destination address, subnet or zone name
     #[arg(value_name = "TO", value_parser = parse_end)]
     pub to: String,
+    /// Start at the router on this transit switch, if several tenants use the source address
+    #[arg(long, value_name = "NAME", value_parser = parse_switch)]
+    pub switch: Option<String>,
     /// The zones' own databases.
     #[command(flatten)]
     pub zones: ZoneFlags,

@@ -24,7 +24,8 @@ const UNKNOWN: u8 = 3;
 pub fn main(flags: &TraceFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(&flags.query)?.at_target();
     let zones = ZoneQuery::from_flags(&flags.zones)?;
-    let reply = program::block_on(query.trace(&flags.from, &flags.to)).map_err(exit::failure)?;
+    let reply = program::block_on(query.trace(&flags.from, &flags.to, flags.switch.as_deref()))
+        .map_err(exit::failure)?;
     let mut trace = match reply.map_err(|failure| failure.print())? {
         TraceReply::Trace(trace) => trace,
         TraceReply::Invalid { invalid } => {

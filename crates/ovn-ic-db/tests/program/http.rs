@@ -113,6 +113,11 @@ fn page_and_api_show_the_interconnection() -> Result<()> {
         get(address, "/api/v1/interconnection?zone=nowhere")?.status,
         404
     );
+    assert_eq!(
+        get(address, "/api/v1/interconnection?switch=nowhere")?.status,
+        404
+    );
+    assert!(get(address, "/?switch=nowhere")?.body.contains("Show all"));
     let post = say(
         address,
         "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n",

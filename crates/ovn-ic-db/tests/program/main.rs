@@ -58,6 +58,7 @@ mod start;
 mod start_screen;
 mod status;
 mod switches;
+mod tenants;
 mod terminal;
 mod threads;
 mod tls;

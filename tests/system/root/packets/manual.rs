@@ -118,6 +118,7 @@ fn plain_zones_are_connected_guarded_renamed_and_removed() -> Result<()> {
             world.run(zone, "join_switch ts 169.254.100.$NUMBER/24")?;
         }
         world.follow("incus.md#check")?;
+        world.follow("incus.md#look-at-one-peering")?;
         world.run_until_ok("az1", "recompute; on pod1 ping -c 1 -W 1 10.17.0.2")?;
         world.run_until_ok("db1", "ovn-ic-db trace az1 az3")?;
 

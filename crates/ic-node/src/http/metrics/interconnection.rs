@@ -190,6 +190,7 @@ mod tests {
             evidence: "".into(),
             commands: Vec::new(),
             subjects: vec![Subject::Zone("az3".to_owned())],
+            switches: Vec::new(),
             fingerprint: Vec::new(),
         };
         let member = |host: &str, disk_free| Member {

@@ -15,6 +15,7 @@ use ic_ping::plan::plan;
 use ic_ping::report::{Report, needs_far_mtus};
 use ic_terminal::names::sentence;
 use ic_tunnels::port_mtus::PortMtus;
+use ic_view::text::text;
 use ovsdb_daemon::program;
 
 use crate::command_line::PingFlags;
@@ -77,10 +78,18 @@ async fn watch(query: &ViewQuery, flags: &PingFlags) -> Result<ExitCode, String>
 
 async fn ping(query: &ViewQuery, flags: &PingFlags) -> Result<Report, String> {
     let all = query.interconnection().await;
-    let all = all.map_err(|failure| failure.with_guard_advice(LOCKED_OUT))?;
+    let mut all = all.map_err(|failure| failure.with_guard_advice(LOCKED_OUT))?;
+    let switch = flags
+        .switch
+        .as_deref()
+        .map(|typed| all.select_switch(typed));
+    let switch = switch.transpose().map_err(|why| sentence(&why, &[]))?;
     let mut host = host::this_host(vswitch::read_tunnels(query.limit).await);
     host.output_ports = vswitch::read_output_ports(&all, &host, query.limit).await;
-    let plan = plan(&all, &host, flags.target.as_deref()).map_err(|why| sentence(&why, &[]))?;
+    let plan = plan(&all, &host, flags.target.as_deref()).map_err(|why| match switch {
+        Some(switch) => sentence(&text!("{} Only {:name} was considered.", why, switch), &[]),
+        None => sentence(&why, &[]),
+    })?;
     let observations = rounds::run(&plan, flags.size).await;
     let observations = observations.map_err(|error| rounds::explain(&error))?;
     let mut far_mtus = PortMtus::default();

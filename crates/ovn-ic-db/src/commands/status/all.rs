@@ -11,6 +11,7 @@ use ic_client::view_query::{ViewQuery, rows};
 use ic_client::{ServerAddresses, exit};
 use ic_files::repair::describe_failed_start;
 use ic_paths::listing::listing_with_issues;
+use ic_protocol::methods::ViewPart;
 use ic_rows::listing::Listing;
 use ic_schemas::IcDatabase;
 use ic_view::view::View;
@@ -43,12 +44,13 @@ struct InterconnectionJson<'a> {
 }
 
 /// Runs the command. Returns exit status 0 if both databases are served with a known leader, and 1 if not.
-pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
+pub fn main(flags: &QueryFlags, switch: Option<&str>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery {
         servers: ServerAddresses::from_flags(&flags.servers)?,
         limit: flags.read_limit(),
     };
-    let status = program::block_on(FullStatus::query(&query)).map_err(exit::failure)?;
+    let status = program::block_on(FullStatus::query(&query, switch)).map_err(exit::failure)?;
+    status.view.iter().try_for_each(super::check_selection)?;
     match flags.format {
         OutputFormat::Text => print_screen(&status.screen()),
         OutputFormat::Json => print_json(&status.json()),
@@ -66,25 +68,39 @@ pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
 impl FullStatus {
     /// The steps run one after the other: the servers would list the connections of the later ones as clients, and
     /// a silent server must cost its timeout only once.
-    async fn query(query: &ViewQuery) -> FullStatus {
+    async fn query(query: &ViewQuery, switch: Option<&str>) -> FullStatus {
         let ViewQuery { servers, limit } = query;
         let replies = query::query_all(servers, *limit).await;
         let summaries = Summary::of_both(&replies);
 
         let [_, southbound] = &replies;
         let replied = by_usefulness(southbound, servers.of(IcDatabase::Southbound));
-        let server_view = query.server_view(&replied, None).await;
+        let part = switch.map(|name| ViewPart::Switch(name.to_owned()));
+        let server_view = query.server_view(&replied, part.as_ref()).await;
 
         let mut rows = rows::read_both(servers, &replies, *limit).await;
         if matches!(server_view, Ok(None)) {
             rows::publish_withheld(&mut rows);
         }
         let [northbound, southbound] = &rows;
-        let listing = listing_with_issues(northbound, southbound);
-        let view = match server_view {
+        let mut listing = listing_with_issues(northbound, southbound);
+        let to_select = switch.map(|name| (name, rows.clone()));
+        let mut view = match server_view {
             Ok(Some(reply)) => Some(reply.view),
             _ => rows::make_view(rows, &summaries, None).ok(),
         };
+        if let Some((typed, rows)) = to_select {
+            if let Some(whole) = view.take_if(|view| view.selection.is_none()) {
+                view = rows::select(whole, rows, typed).ok();
+            }
+            let selection = view.as_ref().and_then(|view| view.selection.as_ref());
+            listing.select_switch(selection.map_or(typed, |selection| &selection.switch));
+            let findings = view
+                .iter()
+                .flat_map(|view| view.findings.iter().chain(&view.pending));
+            let troubles = findings.map(|finding| finding.what.to_string());
+            listing.troubles = listing.read_errors().chain(troubles).collect();
+        }
         FullStatus {
             replies,
             summaries,

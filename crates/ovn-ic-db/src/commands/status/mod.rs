@@ -12,23 +12,42 @@ use std::process::ExitCode;
 use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
+use ic_view::view::View;
 use ovsdb_daemon::program;
 
 use crate::command_line::StatusFlags;
 use crate::screen_output::print_screen;
 
+/// Exit status if no transit switch has the selected name. Invalid flags have it too.
+const INVALID: u8 = 2;
+
 /// Runs the command. Returns exit status 0 if both databases are served with a known leader, and 1 if not.
 pub fn main(flags: &StatusFlags) -> Result<ExitCode, ExitCode> {
+    let switch = flags.switch.as_deref();
     match (flags.query.format, flags.all) {
-        _ if flags.watch => watch::main(&flags.query),
-        (OutputFormat::Text, false) => show_view(&flags.query),
-        _ => all::main(&flags.query),
+        _ if flags.watch => watch::main(&flags.query, switch),
+        (OutputFormat::Text, false) => show_view(&flags.query, switch),
+        _ => all::main(&flags.query, switch),
     }
 }
 
-fn show_view(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
+/// Prints the nearest names and returns the exit status, if a view's switch does not exist.
+fn check_selection(view: &View) -> Result<(), ExitCode> {
+    match view.selection_error() {
+        Some(why) => Err(program::fail(
+            &ovsdb_util::text::line(&why.to_string()),
+            INVALID.into(),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn show_view(flags: &QueryFlags, switch: Option<&str>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(flags)?;
-    let reply = query.run(None)?;
+    let reply = program::block_on(query.view_of_switch(switch))
+        .map_err(exit::failure)?
+        .map_err(|failure| failure.print())?;
+    check_selection(&reply.view)?;
     print_screen(&(reply.preface() + &ic_terminal::status(&reply.view)));
     if !reply.view.is_served() {
         return Ok(ExitCode::FAILURE);

@@ -47,26 +47,31 @@ fn write_now(text: &str) -> io::Result<()> {
 }
 
 /// Runs the command. Returns exit status 0 after a signal. The last status stays on the terminal.
-pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
+pub fn main(flags: &QueryFlags, switch: Option<&str>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(flags)?;
+    if switch.is_some()
+        && let Ok(Ok(first)) = program::block_on(query.view_of_switch(switch))
+    {
+        super::check_selection(&first.view)?;
+    }
     if flags.format == OutputFormat::Json || !io::stdout().is_terminal() {
         return Ok(program::printed(
-            program::block_on(append(&query, flags.format)).flatten(),
+            program::block_on(append(&query, switch, flags.format)).flatten(),
         ));
     }
-    let last = program::block_on(watch(&query)).flatten();
+    let last = program::block_on(watch(&query, switch)).flatten();
     let last = last.map_err(exit::failure)?;
     Ok(print_screen(&last))
 }
 
 /// Prints each status that differs from the one before, until a signal arrives. As JSON, a line has the view, or null if
 /// no server replies.
-async fn append(query: &ViewQuery, format: OutputFormat) -> io::Result<()> {
+async fn append(query: &ViewQuery, switch: Option<&str>, format: OutputFormat) -> io::Result<()> {
     let mut signals = StopSignals::catch()?;
     let print = async {
         let mut last = String::new();
         loop {
-            let view = query.view(None).await.map(|reply| reply.view);
+            let view = query.view_of_switch(switch).await.map(|reply| reply.view);
             let text = match (format, view) {
                 (OutputFormat::Json, view) => {
                     ovsdb_util::text::json(serde_json::to_string(&view.ok())?)
@@ -88,7 +93,7 @@ async fn append(query: &ViewQuery, format: OutputFormat) -> io::Result<()> {
 }
 
 /// Shows the status until a signal arrives. Returns the last one.
-async fn watch(query: &ViewQuery) -> io::Result<String> {
+async fn watch(query: &ViewQuery, switch: Option<&str>) -> io::Result<String> {
     let mut signals = StopSignals::catch()?;
     let terminal = Term::stdout();
     let has_colours = has_colours();
@@ -96,7 +101,7 @@ async fn watch(query: &ViewQuery) -> io::Result<String> {
     let mut resized = signal(SignalKind::window_change())?;
     let next_reply = async |pause| {
         sleep(pause).await;
-        query.view(None).await
+        query.view_of_switch(switch).await
     };
     // A change of the size is shown at once, and does not interrupt the query.
     let mut next = Box::pin(next_reply(Duration::ZERO));

@@ -1,13 +1,7 @@
 //! Finds a zone by its name, and similar names if there is none.
 
-use std::borrow::Cow;
-
+use ic_view::lookup;
 use ic_view::view::{View, Zone};
-
-/// Minimum similarity of a name that is suggested, from 0 to 1.
-const MIN_SIMILARITY: f64 = 0.8;
-/// Maximum number of names in the error.
-const MAX_NAMES: usize = 5;
 
 /// Returns the zone with a name.
 ///
@@ -18,43 +12,14 @@ pub fn find_zone<'a>(view: &'a View, name: &str) -> Result<&'a Zone, String> {
     if let Some(zone) = zones.find(|zone| zone.name == name) {
         return Ok(zone);
     }
-    let names = view
-        .zones
-        .iter()
-        .map(|zone| ovsdb_util::text::line(&zone.name));
-    let names: Vec<Cow<'_, str>> = names.collect();
-    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-    let hint = match (similar(&names, name).as_slice(), names.as_slice()) {
-        (_, []) => "no zone is registered".to_owned(),
-        ([one], _) => format!("did you mean {one}?"),
-        ([], all) if all.len() <= MAX_NAMES => format!("the zones are {}", all.join(", ")),
-        ([], _) => "ovn-ic-db zone list shows all".to_owned(),
-        (several, _) => format!("similar names: {}", several.join(", ")),
+    let names: Vec<&str> = view.zones.iter().map(|zone| zone.name.as_str()).collect();
+    let hint = match lookup::hint(&names, name, "zones") {
+        _ if names.is_empty() => "no zone is registered".to_owned(),
+        Some(hint) => hint.to_string(),
+        None => "ovn-ic-db zone list shows all".to_owned(),
     };
-    let name = ovsdb_util::text::line(name);
+    let [name, hint] = [name, &hint].map(ovsdb_util::text::line);
     Err(format!("{name}: there is no such zone; {hint}"))
-}
-
-/// Returns the names that differ only in their case, or else the most similar ones.
-fn similar<'a>(names: &[&'a str], name: &str) -> Vec<&'a str> {
-    let lowercase = name.to_lowercase();
-    let same = names.iter().filter(|name| name.to_lowercase() == lowercase);
-    let same: Vec<&str> = same.copied().take(MAX_NAMES).collect();
-    if !same.is_empty() {
-        return same;
-    }
-    let scores = names.iter().map(|name| {
-        (
-            strsim::jaro_winkler(&name.to_lowercase(), &lowercase),
-            *name,
-        )
-    });
-    let mut scores: Vec<(f64, &str)> = scores
-        .filter(|(score, _)| *score >= MIN_SIMILARITY)
-        .collect();
-    scores.sort_by(|(a, _), (b, _)| b.total_cmp(a));
-    let best = scores.into_iter().take(MAX_NAMES);
-    best.map(|(_, name)| name).collect()
 }
 
 #[cfg(test)]
