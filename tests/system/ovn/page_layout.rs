@@ -22,6 +22,7 @@ fn pages() -> Vec<(&'static str, String)> {
     let query = TraceQuery {
         from: trace.from.clone(),
         to: trace.to.clone(),
+        switch: None,
         result: Ok(trace),
     };
     let page = ic_page::render(&examples::four_zones());

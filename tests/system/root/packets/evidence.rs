@@ -6,6 +6,7 @@ use test_harness::packets::World;
 use test_harness::wait::eventually;
 
 use crate::root::packets::entry::{Answer, Probe, Script};
+use crate::root::packets::judge::PRINT_SOURCE;
 
 /// The flags for the databases of the three zones, at any host.
 pub const ZONES: &str = "$(for z in 1 2 3; do \
@@ -34,7 +35,7 @@ pub fn check(world: &World, script: &Script) -> Result<()> {
 fn trace(probe: &Probe) -> String {
     let (pod, target) = &probe.pings[0];
     let to = target.rsplit(' ').next().unwrap_or_default();
-    format!("ovn-ic-db trace $(on {pod} printenv ADDRESS) {to} {ZONES} --format json")
+    format!("ovn-ic-db trace $(on {pod} bash -c '{PRINT_SOURCE}') {to} {ZONES} --format json")
 }
 
 fn check_loss(world: &World, probe: &Probe) -> Result<()> {

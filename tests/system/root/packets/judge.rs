@@ -15,6 +15,8 @@ use crate::root::packets::entry::{Answer, Manager, Probe, Script};
 
 /// The node that is asked.
 const NODE: &str = "db1";
+/// Prints, at a pod, the arguments of `trace` that name it as the source.
+pub const PRINT_SOURCE: &str = "echo -n ${SWITCH:+--switch $SWITCH} $ADDRESS";
 /// Longer than any finding about zones waits before it counts.
 const GRACE: Duration = Duration::from_secs(31);
 /// Findings about the database itself, which a busy machine or the skipped time can cause.
@@ -146,7 +148,7 @@ fn check_pings(world: &World, probes: &[Probe]) -> Result<()> {
 
 fn check_trace(world: &World, probe: &Probe) -> Result<()> {
     let (pod, target) = &probe.pings[0];
-    let from = world.run(pod, "echo -n $ADDRESS")?;
+    let from = world.run(pod, PRINT_SOURCE)?;
     let to = target.rsplit(' ').next().unwrap_or_default();
     let line = format!("ovn-ic-db trace {from} {to}");
     let output = world.output(NODE, &line)?;

@@ -331,6 +331,31 @@ add_tenant() {
     done
 }
 
+# add_vpc NAME SWITCH PORT_NUMBER A.B: a router NAME at 169.254.101.PORT_NUMBER on a transit switch, which other routers
+# of the zone may share. Its pod has A.B.0.2, and is called NAME followed by the zone's number.
+add_vpc() {
+    local ROUTER=$1
+    add_switch "$2"
+    ovn-nbctl lr-add "$1"
+    add_subnet "$1$NUMBER" "$4.0.1/16" "$4.0.2"
+    ovn-nbctl wait-until Logical_Switch "$2"
+    attach "$2" "$2-$1-$HOST" "$1-$2" "169.254.101.$3/24"
+    ovn-nbctl lrp-set-gateway-chassis "$1-$2" "gw-$HOST"
+}
+
+# add_tagged_vpc NAME PORT_NUMBER A.B: as add_vpc on the switch `shared`. It uses and learns only the tag NAME.
+add_tagged_vpc() {
+    add_vpc "$1" shared "$2" "$3"
+    ovn-nbctl set Logical_Router_Port "$1-shared" options:ic-route-tag="$1" options:ic-route-learn-tag-rules="allow:$1"
+}
+
+# learn_by_bgp PREFIX: adds the row that stands for a route from BGP, with the zone's first pod as the next hop.
+learn_by_bgp() {
+    ovn-nbctl --wait=sb set Logical_Router router options:dynamic-routing=true
+    ovn-sbctl --id=@port get Port_Binding "to-pod$NUMBER" -- create Learned_Route logical_port=@port ip_prefix="$1" \
+        nexthop="10.$((15 + NUMBER)).0.2" datapath="$(ovn-sbctl get Port_Binding "to-pod$NUMBER" datapath)"
+}
+
 # filter_routes PREFIXES: the zone neither advertises nor learns these. The option has its second name since OVN 24.09.
 filter_routes() {
     ovn-nbctl set NB_Global . options:ic-route-{black,deny}list="\"$1\""
