@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use ovsdb_net::address::Host;
 
+use crate::listener::includes;
+
 /// Default port of `ptcp:` and `pssl:`.
 const DEFAULT_PORT: &str = "6640";
 
@@ -125,6 +127,37 @@ impl NetworkTarget {
     /// Returns whether the remote has this port, or an invalid one that may stand for it.
     pub fn may_have_port(&self, port: u16) -> bool {
         self.port.is_none_or(|own| own == port)
+    }
+
+    /// Returns whether the remote is for all addresses of its family.
+    pub fn is_wildcard(&self) -> bool {
+        self.ip().is_some_and(|ip| ip.is_unspecified())
+    }
+
+    /// Returns whether the remote is only for clients on this host.
+    pub fn is_loopback(&self) -> bool {
+        match &self.host {
+            Some(Host::Name(name)) => name == "localhost",
+            _ => self.ip().is_some_and(|ip| ip.to_canonical().is_loopback()),
+        }
+    }
+
+    /// Returns whether only one of two remotes can have a socket. A host name may stand for any address of a wildcard.
+    pub fn overlaps(&self, other: &NetworkTarget) -> bool {
+        let shares_address = match (self.ip(), other.ip()) {
+            (Some(a), Some(b)) => includes(a, b) || includes(b, a),
+            _ => self.host == other.host || self.is_wildcard() || other.is_wildcard(),
+        };
+        self.port == other.port && shares_address
+    }
+}
+
+/// Returns the `pssl:` or the `ptcp:` form of a remote. One with another method stays as it is.
+pub fn with_tls(remote: &str, is_tls: bool) -> String {
+    match remote.split_once(':') {
+        Some(("ptcp" | "pssl", rest)) if is_tls => format!("pssl:{rest}"),
+        Some(("ptcp" | "pssl", rest)) => format!("ptcp:{rest}"),
+        _ => remote.to_owned(),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Reads the TLS settings from a database's `SSL` and `Connection` rows.
 
+#[cfg(test)]
+mod comparison_tests;
 pub mod demand;
 
 use std::sync::Arc;

@@ -4,6 +4,7 @@
 mod active_remote;
 mod column;
 mod host_names;
+pub mod plan;
 mod row_sockets;
 mod rows;
 mod served_port;
