@@ -4,10 +4,10 @@ use ic_observer::reports::clients::Side;
 use ic_observer::reports::row_listeners::{MAX_ROWS, RowListener, RowListeners};
 use ic_schemas::IcDatabase;
 use ic_settings::tls_rows::TlsConfig;
-use ovsdb_net::address::Host;
 use ovsdb_net::interfaces;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_server::remotes::RowSockets;
+use ovsdb_server::remotes::plan::Rows;
 
 /// Returns the observer's name of a database.
 pub fn side_of(database: IcDatabase) -> Side {
@@ -21,7 +21,7 @@ pub fn side_of(database: IcDatabase) -> Side {
 pub fn of_rows(rows: &TlsConfig, port: u16, has_own_keys: bool) -> RowListeners {
     RowListeners {
         inactivity_probe: rows.inactivity_probe(),
-        ..of_targets(rows.targets(), port, has_own_keys || rows.has_ssl_row)
+        ..of_targets(&rows.rows(), port, has_own_keys || rows.has_ssl_row)
     }
 }
 
@@ -42,36 +42,25 @@ pub(crate) fn of_server(
     }
 }
 
-fn of_targets<'a>(
-    targets: impl Iterator<Item = &'a str>,
-    port: u16,
-    has_keys: bool,
-) -> RowListeners {
-    let targets = Vec::from_iter(targets.filter_map(NetworkTarget::parse));
-    let is_loopback = |it: &NetworkTarget| match &it.host {
-        Some(Host::Name(name)) => name == "localhost",
-        _ => it.ip().is_some_and(|ip| ip.to_canonical().is_loopback()),
-    };
+fn of_targets(all: &Rows, port: u16, has_keys: bool) -> RowListeners {
     let listener = |target: &NetworkTarget| {
-        let is_wildcard = target.ip().is_some_and(|ip| ip.is_unspecified());
+        let host = target.host.as_ref()?;
         Some(RowListener {
-            host: Some(target.host.as_ref()?.to_string()).filter(|_| !is_wildcard),
+            host: (!target.is_wildcard()).then(|| host.to_string()),
             port: target.port?,
             is_tls: target.is_tls,
         })
     };
-    let public = Vec::from_iter(targets.iter().filter(|it| !is_loopback(it)));
-    let mut rows = Vec::from_iter(public.iter().copied().filter_map(listener));
+    let public = || all.targets().filter(|target| !target.is_loopback());
+    let mut rows = Vec::from_iter(public().filter_map(listener));
     // Rows for all addresses come first, and so are never left out.
     rows.sort();
     rows.truncate(MAX_ROWS);
     // A new row follows those of the client port, and asks for TLS if one of them does.
-    let model = public
-        .iter()
-        .max_by_key(|it| (it.port == Some(port), it.is_tls));
+    let model = public().max_by_key(|it| (it.port == Some(port), it.is_tls));
     RowListeners {
         rows,
-        has_loopback_row: targets.iter().any(is_loopback),
+        has_loopback_row: all.targets().any(NetworkTarget::is_loopback),
         new_row_has_tls: model.map_or(has_keys, |it| it.is_tls),
         new_row_port: model.and_then(|it| it.port).unwrap_or(port),
         ..RowListeners::default()
@@ -92,7 +81,7 @@ mod tests {
             ("ptcp:1:localhost pssl:2:db2", false, "pssl:2:[fd00::4]"),
             ("pssl:x", false, "pssl:1:[fd00::4]"),
         ] {
-            let found = of_targets(targets.split(' '), 1, has_keys);
+            let found = of_targets(&Rows::parse(targets.split(' ')), 1, has_keys);
             assert_eq!(found.new_target(Some("fd00::4")), expected, "{targets}");
         }
     }
@@ -104,7 +93,7 @@ mod tests {
             ("ptcp:1:[FD00:0::4]", true),
             ("ptcp:1:[fd00::3] ptcp:1:[::1] ptcp:x punix:a", false),
         ] {
-            let found = of_targets(targets.split(' '), 1, false);
+            let found = of_targets(&Rows::parse(targets.split(' ')), 1, false);
             assert_eq!(found.covers("fd00::4"), expected, "{targets}");
         }
     }

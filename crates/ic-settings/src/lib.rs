@@ -5,7 +5,7 @@
 //! exception is an empty `TS_NAME`, which means no transit switch.
 
 use std::ffi::OsString;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use ovsdb_daemon::threads::worker_threads;
 use ovsdb_file::SyncPolicy;
 use ovsdb_net::address::{Host, Transport};
 use ovsdb_server::admission::Plaintext;
+use ovsdb_server::remotes::plan::{Listen, PortPlan};
 use tracing::level_filters::LevelFilter;
 
 use self::switches::DesiredSwitches;
@@ -50,9 +51,7 @@ pub use cluster::{ClusterSettings, NEW_CLUSTER_TIMER};
 pub use console::ConsoleOutput;
 pub use pod::PodSettings;
 use switches::transit_switches;
-pub use tls::{
-    RowAuthority, TlsSettings, enabled as tls_enabled, files as key_files, files_or as key_files_or,
-};
+pub use tls::{TlsSettings, enabled as tls_enabled, files as key_files, files_or as key_files_or};
 
 /// The settings of `run`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,8 +80,8 @@ pub struct Settings {
     pub makes_backups: bool,
     /// The TLS settings, or `None` without `ENABLE_SSL=true`.
     pub tls: Option<TlsSettings>,
-    /// What the rows of the databases decide about TLS.
-    pub row_authority: RowAuthority,
+    /// The value of `OVN_IC_DB_PLAINTEXT`. If it is `None`, the rows can refuse clients without TLS.
+    pub plaintext: Option<Plaintext>,
     /// Whether a transaction is synced to disk before its reply.
     pub durability: SyncPolicy,
     /// The policy that selects the schemas of the databases.
@@ -223,7 +222,7 @@ impl Settings {
             makes_backups: sources.boolean("OVN_IC_DB_BACKUPS")?.unwrap_or(true),
             hand_over: hand_over.map_or(Ok(true), |given| given.boolean())?,
             tls,
-            row_authority: RowAuthority::resolve(flags, &sources)?,
+            plaintext: tls::plaintext(flags, &sources)?,
             durability: match durability {
                 None => SyncPolicy::Always,
                 Some(given) => sync_policy(&given.word())
@@ -323,21 +322,29 @@ impl Settings {
         !self.listens_by_rows && self.listen.is_empty() && self.listen_hosts.is_empty()
     }
 
-    /// Returns whether the socket of a `pssl:` row also admits clients without TLS.
-    pub fn is_tls_optional_at_rows(&self) -> bool {
-        self.listens_by_rows && self.row_authority.plaintext == Some(Plaintext::Allow)
-    }
-
     /// Returns whether `OVN_IC_DB_LISTEN` or its flag lists the addresses.
     pub fn is_listen_set(&self) -> bool {
         let has_list = !self.listen.is_empty() || !self.listen_hosts.is_empty();
         has_list && matches!(self.listen_source, "OVN_IC_DB_LISTEN" | "--listen")
     }
 
-    /// Returns whether no setting selects the addresses for clients, so that the rows of `Connection` can limit those
-    /// of the server's own socket.
-    pub fn leaves_addresses_to_rows(&self) -> bool {
-        self.listens_everywhere() && self.own_name_to_bind.is_none()
+    /// Returns the plan of a database's client port, without rows, and without the addresses of host names.
+    pub fn port_plan(&self, database: IcDatabase) -> PortPlan {
+        let (listen, addresses) = if self.listens_by_rows {
+            (Listen::Rows, Vec::new())
+        } else if self.listens_everywhere() && self.own_name_to_bind.is_none() {
+            (Listen::Unset, vec![Ipv6Addr::UNSPECIFIED.into()])
+        } else {
+            (Listen::List, self.listen.clone())
+        };
+        PortPlan {
+            port: self.port(database),
+            listen,
+            addresses,
+            plaintext: self.plaintext,
+            has_own_keys: self.tls.is_some(),
+            ..PortPlan::default()
+        }
     }
 
     /// Returns the client port of a database.

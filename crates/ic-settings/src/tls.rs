@@ -18,7 +18,7 @@ const DEFAULT_TLS_DIR: &str = "/var/run/tls";
 pub struct TlsSettings {
     /// The files with the private key, the certificate and the authorities.
     pub files: Files,
-    /// Whether the settings accept clients without TLS. The rows [can still refuse them](crate::tls_rows::demand::plain_clients).
+    /// Whether the settings accept clients without TLS. The rows can still refuse them.
     pub plaintext: Plaintext,
     /// Whether a new member uses TLS. For an existing member, the address in its file decides.
     pub cluster: bool,
@@ -26,23 +26,13 @@ pub struct TlsSettings {
     pub is_cluster_set: bool,
 }
 
-/// What the settings leave to the rows `SSL` and `Connection` of a database.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RowAuthority {
-    /// The value of `OVN_IC_DB_PLAINTEXT`. If it is `None`, the rows can refuse clients without TLS.
-    pub plaintext: Option<Plaintext>,
-    /// Whether `ENABLE_SSL=true` supplies the keys. Otherwise, the row `SSL` can.
-    pub has_own_keys: bool,
-}
-
-impl RowAuthority {
-    pub(super) fn resolve(flags: &RunFlags, sources: &Sources<'_>) -> Result<Self, SettingError> {
-        let given = sources.either("--plaintext", &flags.plaintext, "OVN_IC_DB_PLAINTEXT")?;
-        Ok(RowAuthority {
-            plaintext: given.as_ref().map(plaintext_policy).transpose()?,
-            has_own_keys: enabled(sources.environment)?,
-        })
-    }
+/// Returns the value of `OVN_IC_DB_PLAINTEXT`, or `None` if it is unset.
+pub(super) fn plaintext(
+    flags: &RunFlags,
+    sources: &Sources<'_>,
+) -> Result<Option<Plaintext>, SettingError> {
+    let given = sources.either("--plaintext", &flags.plaintext, "OVN_IC_DB_PLAINTEXT")?;
+    given.as_ref().map(plaintext_policy).transpose()
 }
 
 fn plaintext_policy(given: &Given) -> Result<Plaintext, SettingError> {
@@ -200,11 +190,12 @@ mod tests {
             (&[allow], Some(Plaintext::Allow), false),
             (&[on, allow], Some(Plaintext::Allow), true),
         ] {
-            let expected = RowAuthority {
-                plaintext,
-                has_own_keys,
-            };
-            let found = resolve(variables).expect("settings").row_authority;
+            let settings = resolve(variables).expect("settings");
+            let plan = settings.port_plan(ic_schemas::IcDatabase::Northbound);
+            let (found, expected) = (
+                (plan.plaintext, plan.has_own_keys),
+                (plaintext, has_own_keys),
+            );
             assert_eq!(found, expected, "{variables:?}");
         }
     }

@@ -14,6 +14,7 @@ use ovsdb_server::database::Database;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::memory::ClientMemory;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
+use ovsdb_server::remotes::plan::PortPlan;
 use ovsdb_server::remotes::{DefaultOptions, RemoteManager, ServedPort, TcpAdmission};
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::DatabaseFile;
@@ -41,8 +42,8 @@ pub struct ServerResources {
     pub renew_files: bool,
     /// The sockets for clients that stay open regardless of the configured remotes.
     pub listeners: Vec<Listener>,
-    /// The port of the TCP listeners, including those that open later. `None` if there will be none.
-    pub port: Option<u16>,
+    /// The plan of the TCP listeners, including those that open later. `None` if there will be none.
+    pub port: Option<PortPlan>,
     /// The listeners as `ovsdb-server/list-remotes` names them.
     pub remotes: Vec<String>,
     /// The directory of relative paths in configured remotes.
@@ -103,15 +104,9 @@ impl DatabaseServer {
             memory,
         } = options;
         let service = Service::with_memory(memory).context("cannot create the database _Server")?;
-        let port = resources.port.map(|number| {
-            let has_tls = resources.tcp != TcpAdmission::Plain;
-            ServedPort::new(
-                number,
-                &resources.listeners,
-                has_tls,
-                default_options.of("ptcp:"),
-            )
-        });
+        let port = resources
+            .port
+            .map(|plan| ServedPort::new(plan, &resources.listeners, default_options.of("ptcp:")));
         let remotes = Arc::new(RemoteManager::new(
             Arc::clone(&service),
             resources.run_dir,

@@ -16,7 +16,7 @@ use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 use tokio::net::TcpListener;
 
 use crate::admission::{Admission, Plaintext};
-use crate::remote::Remote;
+use crate::remote::{Remote, with_tls};
 
 /// Listen backlog. It is longer than the 64 of `ovsdb-server`, as many clients may reconnect at once.
 const BACKLOG: i32 = 4096;
@@ -145,12 +145,10 @@ impl Listener {
 
     /// Returns the remotes that clients can use: `pssl:` and, if connections without TLS are allowed, `ptcp:`.
     pub fn remotes(&self) -> Vec<String> {
-        let plain = self.name.clone();
         let Some(admission) = &self.admission else {
-            return vec![plain];
+            return vec![self.name.clone()];
         };
-        let tls = plain.replacen("ptcp:", "pssl:", 1);
-        let plain = plain.replacen("pssl:", "ptcp:", 1);
+        let [tls, plain] = [true, false].map(|is_tls| with_tls(&self.name, is_tls));
         match admission.plaintext() {
             Plaintext::Allow => vec![tls, plain],
             Plaintext::Refuse => vec![tls],

@@ -161,6 +161,23 @@ pub fn with_tls(remote: &str, is_tls: bool) -> String {
     }
 }
 
+/// Returns whether a passive or active remote uses TCP, with or without TLS.
+pub fn is_network(remote: &str) -> bool {
+    let method = remote.split_once(':').map(|(method, _)| method);
+    matches!(method, Some("tcp" | "ptcp" | "ssl" | "pssl"))
+}
+
+/// Returns whether a passive or active remote is a Unix socket.
+pub fn is_unix(remote: &str) -> bool {
+    remote.starts_with("punix:") || remote.starts_with("unix:")
+}
+
+/// Returns whether a passive or active remote is meant to use TLS, even if it is mistyped.
+pub fn suggests_tls(remote: &str) -> bool {
+    let remote = remote.trim().to_lowercase();
+    remote.starts_with("pssl") || remote.starts_with("ssl")
+}
+
 /// Splits `[PORT][:ADDRESS]`.
 fn port_and_address(text: &str) -> (&str, &str) {
     match text.split_once(':').unwrap_or((text, "")) {

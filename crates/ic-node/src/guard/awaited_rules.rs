@@ -172,7 +172,7 @@ mod tests {
         let data = version(database, SchemaPolicy::Newest);
         service.add(data, Box::new(InMemoryLog));
         let listeners = Listener::open_all(&[[127, 0, 0, 1].into()], 0).expect("a port");
-        let port = ServedPort::new(0, &listeners, false, SessionOptions::default());
+        let port = ServedPort::new(Default::default(), &listeners, SessionOptions::default());
         let select = r#"["OVN_IC_Southbound",{"op":"select","table":"Route","where":[]}]"#;
         for (host, method, params, is_answered) in [
             ("10.0.0.1", "echo", "[]", true),

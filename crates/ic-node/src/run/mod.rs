@@ -4,7 +4,7 @@ mod listen_hosts;
 mod loading;
 mod own_name_to_bind;
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
@@ -25,7 +25,7 @@ use ovsdb_net::tls::{SharedTls, Tls};
 use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
-use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
+use ovsdb_server::remotes::{DefaultOptions, RowHosts, TcpAdmission};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -232,7 +232,7 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
     if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
         let mut by_rows = servers.iter().filter_map(|server| {
             let remotes = server.context().remote_reconciler.remotes();
-            remotes.served_port()?.row_hosts()
+            RowHosts::of(&remotes.served_port()?.plan())
         });
         StartScreen::new(settings, directories, ports, http_origin)
             .limited_to(by_rows.next())
@@ -297,10 +297,6 @@ fn open_servers(
         let connections = connections_column(database);
         let remote_options = default_options.of(&connections);
         let remotes = &server.context().remote_reconciler;
-        if settings.listens_by_rows {
-            let is_tls_optional = settings.is_tls_optional_at_rows();
-            remotes.remotes().leave_port_to_rows(is_tls_optional);
-        }
         remotes.set_named([(connections, remote_options)].into());
         if let Some(overflow_runtime) = overflow_runtime {
             server
@@ -411,16 +407,8 @@ fn open_resources(
             .map_err(|error| hints::with_socket_hint(error, &path))
     };
     let control = listen_unix(directories.control(database))?;
-    let any = [IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
-    let addresses = match settings.listen.as_slice() {
-        _ if settings.listens_everywhere() => &any,
-        addresses => addresses,
-    };
-    let port = settings.port(database);
-    let listeners = match settings.own_name_to_bind {
-        Some(_) => Ok(Vec::new()),
-        None => Listener::open_all(addresses, port),
-    };
+    let plan = settings.port_plan(database);
+    let (port, listeners) = (plan.port, Listener::open_all(&plan.addresses, plan.port));
     let mut listeners = listeners.map_err(|error| hints::with_port_hint(error, database, port))?;
     let keys = tls.clone().map(SharedTls::from).unwrap_or_default();
     if let Some(rules) = &settings.tls {
@@ -437,7 +425,7 @@ fn open_resources(
         renew_files: true,
         remotes: remotes.collect(),
         listeners,
-        port: settings.own_name_to_bind.is_none().then_some(port),
+        port: settings.own_name_to_bind.is_none().then_some(plan),
         run_dir: directories.run.clone(),
         keys,
         tcp: match &settings.tls {
@@ -484,7 +472,7 @@ fn observe(
         accepts: Arc::clone(&context.accepts),
         port: context.remote_reconciler.remotes().served_port().cloned(),
         remotes: Arc::clone(context.remote_reconciler.remotes()),
-        tls_check: TlsCheck::start(database, settings, context),
+        tls_check: TlsCheck::start(database, context),
         guard,
         expected_by: OnceLock::new(),
     })

@@ -12,11 +12,11 @@ use ic_observer::reports::tls::{
 };
 use ic_schemas::IcDatabase;
 use ic_settings::tls_rows::TlsConfig;
-use ic_settings::{RowAuthority, Settings};
 use ic_view::view::Timestamp;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::peer::LOCAL_SOCKET;
 use ovsdb_server::admission::Plaintext;
+use ovsdb_server::remotes::RowHosts;
 use ovsdb_server::service::{ClientSession, Service};
 use ovsdb_util::panics::catch_blocking;
 use ovsdb_util::ticks;
@@ -39,7 +39,6 @@ const MAX_NAME: usize = 128;
 /// The comparison for one database.
 pub struct TlsCheck {
     database: IcDatabase,
-    authority: RowAuthority,
     /// The last result, without the hosts.
     last: Mutex<TlsReport>,
     clients: Mutex<KnownClients>,
@@ -47,14 +46,9 @@ pub struct TlsCheck {
 
 impl TlsCheck {
     /// Starts a task that ends with the server.
-    pub(crate) fn start(
-        database: IcDatabase,
-        settings: &Settings,
-        context: &Arc<ServerContext>,
-    ) -> Arc<TlsCheck> {
+    pub(crate) fn start(database: IcDatabase, context: &Arc<ServerContext>) -> Arc<TlsCheck> {
         let check = Arc::new(TlsCheck {
             database,
-            authority: settings.row_authority,
             last: Mutex::default(),
             clients: Mutex::default(),
         });
@@ -82,9 +76,11 @@ impl TlsCheck {
         let (port, in_use) = (remotes.served_port()?, remotes.keys().current());
         let database = context.service.database(self.database.database())?;
         let rows = TlsConfig::read(self.database, database.committed().version.clone());
+        let facts = RowFacts::new(port, &rows, in_use.is_some());
+        let (plan, by_rows) = (port.plan(), facts.by_rows);
         // Read the files again, as a restart would: the loaded keys keep working even if their files are gone.
-        let is_used = rows.targets().any(|it| it.starts_with("pssl:"));
-        let loaded = is_used.then(|| rows.load_keys_for_start(self.authority, port.port()));
+        let is_used = facts.plan.rows.has_tls();
+        let loaded = is_used.then(|| rows.load_keys_for_start(&facts.plan));
         let keys = match (&loaded, &in_use) {
             _ if !rows.has_ssl_row => RowKeys::Missing,
             (Some(Err(_)), _) => RowKeys::Unusable,
@@ -95,41 +91,23 @@ impl TlsCheck {
             }
             _ => RowKeys::Usable,
         };
-        let key_error = if self.authority.has_own_keys {
+        let key_error = if plan.has_own_keys {
             super::own_key_error(remotes.keys())
         } else {
             loaded.and_then(Result::err)
         };
-        let by_rows = port.row_admission().map(|it| it.plaintext);
         let mismatch = mismatch::find(&PortFacts {
-            rows: RowFacts {
-                port: port.port(),
-                targets: rows.targets().collect(),
-                has_ssl_row: rows.has_ssl_row,
-                has_keys: in_use.is_some(),
-                authority: self.authority,
-                is_opened_by_rows: port.is_opened_by_rows(),
-                by_rows,
-            },
+            rows: facts,
             keys,
             has_unknown_protocols: rows.parameters().has_unknown_protocols,
         });
         // A member keeps its own address, and the rows may name those of the others.
-        let is_standalone = port.addressing().member_address.is_none();
-        let foreign = port
-            .row_hosts()
-            .filter(|it| is_standalone && it.are_foreign());
+        let is_standalone = port.member_host().is_none();
+        let foreign = RowHosts::of(&plan).filter(|it| is_standalone && it.are_foreign());
         let is_closed = port.key_failure().is_some();
         let mut clients = self.clients.lock();
-        clients.forget_served(|it| port.exclusion(it.address, it.uses_tls).is_none());
-        let shut_out = shut_out::report(
-            &context.service,
-            port,
-            &rows,
-            &clients,
-            self.authority,
-            is_closed,
-        );
+        clients.forget_served(|it| plan.exclusion(it.address, it.uses_tls).is_none());
+        let shut_out = shut_out::report(&context.service, port, &rows, &clients, is_closed);
         drop(clients);
         Some(TlsReport {
             shut_out,
@@ -141,7 +119,7 @@ impl TlsCheck {
             mismatch: is_closed.then_some(TlsMismatch::Closed).or(mismatch),
             key_error,
             row_listeners: remotes.row_sockets().map(|sockets| {
-                row_listeners::of_server(&rows, port.port(), self.authority.has_own_keys, sockets)
+                row_listeners::of_server(&rows, port.port(), plan.has_own_keys, sockets)
             }),
             ..TlsReport::default()
         })

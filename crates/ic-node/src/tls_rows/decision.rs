@@ -3,50 +3,48 @@
 //! The rows decide the protocol, and keys decide only whether TLS works. Removing rows never opens a running port to
 //! plaintext: in `ovsdb-server`, that closes the port. Only a `ptcp:` row does.
 
-use ic_settings::RowAuthority;
-use ic_settings::tls_rows::demand::{self, PlainClients};
+use ic_settings::tls_rows::TlsConfig;
 use ovsdb_server::admission::Plaintext;
+use ovsdb_server::remotes::ServedPort;
+use ovsdb_server::remotes::plan::{Listen, PlainClients, PortPlan};
 
 /// The rows and the settings of a client port, and what the rows have done to it so far.
-pub(super) struct RowFacts<'a> {
-    pub port: u16,
-    /// The targets of the `Connection` rows.
-    pub targets: Vec<&'a str>,
+pub(super) struct RowFacts {
+    pub plan: PortPlan,
     pub has_ssl_row: bool,
     /// Whether any keys are loaded.
     pub has_keys: bool,
-    pub authority: RowAuthority,
-    /// Whether the server listens only where a row says, so that a removed row takes its socket with it.
-    pub is_opened_by_rows: bool,
     /// The plaintext policy that the rows have set. `None` if they have not configured TLS.
     pub by_rows: Option<Plaintext>,
 }
 
-impl RowFacts<'_> {
-    pub fn demand(&self) -> Option<PlainClients> {
-        demand::of(self.targets.iter().copied(), self.port)
-    }
-
-    fn plain_clients(&self) -> PlainClients {
-        demand::plain_clients(self.authority, self.targets.iter().copied(), self.port)
+impl RowFacts {
+    /// Combines a port with rows that it may not have yet.
+    pub fn new(port: &ServedPort, rows: &TlsConfig, has_keys: bool) -> RowFacts {
+        RowFacts {
+            plan: port.plan().with_rows(rows.rows()),
+            has_ssl_row: rows.has_ssl_row,
+            has_keys,
+            by_rows: port.row_admission().map(|rules| rules.plaintext),
+        }
     }
 
     /// Returns whether a `ptcp:` row ends the requirement of TLS. A row with an address does so only on a port that has
     /// never had keys, where it undoes a mistake. Otherwise, it may be left over from beside a `pssl:` row.
     fn has_opening_row(&self) -> bool {
-        let targets = || self.targets.iter().copied();
-        demand::has_wildcard_plain_row(targets(), self.port)
-            || !self.has_keys && demand::has_public_plain_row(targets(), self.port)
+        self.plan.has_wildcard_plain_row() || !self.has_keys && self.plan.has_public_plain_row()
     }
 }
 
 /// Returns the policy that the port should take from the rows, or `None` if it needs no change.
 pub(super) fn wanted(facts: &RowFacts) -> Option<Plaintext> {
-    let is_tls_only = facts.plain_clients() != PlainClients::Everywhere;
+    let plan = &facts.plan;
+    let is_tls_only = plan.plain_clients() != PlainClients::Everywhere;
     let wanted = match facts.by_rows {
-        _ if is_tls_only && facts.authority.plaintext.is_none() => Plaintext::Refuse,
-        Some(_) if facts.is_opened_by_rows || facts.has_opening_row() => Plaintext::Allow,
-        None if !facts.authority.has_own_keys && facts.demand().is_some() => Plaintext::Allow,
+        _ if is_tls_only && plan.plaintext.is_none() => Plaintext::Refuse,
+        // With `rows`, a removed row takes its socket with it.
+        Some(_) if plan.listen == Listen::Rows || facts.has_opening_row() => Plaintext::Allow,
+        None if !plan.has_own_keys && plan.demand().is_some() => Plaintext::Allow,
         _ => return None,
     };
     (facts.by_rows != Some(wanted)).then_some(wanted)
@@ -55,29 +53,34 @@ pub(super) fn wanted(facts: &RowFacts) -> Option<Plaintext> {
 /// Returns whether unusable keys keep a standalone server from starting: it would have no client, and its keys can be
 /// repaired while it is down. If nothing names any keys, it starts, so that its Unix socket can undo the rows.
 pub(super) fn needs_keys_to_start(facts: &RowFacts) -> bool {
-    let names_keys = facts.has_ssl_row || facts.authority.has_own_keys;
-    names_keys && facts.plain_clients() == PlainClients::Nowhere
+    let names_keys = facts.has_ssl_row || facts.plan.has_own_keys;
+    names_keys && facts.plan.plain_clients() == PlainClients::Nowhere
 }
 
 #[cfg(test)]
-impl RowFacts<'_> {
+impl RowFacts {
     /// Reads the facts of port 1. `words` lists the targets, and the differences from a server that has a row `SSL`,
     /// but neither settings nor TLS.
-    pub fn parse(words: &str) -> RowFacts<'_> {
+    pub fn parse(words: &str) -> RowFacts {
         let targets = Vec::from_iter(words.split(' '));
         let has = |word| targets.contains(&word);
         let modes = [("refuses", Plaintext::Refuse), ("allows", Plaintext::Allow)];
         RowFacts {
-            port: 1,
-            has_ssl_row: !has("no-row"),
-            has_keys: !has("keyless"),
-            authority: RowAuthority {
+            plan: PortPlan {
+                port: 1,
+                listen: if has("listen=rows") {
+                    Listen::Rows
+                } else {
+                    Listen::Unset
+                },
                 plaintext: has("plaintext").then_some(Plaintext::Allow),
                 has_own_keys: has("ssl=true"),
+                rows: ovsdb_server::remotes::plan::Rows::parse(&targets),
+                ..PortPlan::default()
             },
-            is_opened_by_rows: has("listen=rows"),
+            has_ssl_row: !has("no-row"),
+            has_keys: !has("keyless"),
             by_rows: modes.iter().find(|it| has(it.0)).map(|it| it.1),
-            targets,
         }
     }
 }

@@ -6,13 +6,14 @@ use memchr::memmem;
 use ovsdb_engine::Version;
 use ovsdb_raft::entry::{Index, Payload};
 use ovsdb_raft::file::Replayed;
+use ovsdb_server::remotes::plan::restricting_texts;
 
 /// Returns the data after all entries, or `None` if the file mentions neither `pssl:`, a TLS version nor an address for
 /// the client port. Blocks.
 pub(super) fn version_with_rows(file: &Replayed, port: u16) -> Option<Version> {
-    let is_possible = ["pssl:", "TLSv1", &format!("ptcp:{port}:")]
-        .iter()
-        .any(|it| inspection::mentions(file, it));
+    let texts = restricting_texts(port);
+    let mut texts = texts.iter().map(String::as_str).chain(["TLSv1"]);
+    let is_possible = texts.any(|text| inspection::mentions(file, text));
     is_possible.then(|| inspection::latest_version(file))?
 }
 

@@ -2,7 +2,7 @@
 
 use ic_observer::reports::tls::TlsMismatch;
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::plan::Listen;
 
 use super::decision::RowFacts;
 
@@ -18,8 +18,8 @@ pub(super) enum RowKeys {
 }
 
 /// The rows, the settings and the state of a client port.
-pub(super) struct PortFacts<'a> {
-    pub rows: RowFacts<'a>,
+pub(super) struct PortFacts {
+    pub rows: RowFacts,
     pub keys: RowKeys,
     /// Whether `ssl_protocols` is ignored.
     pub has_unknown_protocols: bool,
@@ -28,15 +28,11 @@ pub(super) struct PortFacts<'a> {
 /// Returns the most serious difference, or `None` if there is none or the operator has chosen it.
 pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
     let rows = &facts.rows;
-    let (asked, has_own_keys) = (rows.demand(), rows.authority.has_own_keys);
-    let mut targets = rows
-        .targets
-        .iter()
-        .filter_map(|it| NetworkTarget::parse(it));
-    let has_tls_row = targets.any(|it| it.is_tls);
+    let (asked, has_own_keys) = (rows.plan.demand(), rows.plan.has_own_keys);
+    let has_tls_row = rows.plan.rows.has_tls();
     let lacks_keys = matches!(facts.keys, RowKeys::Missing | RowKeys::Unusable);
     // The socket of a `pssl:` row ends with that row, and not at the next start.
-    let has_tls_socket = !rows.is_opened_by_rows || asked.is_some();
+    let has_tls_socket = rows.plan.listen != Listen::Rows || asked.is_some();
     let has_tls_by_rows =
         has_tls_socket && rows.by_rows.is_some() && rows.has_keys && !has_own_keys;
     let has_tls = has_own_keys || rows.by_rows.is_some();
@@ -46,7 +42,7 @@ pub(super) fn find(facts: &PortFacts) -> Option<TlsMismatch> {
             TlsMismatch::EndsAtRestart
         }
         RowKeys::Unusable if has_tls_by_rows => TlsMismatch::KeysUnusable,
-        _ if rows.authority.plaintext.is_some() => return None,
+        _ if rows.plan.plaintext.is_some() => return None,
         _ if asked.is_none() && rows.by_rows == Some(Plaintext::Refuse) && has_own_keys => {
             TlsMismatch::OpensAtRestart
         }

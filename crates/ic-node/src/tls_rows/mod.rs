@@ -34,7 +34,7 @@ use ovsdb_raft::entry::Index;
 use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_server::remotes::{Addressing, RemoteManager, RowAdmission, ServedPort};
+use ovsdb_server::remotes::{RemoteManager, RowAdmission, ServedPort};
 use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 use ovsdb_util::ticks;
 use parking_lot::Mutex;
@@ -44,9 +44,9 @@ use tracing::Instrument as _;
 pub use self::check::TlsCheck;
 use self::decision::RowFacts;
 use ic_files::local_file::LocalFile;
+use ic_settings::Settings;
 use ic_settings::directories::Directories;
-use ic_settings::tls_rows::{TlsConfig, demand, unusable_keys};
-use ic_settings::{RowAuthority, Settings};
+use ic_settings::tls_rows::{TlsConfig, unusable_keys};
 
 /// Interval at which the list of keys is compared with the keys in use.
 const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
@@ -58,7 +58,6 @@ const MIN_CHANGE_INTERVAL: Duration = Duration::from_millis(100);
 /// One database's client port, and how far its rows may configure it.
 pub(crate) struct TlsRows {
     database: IcDatabase,
-    authority: RowAuthority,
     context: Arc<ServerContext>,
     port: Arc<ServedPort>,
     key_list: PathBuf,
@@ -88,13 +87,7 @@ impl TlsRows {
         let port = context.remote_reconciler.remotes().served_port().cloned();
         let port = port.context("no client port is open")?;
         let own = settings.cluster.as_ref().map(|it| it.nodes.own.clone());
-        port.set_addressing(Addressing {
-            is_left_to_rows: settings.leaves_addresses_to_rows(),
-            member_address: file.host().or(own),
-        });
-        if let Some(rule) = demand::tls_rule(settings.row_authority) {
-            port.set_tls_rule(rule);
-        }
+        port.set_member_host(file.host().or(own));
         let version = match file {
             LocalFile::Standalone(file) => Some(file.version().clone()),
             LocalFile::Clustered(file) => {
@@ -104,7 +97,6 @@ impl TlsRows {
         };
         let rows = Arc::new(TlsRows {
             database,
-            authority: settings.row_authority,
             port,
             context,
             key_list: directories.run.join(Directories::key_list_name(database)),
@@ -128,7 +120,7 @@ impl TlsRows {
         let is_restricted = || {
             self.has_addresses_in_file.load(Ordering::Relaxed)
                 || self.port.is_opened_by_rows()
-                || self.authority.plaintext.is_none() && *self.follows_rows.borrow()
+                || self.port.plan().plaintext.is_none() && *self.follows_rows.borrow()
         };
         // A repair may have changed the file since startup.
         if (!is_restricted() || self.port.is_opened_by_rows())
@@ -251,7 +243,7 @@ impl TlsRows {
         let mut decision = self.follows_rows.subscribe();
         loop {
             // Commands find the keys of the settings by themselves.
-            let has_row_keys = *decision.borrow_and_update() && !self.authority.has_own_keys;
+            let has_row_keys = *decision.borrow_and_update() && !self.port.plan().has_own_keys;
             let rules = self.port.row_admission();
             let rules = rules.filter(|rules| has_row_keys && rules.plaintext == Plaintext::Refuse);
             let keys = rules.and_then(|rules| rules.keys.current());
@@ -280,11 +272,11 @@ impl TlsRows {
         may_exit: bool,
     ) -> anyhow::Result<()> {
         let rows = run_blocking(|| TlsConfig::read(self.database, version));
-        if self.authority.has_own_keys {
+        if self.port.plan().has_own_keys {
             let _span = logging::of_database(self.database.short()).entered();
             self.keys().restrict(rows.parameters());
         }
-        if self.port.addressing().is_left_to_rows && rows.hosts(self.port.port()).is_some() {
+        if self.facts(&rows).plan.limiting_rows().is_some() {
             self.has_addresses_in_file.store(true, Ordering::Relaxed);
         }
         self.examine(rows, may_exit).await
@@ -348,11 +340,10 @@ impl TlsRows {
 
     /// Loads the keys of the row `SSL`. Returns `None` if the settings supply keys, and those are valid. Blocks.
     fn load_keys(&self, rows: &TlsConfig) -> Result<Option<Arc<Tls>>, String> {
-        if self.authority.has_own_keys {
+        if self.port.plan().has_own_keys {
             return own_key_error(self.keys()).map_or(Ok(None), Err);
         }
-        let port = self.port.port();
-        rows.load_keys_for_start(self.authority, port).map(Some)
+        rows.load_keys_for_start(&self.facts(rows).plan).map(Some)
     }
 
     /// Returns the policy that the rows ask for, or `None` if the port needs no change.
@@ -360,16 +351,8 @@ impl TlsRows {
         decision::wanted(&self.facts(rows))
     }
 
-    fn facts<'a>(&self, rows: &'a TlsConfig) -> RowFacts<'a> {
-        RowFacts {
-            port: self.port.port(),
-            targets: rows.targets().collect(),
-            has_ssl_row: rows.has_ssl_row,
-            has_keys: self.keys().current().is_some(),
-            authority: self.authority,
-            is_opened_by_rows: self.port.is_opened_by_rows(),
-            by_rows: self.port.row_admission().map(|it| it.plaintext),
-        }
+    fn facts(&self, rows: &TlsConfig) -> RowFacts {
+        RowFacts::new(&self.port, rows, self.keys().current().is_some())
     }
 }
 

@@ -2,17 +2,16 @@
 //! them.
 
 use std::cell::LazyCell;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ic_observer::reports::shut_out::{Cause, ExcludedClient, OnlyLoopback, ShutOutReport};
-use ic_settings::RowAuthority;
 use ic_settings::tls_rows::TlsConfig;
-use ic_settings::tls_rows::demand::{self, PlainClients};
 use ovsdb_net::interfaces;
-use ovsdb_server::admission::Plaintext;
-use ovsdb_server::remote::{NetworkTarget, Remote};
-use ovsdb_server::remotes::{Exclusion, ServedPort};
+use ovsdb_server::remote::Remote;
+use ovsdb_server::remotes::ServedPort;
+use ovsdb_server::remotes::plan::{Exclusion, Listen, PlainClients, PortPlan, without_tls};
 use ovsdb_server::service::Service;
 
 use super::known_clients::KnownClients;
@@ -32,31 +31,27 @@ pub(super) fn report(
     port: &ServedPort,
     rows: &TlsConfig,
     known: &KnownClients,
-    authority: RowAuthority,
     is_closed: bool,
 ) -> ShutOutReport {
-    let advice = Advice {
-        targets: rows.targets().collect(),
-        port: port.port(),
-        authority,
-    };
-    let is_open_everywhere = port.addressing().is_left_to_rows && port.row_hosts().is_none();
+    let plan = port.plan();
+    let advice = Advice(plan.with_rows(rows.rows()));
+    let is_open_everywhere = plan.listen == Listen::Unset && plan.limiting_rows().is_none();
     let mut addresses = Vec::new();
     if !is_open_everywhere {
         addresses = host_addresses();
     }
     let mut report = ShutOutReport {
-        clients: excluded_clients(service, port, known, &advice),
+        clients: excluded_clients(service, &plan, known, &advice),
         only_loopback: only_loopback(port, &advice, &addresses),
-        unheard_targets: unheard_targets(port, &advice, &addresses),
+        unheard_targets: unheard_targets(&plan, &advice, &addresses),
         ..ShutOutReport::default()
     };
     if is_closed || report != ShutOutReport::default() {
         let shown = rows.targets().filter(|it| it.len() <= MAX_TARGET_LENGTH);
         report.targets = shown.take(MAX_TARGETS).map(str::to_owned).collect();
         // `set-connection` with a part of the rows would delete the others.
-        if report.targets.len() == advice.targets.len() {
-            report.plain_targets = demand::without_tls(rows.targets(), port.port());
+        if report.targets.len() == rows.targets().count() {
+            report.plain_targets = without_tls(rows.targets(), port.port());
         }
     }
     report
@@ -74,7 +69,7 @@ struct Attempt<'a> {
 /// Blocks.
 fn excluded_clients(
     service: &Service,
-    port: &ServedPort,
+    plan: &PortPlan,
     known: &KnownClients,
     advice: &Advice,
 ) -> Vec<ExcludedClient> {
@@ -89,16 +84,16 @@ fn excluded_clients(
         }
     });
     let mut attempts = Vec::from_iter(rejected.filter(|it| it.age <= MAX_PAUSE));
-    attempts.extend(unheard_clients(port, known));
+    attempts.extend(unheard_clients(plan, known));
     attempts.sort_by_key(|it| it.age);
     let excluded = attempts.into_iter().filter_map(|it| {
-        let exclusion = port.exclusion(it.address, it.uses_tls != Some(false));
+        let exclusion = plan.exclusion(it.address, it.uses_tls != Some(false));
         let (mut cause, target) = advice.for_client(it.address, it.uses_tls, exclusion)?;
         let lacks_socket = exclusion == Some(Exclusion::NoListener);
         if cause == Cause::Address
             && lacks_socket
-            && is_listed_by_setting(port)
-            && it.address.port() == port.port()
+            && plan.listen == Listen::List
+            && it.address.port() == plan.port
         {
             cause = Cause::ListenSetting;
         }
@@ -115,12 +110,12 @@ fn excluded_clients(
 
 /// Returns the former clients of sockets that are closed. Where a socket listens, a client that still tries is among the
 /// rejected ones. Blocks.
-fn unheard_clients<'a>(port: &ServedPort, known: &'a KnownClients) -> Vec<Attempt<'a>> {
+fn unheard_clients<'a>(plan: &PortPlan, known: &'a KnownClients) -> Vec<Attempt<'a>> {
     let (now, own) = (timestamp(), LazyCell::new(host_addresses));
     let unheard = known.iter().filter(|it| {
         let ip = it.address.ip();
         // No row could open an address that the host has lost.
-        port.exclusion(it.address, true) == Some(Exclusion::NoListener)
+        plan.exclusion(it.address, true) == Some(Exclusion::NoListener)
             && (ip.is_loopback() || own.contains(&ip))
     });
     let attempts = unheard.map(|it| Attempt {
@@ -130,11 +125,6 @@ fn unheard_clients<'a>(port: &ServedPort, known: &'a KnownClients) -> Vec<Attemp
         age: Duration::from_millis(now.saturating_sub(it.ended.unwrap_or(now))),
     });
     attempts.collect()
-}
-
-/// Returns whether a setting lists the addresses of the server's own port.
-fn is_listed_by_setting(port: &ServedPort) -> bool {
-    !port.addressing().is_left_to_rows && !port.is_opened_by_rows()
 }
 
 /// Returns the addresses at which other hosts may reach this one. Blocks.
@@ -150,49 +140,43 @@ fn host_addresses() -> Vec<IpAddr> {
 
 /// Returns `None` if other hosts can connect at one of this host's `addresses`.
 fn only_loopback(port: &ServedPort, advice: &Advice, addresses: &[IpAddr]) -> Option<OnlyLoopback> {
+    let plan = port.plan();
+    let ports = BTreeSet::from_iter(plan.sockets().map(|socket| socket.address.port()));
+    let is_served = |ip: &IpAddr| ports.iter().any(|port| plan.serves((*ip, *port).into()));
     // No row or setting is to blame on a host without a network.
-    if addresses.is_empty() || port.serves_any(addresses) {
+    if addresses.is_empty() || addresses.iter().any(is_served) {
         return None;
     }
-    let own = port.addressing().member_address.and_then(|it| it.ip());
+    let own = port.member_host().and_then(|it| it.ip());
     let addresses = match own.filter(|it| addresses.contains(it)) {
         Some(own) => &[own],
         None => addresses,
     };
     let addresses = addresses.iter().take(MAX_TARGETS);
     Some(OnlyLoopback {
-        is_by_setting: is_listed_by_setting(port),
+        is_by_setting: plan.listen == Listen::List,
         targets: addresses.map(|ip| advice.for_address(*ip)).collect(),
     })
 }
 
 /// Returns a target for each of this host's `addresses` at which the client port has no socket, if only rows open it to
 /// other hosts.
-fn unheard_targets(port: &ServedPort, advice: &Advice, addresses: &[IpAddr]) -> Vec<String> {
-    if port.listens_beyond_loopback() {
+fn unheard_targets(plan: &PortPlan, advice: &Advice, addresses: &[IpAddr]) -> Vec<String> {
+    if plan.addresses.iter().any(|ip| !ip.is_loopback()) {
         return Vec::new();
     }
     let unheard = addresses.iter().filter(|ip| {
-        let address = SocketAddr::new(**ip, port.port());
-        port.exclusion(address, true) == Some(Exclusion::NoListener)
+        let address = SocketAddr::new(**ip, plan.port);
+        plan.exclusion(address, true) == Some(Exclusion::NoListener)
     });
     let unheard = unheard.take(MAX_TARGETS);
     unheard.map(|ip| advice.for_address(*ip)).collect()
 }
 
 /// Chooses the target of a further row. It admits as little as the client needs, and follows the present rows.
-struct Advice<'a> {
-    targets: Vec<&'a str>,
-    port: u16,
-    authority: RowAuthority,
-}
+struct Advice(PortPlan);
 
-impl Advice<'_> {
-    fn rows(&self) -> impl Iterator<Item = NetworkTarget> {
-        let targets = self.targets.iter();
-        targets.filter_map(|it| NetworkTarget::parse(it))
-    }
-
+impl Advice {
     /// Returns why a client is not served, and the target that would admit it, if any. `uses_tls` is `None` if that is
     /// unknown.
     fn for_client(
@@ -201,21 +185,22 @@ impl Advice<'_> {
         uses_tls: Option<bool>,
         exclusion: Option<Exclusion>,
     ) -> Option<(Cause, Option<String>)> {
-        if uses_tls == Some(false) && self.authority.plaintext == Some(Plaintext::Refuse) {
-            return Some((Cause::PlaintextSetting, None));
-        }
+        let plan = &self.0;
         Some(match exclusion? {
+            // A client whose protocol is unknown counts as one with TLS, and may well use plaintext there.
+            Exclusion::NoTls => return None,
+            Exclusion::PlaintextSetting => (Cause::PlaintextSetting, None),
             Exclusion::TlsSocket => (Cause::Plaintext, None),
-            Exclusion::Plaintext if self.rows().any(|it| it.port == Some(self.port)) => {
+            Exclusion::Plaintext if plan.rows.at_port(plan.port).next().is_some() => {
                 (Cause::Plaintext, Some(target(address, false)))
             }
             // The port had no row and was open. A row with an address would now close its other addresses.
-            Exclusion::Plaintext => (Cause::Plaintext, Some(format!("ptcp:{}", self.port))),
+            Exclusion::Plaintext => (Cause::Plaintext, Some(format!("ptcp:{}", plan.port))),
             Exclusion::Address | Exclusion::NoListener => {
                 let is_tls = match uses_tls {
                     Some(false) => false,
                     // These keys also work at a `ptcp:` row, and a first `pssl:` row would end plaintext elsewhere.
-                    Some(true) if self.authority.has_own_keys => self.prefers_tls(),
+                    Some(true) if plan.has_own_keys => self.prefers_tls(),
                     Some(true) => true,
                     None => self.prefers_tls(),
                 };
@@ -225,15 +210,13 @@ impl Advice<'_> {
     }
 
     fn for_address(&self, ip: IpAddr) -> String {
-        target(SocketAddr::new(ip, self.port), self.prefers_tls())
+        target(SocketAddr::new(ip, self.0.port), self.prefers_tls())
     }
 
     /// Returns whether the rows and settings expect TLS from other hosts.
     fn prefers_tls(&self) -> bool {
-        let targets = || self.targets.iter().copied();
-        demand::plain_clients(self.authority, targets(), self.port) != PlainClients::Everywhere
-            || demand::of(targets(), self.port).is_some()
-                && !demand::has_public_plain_row(targets(), self.port)
+        self.0.plain_clients() != PlainClients::Everywhere
+            || self.0.demand().is_some() && !self.0.has_public_plain_row()
     }
 }
 
@@ -267,12 +250,7 @@ mod tests {
             ("pssl:2", plain, Plaintext, "ptcp:1"),
             ("pssl:1", plain, TlsSocket, ""),
         ] {
-            let facts = RowFacts::parse(words);
-            let advice = Advice {
-                targets: facts.targets,
-                port: facts.port,
-                authority: facts.authority,
-            };
+            let advice = Advice(RowFacts::parse(words).plan);
             let found = advice.for_client(([10, 0, 0, 2], 1).into(), uses_tls, Some(exclusion));
             let (_, target) = found.expect("a cause");
             assert_eq!(target.unwrap_or_default(), expected, "{words}");

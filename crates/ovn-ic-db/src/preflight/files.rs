@@ -13,8 +13,11 @@ use ic_settings::directories::Directories;
 use ic_settings::tls_rows::{self, TlsConfig};
 use ovsdb_engine::Version;
 use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::file::{FileMembership, Replayed};
+use ovsdb_server::remotes::address_of_name;
+use ovsdb_server::remotes::plan::PortPlan;
 use ovsdb_util::text::shell_word;
 
 use super::Objections;
@@ -58,6 +61,29 @@ impl ExistingFile {
     /// Returns what the rows `Connection` and `SSL` ask for, or `None` if the rows are unknown.
     pub fn tls_rows(&self) -> Option<TlsConfig> {
         Some(TlsConfig::read(self.database, self.version()?.clone()))
+    }
+
+    /// Returns the host at which the other members query this one, or `None` for a standalone server.
+    pub fn member_host(&self, settings: &Settings) -> Option<Host> {
+        let of_file = self.member().map(|it| &it.header.identity.local_address);
+        let of_settings = settings.cluster.as_ref().map(|it| it.nodes.own.clone());
+        of_file.and_then(|it| Host::of_address(it)).or(of_settings)
+    }
+
+    /// Returns the plan of the client port under some settings, or `None` if the rows are unknown. It has the addresses
+    /// of those host names that [`check`](super::check) has resolved.
+    pub fn plan(&self, settings: &Settings) -> Option<PortPlan> {
+        let mut plan = self.tls_rows()?.plan(settings);
+        plan.rows = plan.rows.resolved(address_of_name);
+        let listed = settings.listen_hosts.iter().flat_map(names::listen_address);
+        let own = settings
+            .own_name_to_bind
+            .iter()
+            .flat_map(names::local_addresses);
+        plan.addresses.extend(listed.chain(own.flatten()));
+        let member = self.member_host(settings);
+        plan.member_addresses = member.iter().flat_map(names::addresses).collect();
+        Some(plan)
     }
 
     fn check(

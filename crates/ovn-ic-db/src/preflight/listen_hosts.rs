@@ -2,39 +2,45 @@
 
 use std::time::Duration;
 
-use ic_node::row_listeners::of_rows;
 use ic_settings::Settings;
 use ovsdb_daemon::program;
-use ovsdb_net::address::Host;
-use ovsdb_net::{interfaces, names};
+use ovsdb_net::names;
+use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::RowHosts;
 
 use super::files::ExistingFile;
 use super::{Objections, Predecessor, own_address};
 
 /// Time after which a name counts as unresolved.
-pub(super) const LOOKUP_TIME: Duration = Duration::from_secs(2);
+const LOOKUP_TIME: Duration = Duration::from_secs(2);
 
-/// Looks the names up, also those of the running server, and objects to those that are not this machine's. Blocks.
+/// Looks up the names in the settings, the running server's too, and in the files. Objects to those that are not this
+/// machine's. Blocks.
 pub(super) fn check(
     settings: &Settings,
     files: &[ExistingFile],
     predecessor: Predecessor<'_>,
     found: &mut Objections,
 ) {
-    found.warnings.extend(foreign_rows(settings, files));
-    if settings.listens_by_rows {
-        let closed = files.iter().filter_map(|it| without_row(settings, it));
-        found.warnings.extend(closed);
-    }
     let running = match predecessor {
         Predecessor::Known(running) => Some(running.listen_hosts.as_slice()),
         Predecessor::None | Predecessor::Unknown => None,
     };
     let hosts = &settings.listen_hosts;
-    let all = Vec::from_iter(hosts.iter().chain(running.unwrap_or_default()));
-    if !all.is_empty() {
-        // A failure leaves the names unresolved.
-        let _ = program::block_on(names::resolve_all(all, LOOKUP_TIME));
+    let mut all = [hosts.as_slice(), running.unwrap_or_default()].concat();
+    all.extend(settings.own_name_to_bind.clone());
+    for file in files {
+        all.extend(file.member_host(settings));
+        if let Some(config) = file.tls_rows() {
+            all.extend(config.rows().names().cloned());
+        }
+    }
+    // A failure leaves the names unresolved.
+    let _ = program::block_on(names::resolve_all(all.iter().collect(), LOOKUP_TIME));
+    found.warnings.extend(foreign_rows(settings, files));
+    if settings.listens_by_rows {
+        let closed = files.iter().filter_map(|it| without_row(settings, it));
+        found.warnings.extend(closed);
     }
     let errors = hosts
         .iter()
@@ -61,20 +67,15 @@ pub(super) fn check(
 }
 
 /// Returns a warning for each port that the rows would leave without an address for other hosts. It is no error, as the
-/// host may get a virtual address later. Blocks.
+/// host may get a virtual address later.
 fn foreign_rows(settings: &Settings, files: &[ExistingFile]) -> Vec<String> {
     let is_member = settings.cluster.is_some() || files.iter().any(|it| it.member().is_some());
-    if is_member || !settings.leaves_addresses_to_rows() {
+    if is_member {
         return Vec::new();
     }
     let warning = |file: &ExistingFile| {
         let port = settings.port(file.database);
-        let rows = file.tls_rows()?.hosts(port)?;
-        // A failure leaves the names unresolved.
-        let _ = program::block_on(names::resolve_all(
-            rows.hosts().iter().collect(),
-            LOOKUP_TIME,
-        ));
+        let rows = RowHosts::of(&file.tls_rows()?.plan(settings))?;
         rows.are_foreign().then(|| {
             format!(
                 "the rows of Connection limit port {port} to {rows}, which this host lacks, so no zone could connect; \
@@ -86,16 +87,11 @@ fn foreign_rows(settings: &Settings, files: &[ExistingFile]) -> Vec<String> {
 }
 
 /// Returns a warning if no row opens a port of a database on this host. It is no error, as the host may get a virtual
-/// address later, and rows can be added at any time. Blocks.
+/// address later, and rows can be added at any time.
 fn without_row(settings: &Settings, file: &ExistingFile) -> Option<String> {
-    let rows = of_rows(&file.tls_rows()?, settings.port(file.database), false);
-    let hosts = rows.rows.iter().map(|it| Host::parse(it.host.as_ref()?));
-    // A row for all addresses has no host, and leaves nothing to warn of.
-    let hosts: Vec<Host> = hosts.collect::<Option<_>>()?;
-    // A failure leaves the names unresolved.
-    let _ = program::block_on(names::resolve_all(hosts.iter().collect(), LOOKUP_TIME));
-    let is_local_only = hosts.is_empty() && rows.has_loopback_row;
-    (!is_local_only && !hosts.iter().any(interfaces::has_host)).then(|| {
+    let rows = file.plan(settings)?.rows;
+    let valid = || rows.targets().filter(|target| target.is_valid());
+    (!valid().any(NetworkTarget::is_wildcard) && RowHosts::new(valid()).are_foreign()).then(|| {
         format!(
             "no row Connection of {} names an address of this host, so it serves no zone until set-connection adds \
              one, or a virtual address moves here",

@@ -5,13 +5,11 @@ use std::net::IpAddr;
 use ic_node::member::own_name::loopback_address;
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
-use ovsdb_daemon::program;
 use ovsdb_net::{interfaces, names};
 use ovsdb_server::listener::includes;
-use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::plan::PortPlan;
 
 use super::files::ExistingFile;
-use super::listen_hosts::LOOKUP_TIME;
 
 /// Returns a warning if no interface has this node's address. With `ip_nonlocal_bind=1`, the server starts all the same.
 pub(super) fn without_interface(settings: &Settings) -> Option<String> {
@@ -38,7 +36,7 @@ pub(super) fn on_loopback(settings: &Settings) -> Option<String> {
     ))
 }
 
-/// Returns a warning if the other members would find no client port at this node's address. Blocks.
+/// Returns a warning if the other members would find no client port at this node's address.
 pub(super) fn without_listener(settings: &Settings, files: &[ExistingFile]) -> Option<String> {
     let own = settings.cluster.as_ref()?.nodes.own.ip()?;
     let named = settings.listen_hosts.iter().flat_map(names::listen_address);
@@ -46,39 +44,30 @@ pub(super) fn without_listener(settings: &Settings, files: &[ExistingFile]) -> O
     if !settings.is_listen_set() || addresses.any(|it| includes(it, own)) {
         return None;
     }
-    let rows = files.iter().filter_map(|file| {
-        let rows = file.tls_rows()?;
-        let port = settings.port(file.database);
-        Some((file.database, row_at(rows.targets(), own, port)))
-    });
+    let of_file = |file: &ExistingFile| Some((file.database, row_at(&file.plan(settings)?, own)));
+    let rows = files.iter().filter_map(of_file);
     advice(own, &Vec::from_iter(rows))
 }
 
 /// The way in which a `Connection` row serves this node's address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Row {
     TlsOnAnotherPort,
     OnClientPort,
 }
 
-/// Returns the best row for an address, or `None` if no row serves it. Blocks.
-fn row_at<'a>(targets: impl Iterator<Item = &'a str>, own: IpAddr, port: u16) -> Option<Row> {
-    let targets = Vec::from_iter(targets.filter_map(NetworkTarget::parse));
-    let hosts = targets.iter().filter_map(NetworkTarget::name);
-    // A failure leaves the names unresolved.
-    let _ = program::block_on(names::resolve_all(hosts.collect(), LOOKUP_TIME));
-    let rows = targets.iter().filter_map(|target| {
-        let ip = target
-            .ip()
-            .or_else(|| names::listen_address(target.name()?).ok())?;
-        if target.port? == port {
-            // A row for all addresses opens no listener on a client port.
-            (ip.to_canonical() == own.to_canonical()).then_some(Row::OnClientPort)
-        } else {
-            (target.is_tls && includes(ip, own)).then_some(Row::TlsOnAnotherPort)
+/// Returns the best row for an address that the settings lack, or `None` if no row serves it.
+fn row_at(plan: &PortPlan, own: IpAddr) -> Option<Row> {
+    let mut best = None;
+    for socket in plan.sockets() {
+        let is_at_own = includes(socket.address.ip().to_canonical(), own.to_canonical());
+        if is_at_own && socket.address.port() == plan.port {
+            return Some(Row::OnClientPort);
+        } else if is_at_own && socket.is_tls {
+            best = Some(Row::TlsOnAnotherPort);
         }
-    });
-    rows.max()
+    }
+    best
 }
 
 /// `rows` has each database whose rows are known. A row may admit only TLS, whereas the same address in the setting
@@ -101,6 +90,7 @@ fn advice(own: IpAddr, rows: &[(IcDatabase, Option<Row>)]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use ic_schemas::IcDatabase::{Northbound, Southbound};
+    use ovsdb_server::remotes::plan::{Listen, Rows};
 
     use super::Row::{OnClientPort, TlsOnAnotherPort};
     use super::*;
@@ -115,7 +105,13 @@ mod tests {
             ("pssl:6645:127.0.0.2 pssl:7645:127.0.0.2", None),
             ("pssl:6645 ptcp:7645 ssl:127.0.0.1:6645", None),
         ] {
-            let found = row_at(targets.split(' '), [127, 0, 0, 1].into(), 6645);
+            let plan = PortPlan {
+                port: 6645,
+                listen: Listen::List,
+                rows: Rows::parse(targets.split(' ')),
+                ..PortPlan::default()
+            };
+            let found = row_at(&plan, [127, 0, 0, 1].into());
             assert_eq!(found, expected, "{targets}");
         }
     }

@@ -5,9 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
-use ic_settings::tls_rows::TlsConfig;
 use ovsdb_net::names;
-use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text::os_error_text;
 
 use super::Predecessor;
@@ -55,8 +53,6 @@ pub(super) fn check(
     files: &[ExistingFile],
     predecessor: Predecessor<'_>,
 ) -> Vec<String> {
-    let rows = files.iter().filter_map(ExistingFile::tls_rows);
-    let of_rows = Vec::from_iter(rows.flat_map(|it| row_sockets(&it)));
     let may_become_free = |name: &str, socket| match predecessor {
         Predecessor::None => false,
         Predecessor::Unknown => true,
@@ -69,7 +65,8 @@ pub(super) fn check(
         // The running server also has the sockets of its rows `Connection`.
         Predecessor::Known(running) => {
             let of_settings = sockets(running).into_iter().map(|(_, it)| it);
-            let mut all = of_settings.chain(of_rows.iter().copied());
+            let of_plans = files.iter().flat_map(|file| client_sockets(file, running));
+            let mut all = of_settings.chain(of_plans);
             all.any(|it| overlap(it, socket))
         }
     };
@@ -99,15 +96,15 @@ pub(super) fn check(
     };
     let mut errors = Vec::from_iter(all.iter().filter_map(error));
     if settings.listens_by_rows && matches!(predecessor, Predecessor::None) {
-        errors.extend(files.iter().filter_map(taken_rows));
+        errors.extend(files.iter().filter_map(|file| taken_rows(file, settings)));
     }
     errors
 }
 
 /// Returns an error if other programs have the sockets of all rows of a database that name an address of this host.
-fn taken_rows(file: &ExistingFile) -> Option<String> {
+fn taken_rows(file: &ExistingFile, settings: &Settings) -> Option<String> {
     let mut taken = None;
-    for socket in row_sockets(&file.tls_rows()?) {
+    for socket in client_sockets(file, settings) {
         match TcpListener::bind(socket) {
             Ok(_) => return None,
             Err(error) if error.kind() == ErrorKind::AddrInUse => taken = Some((socket, error)),
@@ -122,12 +119,8 @@ fn taken_rows(file: &ExistingFile) -> Option<String> {
     ))
 }
 
-/// Returns the sockets that the rows ask for. A host name counts as all addresses.
-fn row_sockets(rows: &TlsConfig) -> Vec<SocketAddr> {
-    let socket = |target: NetworkTarget| {
-        let ip = target.host?.ip().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        Some(SocketAddr::new(ip, target.port?))
-    };
-    let targets = rows.targets().filter_map(NetworkTarget::parse);
-    targets.filter_map(socket).collect()
+/// Returns the sockets for the clients of a database, or none if its rows are unknown.
+fn client_sockets(file: &ExistingFile, settings: &Settings) -> Vec<SocketAddr> {
+    let plan = file.plan(settings).unwrap_or_default();
+    plan.sockets().map(|socket| socket.address).collect()
 }

@@ -12,6 +12,7 @@ use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases, StandaloneDatabase};
 use ovsdb_server::local_members::LocalMembers;
+use ovsdb_server::remote;
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_util::blocking::spawn_blocking_work;
@@ -81,7 +82,7 @@ impl ServerContext {
             return remotes;
         };
         let with_tls = remotes.iter().flat_map(|name| {
-            let tls = name.strip_prefix("ptcp:").map(|at| format!("pssl:{at}"));
+            let tls = Some(remote::with_tls(name, true)).filter(|tls| tls != name);
             let stays = tls.is_none() || rules.plaintext == Plaintext::Allow;
             [tls, stays.then(|| name.clone())]
         });

@@ -31,6 +31,18 @@ impl Resolution {
             Err(_) => any.map_or(Resolution::Unresolved, Resolution::Foreign),
         }
     }
+
+    fn address(self) -> Option<IpAddr> {
+        match self {
+            Resolution::Local(ip) | Resolution::Foreign(ip) => Some(ip),
+            Resolution::Unresolved => None,
+        }
+    }
+}
+
+/// Returns the address that a server would take for the host name in a remote, by the lookups so far.
+pub fn address_of_name(name: &Host) -> Option<IpAddr> {
+    Resolution::of(name).address()
 }
 
 /// What is known of the names in the configured remotes.
@@ -60,6 +72,10 @@ impl HostNames {
     /// Returns whether a name does not stand for this machine yet.
     pub fn is_waiting(&self) -> bool {
         !self.0.values().all(|it| matches!(it, Resolution::Local(_)))
+    }
+
+    pub fn address(&self, name: &Host) -> Option<IpAddr> {
+        self.0.get(name)?.address()
     }
 
     /// Returns a remote with an address in place of its host name. Other remotes are returned unchanged.

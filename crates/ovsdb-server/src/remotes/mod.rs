@@ -5,6 +5,7 @@ mod active_remote;
 mod column;
 mod host_names;
 pub mod plan;
+mod row_hosts;
 mod row_sockets;
 mod rows;
 mod served_port;
@@ -29,16 +30,16 @@ use host_names::HostNames;
 use crate::admission::{Admission, Plaintext};
 use crate::dial;
 use crate::listener::Listener;
-use crate::remote::{NetworkTarget, Remote};
+use crate::remote::{self, NetworkTarget, Remote};
 use crate::remote_context::{RemoteContext, SessionOptions};
 use crate::service::Service;
 
 pub use column::{ColumnPath, Lookup};
+pub use host_names::address_of_name;
+pub use row_hosts::RowHosts;
 pub use row_sockets::RowSockets;
 pub use rows::{StatusLookup, differences};
-pub use served_port::{Addressing, RowAdmission, RowHosts, ServedPort};
-
-pub use served_port::{Exclusion, PlannedPort, TlsRule};
+pub use served_port::{RowAdmission, ServedPort};
 pub use status::RemoteStatus;
 
 /// The configured remotes by name, with their options.
@@ -69,9 +70,8 @@ impl DefaultOptions {
     };
 
     /// Returns the default options of a remote.
-    pub fn of(self, remote: &str) -> SessionOptions {
-        let mut methods = ["tcp:", "ptcp:", "ssl:", "pssl:"].iter();
-        if methods.any(|method| remote.starts_with(method)) {
+    pub fn of(self, name: &str) -> SessionOptions {
+        if remote::is_network(name) {
             SessionOptions {
                 probe_interval: self.probe_interval,
                 watch_hosts: self.watch_hosts,
@@ -102,8 +102,6 @@ struct State {
     names: HostNames,
     /// Whether the sessions of network remotes are paused, as the rows that have opened those may be out of date.
     is_paused: bool,
-    /// Whether `pssl:` remotes also admit clients without TLS.
-    is_tls_optional: bool,
     /// Whether clients are accepted.
     accepting: bool,
     /// Whether the server is shutting down. A reconciliation on a blocking thread can still arrive then.
@@ -170,8 +168,7 @@ impl RemoteManager {
             return self.state.lock().serves_plaintext_at(address);
         }
         let port = self.served.as_ref();
-        self.tcp != TcpAdmission::Both(Plaintext::Refuse)
-            && port.is_some_and(|it| it.serves_plaintext_at(address))
+        port.is_some_and(|it| it.serves_plaintext_at(address))
     }
 
     /// Opens and closes remotes to match `desired`. Must be called inside a tokio runtime. A remote that cannot
@@ -189,14 +186,12 @@ impl RemoteManager {
             let host = NetworkTarget::parse(name).and_then(|it| it.host);
             host.is_some_and(|it| new_names.contains(&it))
         };
+        let mut others = desired.clone();
         if let Some(served) = &self.served {
             served.set(desired, &state.names, &self.service);
+            let plan = served.plan();
+            others.retain(|name, _| !plan.rows.get(name).is_some_and(|row| plan.stands_for(row)));
         }
-        let mut others = desired.clone();
-        others.retain(|name, _| {
-            let resolved = state.names.resolve(name);
-            !resolved.is_ok_and(|it| self.is_served_port(&it))
-        });
         let desired = &others;
         let closed: Vec<(String, Open)> = state
             .open
@@ -293,7 +288,6 @@ impl RemoteManager {
     /// Returns the status of a remote. One that is not open counts as not connected.
     pub fn status(&self, name: &str) -> RemoteStatus {
         let served = self.served.as_ref();
-        let served = served.filter(|it| !it.is_opened_by_rows());
         if let Some(status) = served.and_then(|served| served.status(name, &self.service)) {
             return status;
         }
@@ -310,14 +304,10 @@ impl RemoteManager {
         }
     }
 
-    fn is_served_port(&self, name: &str) -> bool {
-        self.served.as_ref().is_some_and(|it| it.serves(name))
-    }
-
     fn open(&self, name: &str, options: &SessionOptions, state: &State) -> io::Result<Open> {
         let resolved = state.names.resolve(name)?;
         let kind = match resolved.parse::<Remote>() {
-            Ok(remote) => OpenKind::Passive(Arc::new(self.listen(&remote, options, state)?)),
+            Ok(remote) => OpenKind::Passive(Arc::new(self.listen(&remote, options)?)),
             Err(why) => match dial::address(name) {
                 Ok(_) => OpenKind::Active(active_remote::RemoteState::new()),
                 Err(_) => return Err(io::Error::new(io::ErrorKind::InvalidInput, why)),
@@ -335,19 +325,16 @@ impl RemoteManager {
         Ok(open)
     }
 
-    fn listen(
-        &self,
-        remote: &Remote,
-        options: &SessionOptions,
-        state: &State,
-    ) -> io::Result<Listener> {
+    fn listen(&self, remote: &Remote, options: &SessionOptions) -> io::Result<Listener> {
         let mut listener = match remote {
             Remote::Unix(path) => Listener::open(&Remote::Unix(self.directory.join(path)))?,
             other => Listener::open(other)?,
         };
         listener.set_dscp(options.dscp);
+        let served = self.served.as_ref();
+        let is_tls_optional = served.is_some_and(|port| port.plan().is_tls_optional_at_rows());
         let plaintext = match (remote, self.tcp) {
-            (Remote::Tls(_), _) if state.is_tls_optional => Some(Plaintext::Allow),
+            (Remote::Tls(_), _) if is_tls_optional => Some(Plaintext::Allow),
             (Remote::Tls(_), _) => Some(Plaintext::Refuse),
             (Remote::Tcp(_), TcpAdmission::Both(plaintext)) => Some(plaintext),
             _ => None,

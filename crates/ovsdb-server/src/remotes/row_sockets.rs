@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use super::{Open, OpenKind, RemoteManager, State};
 use crate::admission::Plaintext;
 use crate::listener::{Listener, includes};
-use crate::remote::NetworkTarget;
+use crate::remote::{NetworkTarget, is_unix};
 use crate::service::Service;
 
 /// What has become of the `ptcp:` and `pssl:` remotes.
@@ -27,21 +27,12 @@ impl RowSockets {
 }
 
 impl RemoteManager {
-    /// Makes the server listen only where a remote says, as `ovsdb-server` does. The served port must have no listener.
-    /// With `is_tls_optional`, `pssl:` remotes also admit clients without TLS. Must be called before [`set`](Self::set).
-    pub fn leave_port_to_rows(&self, is_tls_optional: bool) {
-        self.state.lock().is_tls_optional = is_tls_optional;
-        if let Some(port) = &self.served {
-            port.leave_to_rows();
-        }
-    }
-
     pub(super) fn is_left_to_rows(&self) -> bool {
         let port = self.served.as_ref();
         port.is_some_and(|it| it.is_opened_by_rows())
     }
 
-    /// Returns the sockets of the remotes, or `None` unless the [port is left to them](Self::leave_port_to_rows).
+    /// Returns the sockets of the remotes, or `None` unless the server listens only where they say.
     pub fn row_sockets(&self) -> Option<RowSockets> {
         self.is_left_to_rows()
             .then(|| self.state.lock().row_sockets())
@@ -63,9 +54,7 @@ impl RemoteManager {
 
 impl Open {
     pub(super) fn set_paused(&self, is_paused: bool, service: &Service) {
-        let name = self.remote.name();
-        let is_local = name.starts_with("punix:") || name.starts_with("unix:");
-        if !is_local && self.remote.set_paused(is_paused, true) {
+        if !is_unix(self.remote.name()) && self.remote.set_paused(is_paused, true) {
             service.options_changed(&self.remote);
         }
     }
@@ -111,6 +100,7 @@ mod tests {
 
     use super::*;
     use crate::remote_context::SessionOptions;
+    use crate::remotes::plan::{Listen, PortPlan};
     use crate::remotes::{ServedPort, TcpAdmission};
 
     const LOOPBACK: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
@@ -119,7 +109,13 @@ mod tests {
     fn manager(is_tls_optional: bool) -> (RemoteManager, Arc<ServedPort>, TcpListener) {
         let reserved = TcpListener::bind("127.0.0.2:0").expect("a port");
         let number = reserved.local_addr().expect("an address").port();
-        let port = ServedPort::new(number, &[], false, SessionOptions::default());
+        let plan = PortPlan {
+            port: number,
+            listen: Listen::Rows,
+            plaintext: is_tls_optional.then_some(Plaintext::Allow),
+            ..PortPlan::default()
+        };
+        let port = ServedPort::new(plan, &[], SessionOptions::default());
         let remotes = RemoteManager::new(
             Service::new().expect("service"),
             PathBuf::new(),
@@ -127,7 +123,6 @@ mod tests {
             TcpAdmission::Plain,
             Some(Arc::clone(&port)),
         );
-        remotes.leave_port_to_rows(is_tls_optional);
         remotes.accept();
         (remotes, port, reserved)
     }

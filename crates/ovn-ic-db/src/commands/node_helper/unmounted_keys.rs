@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use ovsdb_file::resolve;
-use ovsdb_server::remote::NetworkTarget;
 use ovsdb_util::text;
 
 use super::{ThisHost, edit, migration};
@@ -40,10 +39,7 @@ pub fn key_files(host: &ThisHost) -> Option<(Vec<PathBuf>, bool)> {
     let mut files = Vec::new();
     for file in ExistingFile::all(&host.directory().ok()?) {
         if let (Some(keys), Some(config)) = (migration::ssl_row(&file), file.tls_rows())
-            && config
-                .targets()
-                .filter_map(NetworkTarget::parse)
-                .any(|it| it.is_tls)
+            && config.rows().has_tls()
         {
             files.extend(keys.paths().map(PathBuf::from));
         }

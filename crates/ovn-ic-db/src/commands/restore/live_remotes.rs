@@ -11,11 +11,11 @@ use ic_observer::row_commands;
 use ic_settings::config::with_values;
 use ic_settings::startup::Setting;
 use ic_settings::tls_rows::TlsConfig;
-use ic_settings::tls_rows::demand::{self, PlainClients};
 use ic_settings::{RunFlags, Settings};
 use ic_view::finding::tool_argument;
 use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
+use ovsdb_server::remotes::plan::{PlainClients, without_tls};
 use ovsdb_util::blocking::run_blocking;
 use ovsdb_util::text;
 
@@ -110,7 +110,7 @@ pub fn describe_taken(backup: &BackupFile, done: bool) -> String {
 /// empty otherwise.
 pub async fn closing_warning(backup: &BackupFile, server: &Address, limit: Duration) -> String {
     let rows = TlsConfig::read(backup.database, backup.version.clone());
-    if !rows.targets().any(|it| it.starts_with("pssl:")) {
+    if !rows.rows().has_tls() {
         return String::new();
     }
     // Only this program tells its settings. The port of `ovsdb-server` depends on options that are unknown here.
@@ -122,8 +122,8 @@ pub async fn closing_warning(backup: &BackupFile, server: &Address, limit: Durat
     else {
         return String::new();
     };
-    let (authority, port) = (settings.row_authority, settings.port(backup.database));
-    if authority.has_own_keys || rows.plain_clients(authority, port) == PlainClients::Everywhere {
+    let (plan, port) = (rows.plan(&settings), settings.port(backup.database));
+    if plan.has_own_keys || plan.plain_clients() == PlainClients::Everywhere {
         return String::new();
     }
     let (condition, with_keys) = if !rows.has_ssl_row {
@@ -144,7 +144,7 @@ pub async fn closing_warning(backup: &BackupFile, server: &Address, limit: Durat
     } else {
         return String::new();
     };
-    let targets = demand::without_tls(rows.targets(), port);
+    let targets = without_tls(rows.targets(), port);
     let side = side_of(backup.database);
     let command = row_commands::replace(side, rows.inactivity_probe(), &targets);
     format!(

@@ -2,10 +2,8 @@
 //! same port, no second socket is opened. Instead, the remote's options apply to the clients that match it, and its row
 //! shows their number. A port that follows the rows also takes its TLS settings and admission rules from them.
 //!
-//! A port that is [opened by the rows](ServedPort::leave_to_rows) has no socket, and only keeps the state of its keys.
-
-mod reach;
-mod row_hosts;
+//! Its [plan](PortPlan) decides whom it admits. The port adds what depends on the past: the keys, the pause, and the rule
+//! that removed rows open nothing. With [`Listen::Rows`] it has no socket, and only keeps the state of its keys.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -15,19 +13,18 @@ use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_net::tls::SharedTls;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::net::TcpStream;
 
-pub use self::reach::{Exclusion, PlannedPort};
-pub use self::row_hosts::RowHosts;
 use crate::admission::{Admission, Plaintext};
-use crate::listener::{Listener, includes};
+use crate::listener::Listener;
 use crate::per_host_log_limit::PerHostLogLimit;
-use crate::remote::{NetworkTarget, Remote};
+use crate::remote::NetworkTarget;
 use crate::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
-use crate::remotes::DesiredRemotes;
 use crate::remotes::host_names::HostNames;
+use crate::remotes::plan::{Listen, PortPlan, Rows};
 use crate::remotes::status::RemoteStatus;
+use crate::remotes::{DesiredRemotes, RowHosts};
 use crate::service::Service;
 
 /// The server address and protocol of a client's connection.
@@ -57,62 +54,10 @@ pub struct RowAdmission {
     pub plaintext: Plaintext,
 }
 
-/// Returns whether remotes make the port with this number refuse the clients without TLS that none of them describes.
-pub type TlsRule = fn(&DesiredRemotes, u16) -> bool;
-
-/// What decides at which of its addresses a port admits clients.
-#[derive(Debug, Clone, Default)]
-pub struct Addressing {
-    /// Whether the remotes limit the port to their [addresses](RowHosts), loopback and `member_address`.
-    pub is_left_to_rows: bool,
-    /// The address at which the other nodes of a cluster query this one. It needs no remote.
-    pub member_address: Option<Host>,
-}
-
-/// A TCP or TLS remote in a database.
-#[derive(Debug, Clone)]
-struct MatchingRemote {
-    name: String,
-    address: IpAddr,
-    tls: bool,
-    options: SessionOptions,
-}
-
-impl MatchingRemote {
-    /// Returns how closely this remote matches a client, or `None` if it does not. The exact address has the
-    /// highest weight, then the address family, then the protocol.
-    fn match_quality(&self, endpoint: ClientEndpoint) -> Option<u8> {
-        let address = match self.address {
-            address if address == endpoint.address => 3,
-            address if !address.is_unspecified() => return None,
-            address if address.is_ipv4() == endpoint.address.is_ipv4() => 2,
-            _ => 1,
-        };
-        match (self.tls, endpoint.tls) {
-            (true, false) => None,
-            (matching, client) => Some(address * 2 + u8::from(matching == client)),
-        }
-    }
-}
-
-/// Returns the best matching remote for a client. If several match equally, it is the first by name.
-fn best_match(remotes: &[MatchingRemote], endpoint: ClientEndpoint) -> Option<&MatchingRemote> {
-    let candidates = remotes
-        .iter()
-        .filter_map(|remote| Some((remote.match_quality(endpoint)?, remote)));
-    // `max_by_key` returns the last of several equal ones.
-    let best = candidates
-        .rev()
-        .max_by_key(|(match_quality, _)| *match_quality);
-    best.map(|(_, remote)| remote)
-}
-
 /// The port of a service, with all its addresses.
 #[derive(Debug)]
 pub struct ServedPort {
     port: u16,
-    /// Whether the settings have turned TLS on.
-    tls: bool,
     /// Options of clients that no remote matches.
     defaults: SessionOptions,
     /// Rate limit for log lines about connections to an address that the rows lack.
@@ -122,131 +67,77 @@ pub struct ServedPort {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The addresses of the listeners.
-    addresses: Vec<IpAddr>,
+    /// It takes the addresses and the protocol from new rows in one step, whereas `by_rows` follows later. Otherwise,
+    /// rows that require TLS at more addresses would open those to plaintext for a moment.
+    plan: Arc<PortPlan>,
+    /// The options of the plan's rows.
+    options: DesiredRemotes,
+    /// The host at which the other members query this one, or `None` for a standalone server.
+    member_host: Option<Host>,
     /// The remotes of the listeners that were opened after startup.
     late_remotes: Vec<String>,
     /// Why the port has no listener yet, or `None` if it has one.
     address_error: Option<String>,
-    /// All `ptcp:` and `pssl:` remotes, with the addresses of those host names that have resolved.
-    targets: Vec<(NetworkTarget, SessionOptions)>,
-    addressing: Addressing,
-    /// Whether each remote has a socket of its own, and the port has none.
-    is_opened_by_rows: bool,
-    /// Why none of those sockets is open, if the cause is not that the host lacks their addresses.
+    /// Why no row has a socket in place of the port, if the cause is not that the host lacks their addresses.
     row_error: Option<String>,
-    /// `None` unless the remotes limit the port's addresses.
-    row_hosts: Option<RowHosts>,
-    /// Matching remotes, sorted by name.
-    remotes: Vec<MatchingRemote>,
-    /// The `pssl:` remotes of all ports.
-    tls_remotes: Vec<MatchingRemote>,
     contexts: BTreeMap<ClientEndpoint, Arc<RemoteContext>>,
     /// Whether sessions are paused because the rows that decide their admission are not known yet.
     is_paused: bool,
     /// `None` unless the port follows the rows.
     by_rows: Option<(RowAdmission, Arc<Admission>)>,
-    /// `None` if the remotes cannot require TLS.
-    tls_rule: Option<TlsRule>,
-    /// What that rule says about the present remotes. It changes together with `row_hosts`, whereas `by_rows` follows
-    /// later. Otherwise, rows that require TLS at more addresses would open those to plaintext for a moment.
-    is_tls_required: bool,
     /// Why the keys named in the rows could not be loaded. `None` if they were loaded, or if the rows name none.
     key_error: Option<String>,
 }
 
-impl State {
-    fn has_address(&self, ip: IpAddr) -> bool {
-        self.addresses.iter().any(|own| includes(*own, ip))
-    }
-
-    fn is_member_address(&self, ip: IpAddr) -> bool {
-        let own = self.addressing.member_address.as_ref();
-        own.is_some_and(|own| names::has_address(own, ip))
-    }
-
-    fn admits_address(&self, ip: IpAddr) -> bool {
-        let Some(rows) = &self.row_hosts else {
-            return true;
-        };
-        // A name that has not resolved stands for no address.
-        let mut named = rows.hosts().iter().filter_map(Host::ip);
-        ip.is_loopback() || named.any(|it| it.to_canonical() == ip) || self.is_member_address(ip)
-    }
-
-    /// Returns the policy that the rows give the port, or `None` if they do not configure its TLS.
-    fn plaintext(&self) -> Option<Plaintext> {
-        if self.is_tls_required {
-            return Some(Plaintext::Refuse);
-        }
-        self.by_rows.as_ref().map(|(rules, _)| rules.plaintext)
-    }
-
-    fn admits(&self, endpoint: ClientEndpoint) -> bool {
-        if !self.admits_address(endpoint.address) {
-            return false;
-        }
-        let Some(plaintext) = self.plaintext() else {
-            return true;
-        };
-        let is_tls_address = || {
-            // A name that has not resolved stands for no address, not for all of them.
-            let mut targets = self.targets.iter();
-            !targets.any(|(it, _)| it.is_tls && it.host.is_some())
-                || self.is_member_address(endpoint.address)
-                || self.row_hosts.is_some() && endpoint.address.is_loopback()
-                || best_match(&self.tls_remotes, endpoint).is_some()
-        };
-        plaintext == Plaintext::Allow
-            || best_match(&self.remotes, endpoint).is_some()
-            || endpoint.tls && is_tls_address()
-    }
-}
-
 impl ServedPort {
-    /// Creates the port of the TCP `listeners`, or port `number` if there are none yet. `has_tls` says whether the
-    /// settings have turned TLS on. `defaults` has the options of clients that no remote matches.
+    /// Creates the port of a plan, with the number and the addresses of the TCP `listeners` that are open. `defaults` has
+    /// the options of clients that no remote matches.
     pub fn new(
-        number: u16,
+        mut plan: PortPlan,
         listeners: &[Listener],
-        has_tls: bool,
         defaults: SessionOptions,
     ) -> Arc<ServedPort> {
         let addresses: Vec<SocketAddr> = listeners.iter().filter_map(Listener::address).collect();
+        plan.port = addresses.first().map_or(plan.port, SocketAddr::port);
+        plan.addresses = addresses.iter().map(SocketAddr::ip).collect();
         Arc::new(ServedPort {
-            port: addresses.first().map_or(number, SocketAddr::port),
-            tls: has_tls,
+            port: plan.port,
             defaults,
             rejected: PerHostLogLimit::default(),
             state: Mutex::new(State {
-                addresses: addresses.iter().map(SocketAddr::ip).collect(),
+                plan: Arc::new(plan),
                 ..State::default()
             }),
         })
     }
 
-    /// Sets what decides about the addresses. Must be called before the port has remotes.
-    pub fn set_addressing(&self, addressing: Addressing) {
-        self.state.lock().addressing = addressing;
+    /// Locks the state, and gives its plan the present addresses of the member's host name.
+    fn current(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        let addresses = Vec::from_iter(state.member_host.iter().flat_map(names::addresses));
+        if addresses != state.plan.member_addresses {
+            Arc::make_mut(&mut state.plan).member_addresses = addresses;
+        }
+        state
     }
 
-    /// Lets the remotes require TLS. Must be called before the port has remotes.
-    pub fn set_tls_rule(&self, rule: TlsRule) {
-        self.state.lock().tls_rule = Some(rule);
+    /// Returns the plan that is in force.
+    pub fn plan(&self) -> Arc<PortPlan> {
+        Arc::clone(&self.current().plan)
     }
 
-    pub fn addressing(&self) -> Addressing {
-        self.state.lock().addressing.clone()
+    /// Sets the host at which the other members query this one. Must be called before the port has remotes.
+    pub fn set_member_host(&self, host: Option<Host>) {
+        self.state.lock().member_host = host;
     }
 
-    /// Gives each remote a socket of its own. The port must have no listener, and no remotes yet.
-    pub(super) fn leave_to_rows(&self) {
-        self.state.lock().is_opened_by_rows = true;
+    pub fn member_host(&self) -> Option<Host> {
+        self.state.lock().member_host.clone()
     }
 
     /// Returns whether the server listens only where a remote says.
     pub fn is_opened_by_rows(&self) -> bool {
-        self.state.lock().is_opened_by_rows
+        self.state.lock().plan.listen == Listen::Rows
     }
 
     pub(super) fn set_row_error(&self, error: Option<String>) {
@@ -256,8 +147,10 @@ impl ServedPort {
     /// Reserves an address for a further listener. Returns false if the port includes it already.
     pub fn add_address(&self, ip: IpAddr) -> bool {
         let mut state = self.state.lock();
-        let is_new = !state.has_address(ip);
-        state.addresses.extend(is_new.then_some(ip));
+        let is_new = !state.plan.has_address(ip);
+        if is_new {
+            Arc::make_mut(&mut state.plan).addresses.push(ip);
+        }
         is_new
     }
 
@@ -271,7 +164,7 @@ impl ServedPort {
     /// Records why a further listener is not open, if the port has no other.
     pub fn listener_failed(&self, error: String) {
         let mut state = self.state.lock();
-        if state.addresses.is_empty() || state.address_error.is_some() {
+        if state.plan.addresses.is_empty() || state.address_error.is_some() {
             state.address_error = Some(error);
         }
     }
@@ -286,35 +179,11 @@ impl ServedPort {
         self.state.lock().late_remotes.clone()
     }
 
-    /// Returns the addresses to which the rows limit the port, with those of the host names that have resolved. `None`
-    /// if they do not limit it.
-    pub fn row_hosts(&self) -> Option<RowHosts> {
-        self.state.lock().row_hosts.clone()
-    }
-
-    /// Returns whether a remote stands for this port, so that it needs no socket of its own.
-    pub(crate) fn serves(&self, name: &str) -> bool {
-        !self.is_opened_by_rows() && self.is_named_by(name)
-    }
-
-    /// Returns whether a remote has this port's number, and an address that the port has or leaves to it.
-    fn is_named_by(&self, name: &str) -> bool {
-        let Ok(Remote::Tcp(address) | Remote::Tls(address)) = name.parse() else {
-            return false;
-        };
-        let (ip, state) = (address.ip(), self.state.lock());
-        address.port() == self.port
-            && (ip.is_unspecified() || state.is_opened_by_rows || state.has_address(ip))
-    }
-
-    /// Returns whether the port listens at an address, and its rows let it serve clients without TLS there at present.
+    /// Returns whether the port serves clients without TLS at an address at present.
     pub(super) fn serves_plaintext_at(&self, address: IpAddr) -> bool {
-        let state = self.state.lock();
-        let endpoint = ClientEndpoint {
-            address,
-            tls: false,
-        };
-        state.has_address(address) && !state.is_paused && state.admits(endpoint)
+        let state = self.current();
+        let exclusion = state.plan.exclusion((address, self.port).into(), false);
+        state.plan.has_address(address) && !state.is_paused && exclusion.is_none()
     }
 
     pub fn port(&self) -> u16 {
@@ -324,14 +193,15 @@ impl ServedPort {
     /// Pauses or resumes the port's sessions. While they are paused and the service has data, requests wait,
     /// except [those that the policy names](crate::policy::Policy::answers_while_paused).
     pub fn set_paused(&self, is_paused: bool, service: &Service) {
-        let mut state = self.state.lock();
+        let mut state = self.current();
         state.is_paused = is_paused;
         self.update_sessions(&state, service);
     }
 
     /// Turns TLS on, and from now on admits the clients that the remotes describe. Other clients are disconnected.
     pub fn follow_rows(&self, rules: RowAdmission, service: &Service) {
-        let mut state = self.state.lock();
+        let mut state = self.current();
+        Arc::make_mut(&mut state.plan).keeps_tls = rules.plaintext == Plaintext::Refuse;
         // Allow plaintext here. `admits` rejects it where necessary, because that depends on the address.
         let admission = Admission::new(rules.keys.clone(), Plaintext::Allow);
         state.by_rows = Some((rules, Arc::new(admission)));
@@ -362,12 +232,10 @@ impl ServedPort {
     pub fn key_failure(&self) -> Option<String> {
         let state = self.state.lock();
         let (rules, _) = state.by_rows.as_ref()?;
+        let mut rows = state.plan.rows_of_port();
         let is_closed = rules.plaintext == Plaintext::Refuse
             && rules.keys.current().is_none()
-            && state
-                .remotes
-                .iter()
-                .all(|it| it.tls || it.address.is_loopback());
+            && rows.all(|row| row.target.is_tls || row.target.is_loopback());
         let why = state.key_error.as_deref().unwrap_or(
             "neither ENABLE_SSL=true nor a row SSL names any; to admit clients without TLS, use ptcp: rows instead",
         );
@@ -379,39 +247,12 @@ impl ServedPort {
 
     /// Replaces the remotes. `desired` also includes the remotes of other ports.
     pub(super) fn set(&self, desired: &DesiredRemotes, names: &HostNames, service: &Service) {
-        let (mut remotes, mut tls_remotes, mut targets) = (Vec::new(), Vec::new(), Vec::new());
-        for (name, options) in desired {
-            let resolved = names.resolve(name).unwrap_or_else(|_| name.clone());
-            let Some(target) = NetworkTarget::parse(&resolved) else {
-                continue;
-            };
-            if let Some(address) = target.ip() {
-                let remote = MatchingRemote {
-                    name: name.clone(),
-                    address,
-                    tls: target.is_tls,
-                    options: options.clone(),
-                };
-                if self.is_named_by(&resolved) {
-                    remotes.push(remote.clone());
-                }
-                tls_remotes.extend(target.is_tls.then_some(remote));
-            }
-            targets.push((target, options.clone()));
-        }
-        let mut state = self.state.lock();
-        (state.remotes, state.tls_remotes, state.targets) = (remotes, tls_remotes, targets);
-        state.is_tls_required = state.tls_rule.is_some_and(|rule| rule(desired, self.port));
-        self.update_row_hosts(&mut state);
-        self.update_sessions(&state, service);
-    }
-
-    fn update_row_hosts(&self, state: &mut State) {
-        let targets = state.targets.iter().map(|(it, _)| it.clone());
-        let hosts = RowHosts::of(targets, self.port).filter(|_| state.addressing.is_left_to_rows);
-        let port = self.port;
+        let rows = Rows::parse(desired.keys()).resolved(|name| names.address(name));
+        let mut state = self.current();
+        let plan = state.plan.with_rows(rows);
+        let (port, hosts) = (self.port, RowHosts::of(&plan));
         match &hosts {
-            _ if hosts == state.row_hosts => {}
+            _ if hosts == RowHosts::of(&state.plan) => {}
             Some(hosts) => tracing::info!(
                 "the rows of Connection limit port {port} to {hosts}, apart from loopback and a member's own address; \
                  OVN_IC_DB_LISTEN overrides them"
@@ -420,14 +261,15 @@ impl ServedPort {
                 "the rows of Connection no longer limit the addresses of port {port}"
             ),
         }
-        state.row_hosts = hosts;
+        (state.plan, state.options) = (Arc::new(plan), desired.clone());
+        self.update_sessions(&state, service);
     }
 
     /// Applies the state to the open sessions.
     fn update_sessions(&self, state: &State, service: &Service) {
         for (endpoint, context) in &state.contexts {
             let (before, options) = (context.options(), self.options(state, *endpoint));
-            let is_admitted = state.admits(*endpoint);
+            let is_admitted = state.plan.admits(endpoint.address, endpoint.tls);
             let must_end = !is_admitted || before.requires_new_session(&options);
             let has_other_options = *before != options;
             // The options come first, so that a released session does not use the old ones.
@@ -442,39 +284,44 @@ impl ServedPort {
     }
 
     fn options(&self, state: &State, endpoint: ClientEndpoint) -> SessionOptions {
+        let plan = &state.plan;
+        let has_tls_by_rows = state.by_rows.is_some() || plan.do_rows_require_tls();
         // A client must not gain rights by using a port or an address that no row names, or by connecting before the
         // name in its row has resolved.
         let may_apply = |target: &NetworkTarget| {
             let is_awaited = target.name().is_some() && target.port == Some(self.port);
             if target.is_tls {
-                endpoint.tls && (is_awaited || state.plaintext().is_some())
+                endpoint.tls && (is_awaited || has_tls_by_rows)
             } else {
                 is_awaited
             }
         };
         let strictest = || {
-            let targets = state.targets.iter().filter(|(it, _)| may_apply(it));
-            let options = targets.map(|(_, options)| options);
+            let rows = plan.rows.iter().filter(|row| may_apply(&row.target));
+            let options = rows.filter_map(|row| state.options.get(&row.name));
             options.max_by_key(|its| (its.read_only, its.role.is_some()))
         };
-        let matching = best_match(&state.remotes, endpoint).map(|its| &its.options);
+        let row = plan.row_of_client(endpoint.address, endpoint.tls);
+        let matching = row.and_then(|row| state.options.get(&row.name));
         matching
             .or_else(strictest)
             .unwrap_or(&self.defaults)
             .clone()
     }
 
-    /// Returns the status of a remote, or `None` if it does not match this port.
+    /// Returns the status of a remote, or `None` if the port does not stand for it.
     pub(crate) fn status(&self, name: &str, service: &Service) -> Option<RemoteStatus> {
         let state = self.state.lock();
-        let remote = state.remotes.iter().find(|remote| remote.name == name)?;
+        let plan = &state.plan;
+        let row = plan.rows.get(name).filter(|row| plan.stands_for(row))?;
         let rules = state.by_rows.as_ref();
-        let has_keys = self.tls || rules.is_some_and(|(it, _)| it.keys.current().is_some());
-        if remote.tls && !has_keys {
+        let has_keys =
+            plan.has_own_keys || rules.is_some_and(|(it, _)| it.keys.current().is_some());
+        if row.target.is_tls && !has_keys {
             return Some(RemoteStatus::without_session());
         }
         let its = |endpoint: &ClientEndpoint| {
-            best_match(&state.remotes, *endpoint).is_some_and(|remote| remote.name == name)
+            plan.row_of_client(endpoint.address, endpoint.tls) == Some(row)
         };
         let contexts = state.contexts.iter().filter(|(endpoint, _)| its(endpoint));
         let connections = contexts
@@ -488,7 +335,7 @@ impl RemoteLookup for ServedPort {
     fn remote_of(self: Arc<Self>, connection: &Connection) -> Arc<RemoteContext> {
         let stream = &connection.stream;
         let endpoint = ClientEndpoint::of(stream.tcp(), matches!(stream, Stream::Tls(_)));
-        let mut state = self.state.lock();
+        let mut state = self.current();
         let context = state.contexts.get(&endpoint).cloned();
         let context = context.unwrap_or_else(|| {
             // Entries without connections are removed, as addresses may change.
@@ -497,7 +344,8 @@ impl RemoteLookup for ServedPort {
             let name = format!("{method}:{}", self.port);
             let context = RemoteContext::new(&name, self.options(&state, endpoint));
             // The rules may have changed since the connection was accepted.
-            context.set_paused(state.is_paused, state.admits(endpoint));
+            let is_admitted = state.plan.admits(endpoint.address, endpoint.tls);
+            context.set_paused(state.is_paused, is_admitted);
             state.contexts.insert(endpoint, Arc::clone(&context));
             context
         });
@@ -512,7 +360,7 @@ impl RemoteLookup for ServedPort {
 
     fn admits_address(&self, connection: &Connection) -> bool {
         let address = ClientEndpoint::of(connection.stream.tcp(), false).address;
-        let (is_admitted, peer) = (self.state.lock().admits_address(address), &connection.peer);
+        let (is_admitted, peer) = (self.plan().admits_address(address), &connection.peer);
         if !is_admitted && self.rejected.allow(peer).is_some() {
             tracing::warn!(
                 "{peer}: connection rejected: no row of Connection names {address}, to which it has connected; \
@@ -524,7 +372,7 @@ impl RemoteLookup for ServedPort {
 
     fn admits(&self, socket: &TcpStream, uses_tls: bool) -> bool {
         let endpoint = ClientEndpoint::of(Some(socket), uses_tls);
-        self.state.lock().admits(endpoint)
+        self.plan().admits(endpoint.address, uses_tls)
     }
 }
 

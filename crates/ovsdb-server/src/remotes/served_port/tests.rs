@@ -1,113 +1,26 @@
-use std::time::Duration;
-
 use super::*;
-
-fn port(addresses: &[&str]) -> ServedPort {
-    ServedPort {
-        port: 6645,
-        tls: false,
-        defaults: SessionOptions::default(),
-        rejected: PerHostLogLimit::default(),
-        state: Mutex::new(State {
-            addresses: addresses.iter().map(|a| a.parse().expect("IP")).collect(),
-            ..State::default()
-        }),
-    }
-}
-
-#[test]
-fn every_form_of_the_served_port_is_the_same_remote() {
-    let everywhere = port(&["::"]);
-    for name in [
-        "ptcp:6645",
-        "ptcp:6645:0.0.0.0",
-        "ptcp:6645:[::]",
-        "ptcp:6645:::",
-        "ptcp:6645:192.168.65.3",
-        "ptcp:6645:[fd00::3]",
-        "pssl:6645",
-    ] {
-        assert!(everywhere.serves(name), "{name}");
-    }
-    for name in [
-        "ptcp:6646",
-        "punix:6645",
-        "tcp:127.0.0.1:6645",
-        "ptcp:x",
-        "pssl:",
-    ] {
-        assert!(!everywhere.serves(name), "{name}");
-    }
-}
-
-#[test]
-fn other_addresses_of_the_port_are_other_remotes() {
-    let one = port(&["10.0.0.1"]);
-    assert!(one.serves("ptcp:6645:[::]") && one.serves("ptcp:6645:10.0.0.1"));
-    assert!(!one.serves("ptcp:6645:10.0.0.2"));
-    assert!(!port(&["0.0.0.0"]).serves("ptcp:6645:[::1]"));
-}
-
-#[test]
-fn clients_have_the_options_of_the_closest_remote() {
-    let names = [
-        "pssl:6645",
-        "ptcp:6645:0.0.0.0",
-        "ptcp:6645:10.0.0.1",
-        "ptcp:6645:[::]",
-    ];
-    let remotes: Vec<MatchingRemote> = names
-        .iter()
-        .zip(1..)
-        .map(|(name, seconds)| {
-            let (address, tls) = match name.parse().expect("a remote") {
-                Remote::Tls(address) => (address, true),
-                Remote::Tcp(address) => (address, false),
-                Remote::Unix(_) => panic!("{name}"),
-            };
-            MatchingRemote {
-                name: (*name).to_owned(),
-                address: address.ip(),
-                tls,
-                options: SessionOptions {
-                    probe_interval: Some(Duration::from_secs(seconds)),
-                    ..SessionOptions::default()
-                },
-            }
-        })
-        .collect();
-    let best = |remotes: &[MatchingRemote], address: &str, tls| {
-        let address = address.parse().expect("IP");
-        best_match(remotes, ClientEndpoint { address, tls }).map(|remote| remote.name.clone())
-    };
-    for (address, tls, name) in [
-        ("10.0.0.1", false, "ptcp:6645:10.0.0.1"),
-        ("10.0.0.2", false, "ptcp:6645:0.0.0.0"),
-        ("fd00::1", false, "ptcp:6645:[::]"),
-        ("10.0.0.2", true, "pssl:6645"),
-        ("10.0.0.1", true, "ptcp:6645:10.0.0.1"),
-    ] {
-        assert_eq!(
-            best(&remotes, address, tls).as_deref(),
-            Some(name),
-            "{address}"
-        );
-    }
-    assert_eq!(best(&remotes[..1], "10.0.0.1", false), None);
-    // `ptcp:6645` matches all clients of the port.
-    assert_eq!(
-        best(&remotes[1..2], "fd00::1", true).as_deref(),
-        Some(names[1])
-    );
-}
+use crate::remotes::plan::Exclusion;
 
 /// Returns a port with these rows, in a member at 10.0.0.9. A row with the suffix ` ro` is read-only.
-fn following(rows: &[&str], plaintext: Option<Plaintext>, is_left_to_rows: bool) -> ServedPort {
-    let (port, service) = (port(&["::"]), Service::new().expect("a service"));
-    port.set_addressing(Addressing {
-        is_left_to_rows,
-        member_address: Host::parse("10.0.0.9"),
-    });
+fn following(
+    rows: &[&str],
+    plaintext: Option<Plaintext>,
+    is_left_to_rows: bool,
+) -> Arc<ServedPort> {
+    let plan = PortPlan {
+        port: 6645,
+        listen: if is_left_to_rows {
+            Listen::Unset
+        } else {
+            Listen::List
+        },
+        plaintext: plaintext.filter(|it| *it == Plaintext::Allow),
+        ..PortPlan::default()
+    };
+    let port = ServedPort::new(plan, &[], SessionOptions::default());
+    let service = Service::new().expect("a service");
+    port.add_address("::".parse().expect("IP"));
+    port.set_member_host(Host::parse("10.0.0.9"));
     if let Some(plaintext) = plaintext {
         let keys = SharedTls::none();
         port.follow_rows(RowAdmission { keys, plaintext }, &service);
@@ -157,7 +70,8 @@ async fn port_that_follows_the_rows_admits_what_they_name() {
             tls,
         };
         let state = port.state.lock();
-        let found = match (state.admits(endpoint), port.options(&state, endpoint)) {
+        let is_admitted = state.plan.admits(endpoint.address, tls);
+        let found = match (is_admitted, port.options(&state, endpoint)) {
             (false, _) => "rejected",
             (true, options) if options.read_only => "reads",
             (true, _) => "writes",
@@ -193,26 +107,10 @@ async fn rows_with_addresses_leave_only_those_and_loopback_and_the_member_addres
         let port = following(&Vec::from_iter(rows.split(' ')), plaintext, is_left_to_rows);
         let admitted = all.into_iter().filter(|address| {
             let address = address.parse().expect("IP");
-            port.state.lock().admits(ClientEndpoint { address, tls })
+            port.plan().admits(address, tls)
         });
         assert_eq!(Vec::from_iter(admitted).join(" "), expected, "{rows}");
     }
-}
-
-/// Returns a port at these addresses. Its remotes require TLS if one of them has it.
-fn planned(addresses: &str, is_left_to_rows: bool, rows: &str) -> Arc<ServedPort> {
-    let addresses = addresses.split(' ').map(|it| it.parse().expect("IP"));
-    let plan = PlannedPort {
-        number: 1,
-        addresses: addresses.collect(),
-        is_opened_by_rows: false,
-        addressing: Addressing {
-            is_left_to_rows,
-            member_address: None,
-        },
-        tls_rule: Some(|remotes, _| remotes.keys().any(|it| it.starts_with("pssl:"))),
-    };
-    plan.with_remotes(&desired(rows)).expect("a port")
 }
 
 fn desired(rows: &str) -> DesiredRemotes {
@@ -222,32 +120,17 @@ fn desired(rows: &str) -> DesiredRemotes {
 
 #[tokio::test]
 async fn addresses_and_protocol_change_in_one_step() {
-    let port = planned("::", true, "ptcp:1:10.0.0.1");
-    let exclusion = |uses_tls| port.exclusion(([10, 0, 0, 2], 1).into(), uses_tls);
+    let port = following(&["ptcp:6645:10.0.0.1"], None, true);
+    let exclusion = |uses_tls| {
+        port.plan()
+            .exclusion(([10, 0, 0, 2], 6645).into(), uses_tls)
+    };
     assert_eq!(exclusion(false), Some(Exclusion::Address));
     let service = Service::new().expect("a service");
-    port.set(&desired("pssl:1"), &HostNames::default(), &service);
+    port.set(&desired("pssl:6645"), &HostNames::default(), &service);
     assert_eq!(exclusion(false), Some(Exclusion::Plaintext));
     assert_eq!(exclusion(true), None);
     // Rows that a member only passes while it catches up leave nothing behind.
     port.set(&desired("punix:a"), &HostNames::default(), &service);
     assert_eq!(exclusion(false), None);
-}
-
-#[tokio::test]
-async fn sockets_of_rows_serve_what_the_port_does_not() {
-    use Exclusion::{NoListener, TlsSocket};
-    for (rows, number, expected) in [
-        ("ptcp:1", 1, Some(NoListener)),
-        ("ptcp:1:10.0.0.1", 1, Some(NoListener)),
-        ("ptcp:1:10.0.0.2", 1, None),
-        ("pssl:1:10.0.0.2", 1, Some(TlsSocket)),
-        ("pssl:2 ptcp:2", 2, Some(TlsSocket)),
-        ("ptcp:2", 1, Some(NoListener)),
-        ("ptcp:2", 2, None),
-    ] {
-        let port = planned("127.0.0.1", false, rows);
-        let found = port.exclusion(([10, 0, 0, 2], number).into(), false);
-        assert_eq!(found, expected, "{rows} at {number}");
-    }
 }

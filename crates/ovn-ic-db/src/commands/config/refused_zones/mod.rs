@@ -2,7 +2,6 @@
 //!
 //! A zone keeps its session when the settings or the trusted CAs change, so nothing else shows that it depends on them.
 
-mod addresses;
 mod sessions;
 mod verdict;
 
@@ -12,14 +11,13 @@ use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
-use ic_settings::tls_rows::{self, TlsConfig};
+use ic_settings::tls_rows;
 use ic_view::view::View;
 use ovsdb_daemon::program;
 use ovsdb_net::peer::client_host;
 use ovsdb_net::tls::Tls;
 use ovsdb_util::text;
 
-use self::addresses::AddressChange;
 use self::sessions::{Member, Route};
 use self::verdict::{NextPort, Refusal};
 use crate::preflight::files::ExistingFile;
@@ -38,17 +36,12 @@ pub fn warnings(starts: &Starts<'_>, files: &[ExistingFile], run_directory: &Pat
     let mut refusals: BTreeMap<String, BTreeSet<Refusal>> = BTreeMap::new();
     let (mut warnings, mut view_servers) = (Vec::new(), Vec::new());
     for file in files {
-        let Some(rows) = file.tls_rows() else {
+        let next_keys = keys(starts.next, file);
+        let running_keys = starts.running.and_then(|it| keys(it, file));
+        let Some(port) = NextPort::new(starts, file, next_keys.as_ref().map(|it| it.current()))
+        else {
             continue;
         };
-        let next_keys = keys(starts.next, file, &rows);
-        let running_keys = starts.running.and_then(|it| keys(it, file, &rows));
-        let port = NextPort::new(
-            starts,
-            file.database,
-            &rows,
-            next_keys.as_ref().map(|it| it.current()),
-        );
         let had_keys = running_keys.is_some() || starts.running.is_some_and(|it| it.tls.is_some());
         if port.is_closed() {
             warnings.push(format!(
@@ -57,38 +50,26 @@ pub fn warnings(starts: &Starts<'_>, files: &[ExistingFile], run_directory: &Pat
                 starts.next.port(file.database)
             ));
         }
-        let change = AddressChange::new(starts, file, &rows);
-        if port.is_plaintext_only() && !had_keys && change.is_none() {
-            continue;
-        }
+        // Only rows that have changed since the start can then shut a client out, which this machine's clients show.
+        let is_local_enough = port.stays_plaintext() && !had_keys;
         let route = Route {
             port: starts.running.unwrap_or(starts.next).port(file.database),
             prefers_tls: had_keys || starts.running.is_none(),
             keys: running_keys.or(next_keys),
         };
-        let members =
-            program::block_on(sessions::query(file, run_directory, &route)).unwrap_or_default();
+        let query = sessions::query(file, run_directory, (!is_local_enough).then_some(&route));
+        let members = program::block_on(query).unwrap_or_default();
         // Each `ovn-ic` is a client of the leader, even through another member.
-        if starts.running.is_some() && !members.iter().any(Member::lists_all_zones) {
+        let is_complete = is_local_enough || members.iter().any(Member::lists_all_zones);
+        if starts.running.is_some() && !is_complete {
             let name = file.database.database();
             warnings.push(format!(
                 "no leader of {name} has listed all its clients, so it is unknown whether the next start admits all zones"
             ));
         }
-        if change.is_some() && members.iter().any(Member::hides_addresses) {
-            warnings.push(format!(
-                "the running server does not tell to which address the clients of {} are connected, so it is unknown \
-                 whether the next start serves them",
-                file.database.database()
-            ));
-        }
-        for session in sessions::of_zones(&members) {
-            let by_address = change.as_ref().and_then(|it| it.refusal(&session));
-            let refusal = port.refusal(&session).into_iter().chain(by_address);
-            refusals
-                .entry(client_host(&session.peer))
-                .or_default()
-                .extend(refusal);
+        for client in sessions::of_zones(&members) {
+            let reasons = refusals.entry(client_host(&client.session.peer));
+            reasons.or_default().extend(port.refusals(&client));
         }
         if file.database == IcDatabase::Southbound {
             view_servers.extend(members.into_iter().map(|it| it.address));
@@ -108,11 +89,13 @@ pub fn warnings(starts: &Starts<'_>, files: &[ExistingFile], run_directory: &Pat
 }
 
 /// Returns the keys of a database's client port under some settings, or `None` if it has no usable ones.
-fn keys(settings: &Settings, file: &ExistingFile, rows: &TlsConfig) -> Option<Arc<Tls>> {
+fn keys(settings: &Settings, file: &ExistingFile) -> Option<Arc<Tls>> {
     if let Some(tls) = &settings.tls {
         return tls.load().ok();
     }
-    rows.targets().find(|it| it.starts_with("pssl:"))?;
+    if !file.tls_rows()?.rows().has_tls() {
+        return None;
+    }
     tls_rows::keys_for_start(file.database, settings, file.version()?.clone()).ok()?
 }
 

@@ -34,18 +34,16 @@ pub struct Member {
     status: DatabaseStatus,
 }
 
+/// A client that follows the zones' rows.
+pub struct Client {
+    pub session: SessionReport,
+    /// Whether the server address of its session is this machine's.
+    pub is_local: bool,
+}
+
 impl Member {
     fn is_local(&self) -> bool {
         matches!(self.address, Address::Unix(_))
-    }
-
-    /// Returns whether it is this machine's server, and has clients from the network, but tells no address that they
-    /// have connected to. Version 0.11.0 does not.
-    pub fn hides_addresses(&self) -> bool {
-        let mut sessions = self.status.sessions.iter();
-        self.is_local()
-            && self.status.process.program.contains(" 0.11.")
-            && sessions.any(|it| client_host(&it.peer) != LOCAL_SOCKET)
     }
 
     /// Returns whether it is standalone or the leader, and has left no session out.
@@ -56,9 +54,18 @@ impl Member {
     }
 }
 
-/// Asks this machine's server, and the other members in its file. Returns those that reply, this machine's first.
-pub async fn query(file: &ExistingFile, run_directory: &Path, route: &Route) -> Vec<Member> {
+/// Asks this machine's server, and with a `route` the other members in its file. Returns those that reply, this
+/// machine's first.
+pub async fn query(
+    file: &ExistingFile,
+    run_directory: &Path,
+    route: Option<&Route>,
+) -> Vec<Member> {
     let database = file.database;
+    let local = ask(vec![local_socket(run_directory, database)], database);
+    let Some(route) = route else {
+        return Vec::from_iter(local.await);
+    };
     let mut transports = vec![Transport::Tcp];
     if let Some(tls) = &route.keys {
         keys::share_for_port(route.port, Arc::clone(tls).into());
@@ -85,8 +92,8 @@ pub async fn query(file: &ExistingFile, run_directory: &Path, route: &Route) -> 
             queries.spawn(ask(addresses.collect(), database));
         }
     }
-    let local = ask(vec![local_socket(run_directory, database)], database).await;
     local
+        .await
         .into_iter()
         .chain(queries.join_all().await.into_iter().flatten())
         .collect()
@@ -105,28 +112,34 @@ async fn ask(addresses: Vec<Address>, database: IcDatabase) -> Option<Member> {
     None
 }
 
-/// Returns the sessions from the network that follow the zones' rows, each with its chain if any member has that.
-/// Only those whose client has connected to this machine have a server address.
-pub fn of_zones(members: &[Member]) -> Vec<SessionReport> {
+/// Returns the clients from the network, each with its chain and its server address if any member has those.
+pub fn of_zones(members: &[Member]) -> Vec<Client> {
     let all = || members.iter().flat_map(|it| &it.status.sessions);
     // The leader has the monitors of a session that was handed over, and the follower has its certificates.
     let chains = all().filter_map(|it| Some((&it.peer, &it.certificate.as_ref()?.chain)));
     let chains: HashMap<_, _> = chains.filter(|(_, chain)| !chain.is_empty()).collect();
-    let local = members.iter().filter(|it| it.is_local());
-    let local = local.flat_map(|it| &it.status.sessions);
-    let addresses = local.filter_map(|it| Some((&it.peer, it.server_address?)));
-    let addresses: HashMap<_, _> = addresses.collect();
+    let mut addresses = HashMap::new();
+    for member in members {
+        for session in &member.status.sessions {
+            if let Some(address) = session.server_address {
+                let known = addresses.entry(&session.peer);
+                known.or_insert((address, member.is_local()));
+            }
+        }
+    }
     let is_of_zones = |table: &String| table == "Transit_Switch" || table == "Availability_Zone";
     let zones = all()
         .filter(|it| it.tables.iter().any(is_of_zones) && client_host(&it.peer) != LOCAL_SOCKET);
     let zones = zones.cloned().map(|mut session| {
-        session.server_address = addresses.get(&session.peer).copied();
+        let (address, is_local) = addresses.get(&session.peer).copied().unzip();
+        session.server_address = address;
         if let Some((certificate, chain)) =
             session.certificate.as_mut().zip(chains.get(&session.peer))
         {
             certificate.chain.clone_from(chain);
         }
-        session
+        let is_local = is_local == Some(true);
+        Client { session, is_local }
     });
     zones.collect()
 }

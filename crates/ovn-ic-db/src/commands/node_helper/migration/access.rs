@@ -9,10 +9,11 @@ use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, OTHER_DIRECTORIES};
 use ovsdb_net::address::{Address, Host};
-use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remote::{self, NetworkTarget};
+use ovsdb_server::remotes::plan::Rows;
 use ovsdb_util::text;
 
-use super::options::{self, Options, is_listed, name_for};
+use super::options::{self, Options, name_for};
 
 /// What the migration needs to know of this host.
 pub trait Machine {
@@ -59,13 +60,12 @@ impl OldServer {
     /// Returns whether rows have asked for TCP ports, and nothing else is known to have opened one.
     pub fn has_ports_of_rows_alone(&self, options: &Options) -> bool {
         let given = |name: &str| options.given(self.database, name);
-        let mut targets = self.targets.iter();
         options.script.is_none()
             && !options.is_guess
             && given(options::INSECURE_REMOTE) != Some("yes")
             && given(options::USE_ROWS) != Some("no")
             && options.get(self.database, options::CONFIG_FILE).is_none()
-            && targets.any(|it| NetworkTarget::parse(it).is_some())
+            && !Rows::parse(&self.targets).is_empty()
     }
 }
 
@@ -200,8 +200,8 @@ impl<'a> Access<'a> {
         };
         let has_key_options = options::KEY_FILES.iter().any(|it| option(it).is_some());
         let mut remotes = server.targets.iter().chain(&server.members);
-        let uses_tls = remotes.any(|it| is_listed("pssl* ssl*", &it.trim().to_lowercase()))
-            || has_key_options && !server.has_rows;
+        let uses_tls =
+            remotes.any(|it| remote::suggests_tls(it)) || has_key_options && !server.has_rows;
         let mut tls_options = options::TLS_PARAMETERS
             .iter()
             .chain([&options::CONFIG_FILE]);
@@ -345,7 +345,7 @@ impl<'a> Access<'a> {
 
     fn add_target(&mut self, target: &str, source: Source, machine: &dyn Machine) {
         // The new server follows Unix sockets and outgoing connections as the old one did.
-        if target.starts_with("punix:") || target.parse::<Address>().is_ok() {
+        if remote::is_unix(target) || target.parse::<Address>().is_ok() {
             return;
         }
         let subject = format!(

@@ -1,6 +1,7 @@
 //! Sorts the sockets at a client port of Kube-OVN's container into those of its script and those of the rows.
 
 use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::plan::Rows;
 
 use super::access::{ListenAddress, Listener, Machine, OldServer, Source};
 use super::sockets::{Reply, Socket};
@@ -26,11 +27,9 @@ impl SeenPort {
         selected: &ListenAddress,
         machine: &dyn Machine,
     ) -> SeenPort {
-        let rows = server
-            .targets
-            .iter()
-            .filter_map(|it| NetworkTarget::parse(it));
-        let rows = Vec::from_iter(rows.filter(|it| it.may_have_port(number)));
+        let rows = Rows::parse(&server.targets);
+        let rows = rows.targets().filter(|it| it.may_have_port(number));
+        let rows = Vec::from_iter(rows.cloned());
         let sorted = sockets.iter().map(|&Socket { address, reply }| {
             let is_rejected = reply == Reply::Rejection;
             let row = rows.iter().find(|row| {

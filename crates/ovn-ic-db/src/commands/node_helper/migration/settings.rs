@@ -12,14 +12,12 @@ use std::collections::BTreeSet;
 use ic_schemas::IcDatabase;
 use ic_settings::config::with_values;
 use ic_settings::file::Values;
-use ic_settings::tls_rows::demand::{self, PlainClients};
 use ic_settings::{
-    KeyFlags, LISTEN_BY_ROWS, RowAuthority, is_listen_by_rows, key_files, list_items, tls_enabled,
+    KeyFlags, LISTEN_BY_ROWS, is_listen_by_rows, key_files, list_items, tls_enabled,
 };
 use ovsdb_net::address::{Address, Host};
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::remote::NetworkTarget;
-use ovsdb_server::remotes::RowHosts;
+use ovsdb_server::remotes::plan::{Listen, PlainClients, PortPlan, Rows};
 use ovsdb_util::text;
 
 use super::access::{
@@ -402,18 +400,20 @@ impl<'a> Migration<'a> {
             .push(format!("{both}, but the settings would differ from that"));
     }
 
-    fn new_port(&self, old: &Access) -> u16 {
+    /// Returns the plan of a database's new port, without settings for its addresses and protocol.
+    fn new_plan(&self, old: &Access) -> PortPlan {
         let port = self.get(&variable(old.server.database, "PORT"));
-        port.and_then(|it| it.parse().ok()).unwrap_or(old.port)
+        PortPlan {
+            port: port.and_then(|it| it.parse().ok()).unwrap_or(old.port),
+            rows: Rows::parse(&old.server.targets),
+            ..PortPlan::default()
+        }
     }
 
     /// Returns whether the rows would limit the addresses of either new port, unless a setting selects them.
     fn do_rows_limit_addresses(&self) -> bool {
-        self.old.iter().any(|old| {
-            let targets = old.server.targets.iter();
-            let targets = targets.filter_map(|it| NetworkTarget::parse(it));
-            RowHosts::of(targets, self.new_port(old)).is_some()
-        })
+        let mut plans = self.old.iter().map(|old| self.new_plan(old));
+        plans.any(|plan| plan.limiting_rows().is_some())
     }
 
     /// Returns whether the new port of a database accepts plaintext at an address, if `policy` is `OVN_IC_DB_PLAINTEXT`.
@@ -423,17 +423,15 @@ impl<'a> Migration<'a> {
         address: &ListenAddress,
         policy: Option<Plaintext>,
     ) -> bool {
-        let authority = RowAuthority {
-            plaintext: policy,
-            has_own_keys: self.has_own_keys(),
-        };
-        let targets = old.server.targets.iter().map(String::as_str);
-        match demand::plain_clients(authority, targets, self.new_port(old)) {
-            PlainClients::Everywhere => true,
-            PlainClients::Nowhere => false,
-            PlainClients::AtSomeAddresses => old
-                .at_port()
-                .any(|it| it.is_row() && !it.is_tls && it.address.covers(address)),
+        let mut plan = self.new_plan(old);
+        (plan.listen, plan.plaintext) = (Listen::List, policy);
+        plan.rows = plan.rows.resolved(|name| self.machine.resolve(name));
+        match address.ip {
+            Some(ip) => plan.admits(ip, false),
+            None => {
+                plan.plain_clients() == PlainClients::Everywhere
+                    || plan.has_plain_row_for(&address.host)
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use ic_settings::directories::Directories;
 use ic_settings::directories::host_data::{DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY};
 use ic_settings::file::Values;
 use ovsdb_net::address::Host;
-use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::plan::Rows;
 
 use crate::commands::node_helper::container::{Container, words};
 use crate::commands::node_helper::edit;
@@ -55,8 +55,11 @@ impl Port {
 
     /// Returns the ports that these remotes or targets of rows open.
     pub fn of_targets<'a>(targets: impl Iterator<Item = &'a str>) -> Vec<Port> {
-        let targets = targets.filter_map(NetworkTarget::parse);
-        Vec::from_iter(targets.filter_map(|it| Some(Port::new(it.port?, it.ip()))))
+        let rows = Rows::parse(targets);
+        Vec::from_iter(
+            rows.targets()
+                .filter_map(|it| Some(Port::new(it.port?, it.ip()))),
+        )
     }
 
     pub fn competes_with(&self, others: &[Port]) -> bool {

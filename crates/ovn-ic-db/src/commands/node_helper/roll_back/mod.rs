@@ -21,10 +21,9 @@ use ic_settings::directories::host_data::Starter;
 use ic_settings::file::Values;
 use ic_settings::record::Record;
 use ic_settings::tls_rows::TlsConfig;
-use ic_settings::tls_rows::demand::PlainClients;
 use ovsdb_engine::Version;
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::remote::NetworkTarget;
+use ovsdb_server::remotes::plan::{PlainClients, Rows};
 
 use self::node::{Databases, Misfits, Node, Services};
 use super::container::Container;
@@ -148,15 +147,15 @@ fn without_port(files: &[ExistingFile], options: &Options) -> Vec<IcDatabase> {
 fn may_open_port<'a>(
     database: IcDatabase,
     options: &Options,
-    mut targets: impl Iterator<Item = &'a str>,
+    targets: impl Iterator<Item = &'a str>,
 ) -> bool {
     let option = |name| options.get(database, name);
     option(INSECURE_REMOTE) == Some("yes")
         || option(CONFIG_FILE).is_some()
-        || option(USE_ROWS) != Some("no") && targets.any(|it| NetworkTarget::parse(it).is_some())
+        || option(USE_ROWS) != Some("no") && !Rows::parse(targets).is_empty()
 }
 
 fn rows_refuse_plaintext(database: IcDatabase, settings: &Settings, version: &Version) -> bool {
     let rows = TlsConfig::read(database, version.clone());
-    rows.plain_clients(settings.row_authority, settings.port(database)) != PlainClients::Everywhere
+    rows.plan(settings).plain_clients() != PlainClients::Everywhere
 }

@@ -1,9 +1,5 @@
 //! Reads the TLS settings from a database's `SSL` and `Connection` rows.
 
-#[cfg(test)]
-mod comparison_tests;
-pub mod demand;
-
 use std::sync::Arc;
 
 use anyhow::bail;
@@ -12,16 +8,16 @@ use ovsdb_daemon::tls_sources::{ResolvedTls, TlsSources};
 use ovsdb_engine::Version;
 use ovsdb_net::tls::{Tls, TlsParameters};
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::remote::NetworkTarget;
 use ovsdb_server::remote_context::SessionOptions;
-use ovsdb_server::remotes::{ColumnPath, DefaultOptions, DesiredRemotes, RowHosts};
+use ovsdb_server::remotes::plan::{PlainClients, PortPlan, Rows};
+use ovsdb_server::remotes::{ColumnPath, DefaultOptions, DesiredRemotes};
 use ovsdb_server::service::DatabaseLookup;
 
-use self::demand::PlainClients;
-use crate::{RowAuthority, Settings};
+use crate::Settings;
 
 /// The TLS configuration in one version of a database.
 pub struct TlsConfig {
+    database: IcDatabase,
     pub has_ssl_row: bool,
     remotes: DesiredRemotes,
     sources: TlsSources,
@@ -38,15 +34,12 @@ impl TlsConfig {
             .and_then(|column| column.remotes(&source, DefaultOptions::OVSDB_SERVER));
         let sources = TlsSources::of_database(database.database());
         TlsConfig {
+            database,
             has_ssl_row,
             remotes: remotes.unwrap_or_default(),
             resolved: sources.resolve(&|_| source.clone(), &mut Vec::new()),
             sources,
         }
-    }
-
-    pub fn remotes(&self) -> &DesiredRemotes {
-        &self.remotes
     }
 
     pub fn targets(&self) -> impl Iterator<Item = &str> {
@@ -63,15 +56,13 @@ impl TlsConfig {
         interval.as_millis().try_into().ok()
     }
 
-    /// Returns [where the client port admits plaintext](demand::plain_clients) after a start.
-    pub fn plain_clients(&self, authority: RowAuthority, port: u16) -> PlainClients {
-        demand::plain_clients(authority, self.targets(), port)
+    pub fn rows(&self) -> Rows {
+        Rows::parse(self.targets())
     }
 
-    /// Returns the addresses to which the rows limit the client port unless a setting selects them, or `None` if they
-    /// do not limit it.
-    pub fn hosts(&self, port: u16) -> Option<RowHosts> {
-        RowHosts::of(self.targets().filter_map(NetworkTarget::parse), port)
+    /// Returns the plan of the client port under these rows. It has no addresses of host names.
+    pub fn plan(&self, settings: &Settings) -> PortPlan {
+        settings.port_plan(self.database).with_rows(self.rows())
     }
 
     pub fn parameters(&self) -> TlsParameters {
@@ -91,17 +82,12 @@ impl TlsConfig {
     }
 
     /// Loads the keys as a start does. Dates are ignored if the rows turn TLS on for a client port that other hosts
-    /// can also use without it. Blocks.
-    pub fn load_keys_for_start(
-        &self,
-        authority: RowAuthority,
-        port: u16,
-    ) -> Result<Arc<Tls>, String> {
-        let accepts_plaintext = !authority.has_own_keys
-            && (authority.plaintext == Some(Plaintext::Allow)
-                || demand::has_public_plain_row(self.targets(), port));
+    /// can also use without it. `plan` must have these rows. Blocks.
+    pub fn load_keys_for_start(&self, plan: &PortPlan) -> Result<Arc<Tls>, String> {
+        let accepts_plaintext = !plan.has_own_keys
+            && (plan.plaintext == Some(Plaintext::Allow) || plan.has_public_plain_row());
         match self.sources.files(&self.resolved) {
-            Some(files) if accepts_plaintext && demand::of(self.targets(), port).is_some() => {
+            Some(files) if accepts_plaintext && plan.demand().is_some() => {
                 Tls::load_ignoring_dates(files, self.parameters()).map_err(|it| it.to_string())
             }
             _ => self.load_keys(),
@@ -133,12 +119,12 @@ pub fn keys_for_start(
     settings: &Settings,
     version: Version,
 ) -> anyhow::Result<Option<Arc<Tls>>> {
-    let (rows, port) = (TlsConfig::read(database, version), settings.port(database));
-    let are_needed = rows.has_ssl_row
-        && !settings.row_authority.has_own_keys
-        && rows.plain_clients(settings.row_authority, port) == PlainClients::Nowhere;
-    match rows.load_keys_for_start(settings.row_authority, port) {
-        Err(error) if are_needed => bail!(unusable_keys(database.database(), port, &error)),
+    let rows = TlsConfig::read(database, version);
+    let plan = rows.plan(settings);
+    let are_needed =
+        rows.has_ssl_row && !plan.has_own_keys && plan.plain_clients() == PlainClients::Nowhere;
+    match rows.load_keys_for_start(&plan) {
+        Err(error) if are_needed => bail!(unusable_keys(database.database(), plan.port, &error)),
         keys => Ok(keys.ok()),
     }
 }

@@ -1,30 +1,26 @@
-//! The addresses to which the remotes in a database limit a port that listens at all of them.
+//! Shows the addresses in the rows of `Connection`, and compares them with those of this machine.
 
 use ovsdb_net::address::Host;
 use ovsdb_net::interfaces;
 
+use super::plan::PortPlan;
 use crate::remote::NetworkTarget;
 
-/// The addresses and host names in the remotes of one port. A remote with an invalid address adds none.
+/// The addresses and host names in some rows. A row with an invalid address adds none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowHosts(Vec<Host>);
 
 impl RowHosts {
-    /// Returns `None` if the port has no remote, or has one for all addresses.
-    pub fn of(targets: impl Iterator<Item = NetworkTarget>, port: u16) -> Option<RowHosts> {
-        let own = Vec::from_iter(targets.filter(|it| it.port == Some(port)));
-        let is_wildcard = |it: &NetworkTarget| it.ip().is_some_and(|ip| ip.is_unspecified());
-        if own.is_empty() || own.iter().any(is_wildcard) {
-            return None;
-        }
-        let mut hosts = Vec::from_iter(own.into_iter().filter_map(|it| it.host));
+    pub fn new<'a>(targets: impl Iterator<Item = &'a NetworkTarget>) -> RowHosts {
+        let mut hosts = Vec::from_iter(targets.filter_map(|target| target.host.clone()));
         hosts.sort();
         hosts.dedup();
-        Some(RowHosts(hosts))
+        RowHosts(hosts)
     }
 
-    pub fn hosts(&self) -> &[Host] {
-        &self.0
+    /// Returns those to which the rows limit a port, or `None` if they do not limit it.
+    pub fn of(plan: &PortPlan) -> Option<RowHosts> {
+        plan.limiting_rows().map(RowHosts::new)
     }
 
     /// Returns the address to give to clients, or `None` if this machine has none of them. Loopback comes last.
@@ -60,9 +56,14 @@ impl std::fmt::Display for RowHosts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::remotes::plan::Rows;
 
     fn of(targets: &str) -> Option<RowHosts> {
-        RowHosts::of(targets.split(' ').filter_map(NetworkTarget::parse), 1)
+        RowHosts::of(&PortPlan {
+            port: 1,
+            rows: Rows::parse(targets.split(' ')),
+            ..PortPlan::default()
+        })
     }
 
     #[test]
