@@ -331,14 +331,18 @@ impl Config {
 
     /// Updates the record after a start that has succeeded. It leaves the file alone, which a template may own.
     fn refresh_record(&mut self) {
-        // The operator has deleted the line, so the recorded directory is becoming outdated.
-        if self.file.note(DIRECTORY_NOTE).is_some()
-            && let Record::Present(record) = &mut self.record
-        {
-            record.unset(DIRECTORY);
-        }
-        for (name, _) in notes() {
-            if name == DIRECTORY || self.has_recorded(name) {
+        let own = set_values(&self.file);
+        for (name, key) in notes() {
+            let has_note = self.file.note(key).is_some();
+            // The operator has deleted the line, so a later template must not bring its value back.
+            if has_note
+                && !own.contains_key(name)
+                && let Record::Present(record) = &mut self.record
+            {
+                record.unset(name);
+            }
+            // The note also shows that a line which was deleted and written again belongs in the record.
+            if has_note || name == DIRECTORY || self.has_recorded(name) {
                 self.copy_to_record(name);
             }
         }

@@ -115,11 +115,23 @@ fn start_updates_only_what_the_record_has() {
     );
     let before = node.file.clone();
     node.refresh_record();
-    assert_eq!(
-        after_template(&node),
-        "OVN_IC_DB_LISTEN=::2 OVN_IC_DB_SB_PORT=2"
-    );
+    assert_eq!(after_template(&node), "OVN_IC_DB_LISTEN=::2");
     assert_eq!(node.file, before);
+}
+
+#[test]
+fn start_forgets_a_deleted_line_until_it_is_written_again() {
+    for (name, key) in notes() {
+        let line = format!("{name}=1");
+        for (file, is_recorded) in [(String::new(), true), (format!("#{key}="), false)] {
+            let mut node = config(&file, &line);
+            node.refresh_record();
+            assert_eq!(node.has_recorded(name), is_recorded, "{name}: {file}");
+            node.file.set(name, "2");
+            node.refresh_record();
+            assert_eq!(set_values(node.record.file().expect("a record"))[name], "2");
+        }
+    }
 }
 
 #[test]
