@@ -7,7 +7,7 @@
 //! `access` derives each old server's listeners, `settings` looks for equal ones, and `refusal` explains what remains.
 //! That includes `virtual_addresses`, with which a later start could fail.
 
-mod access;
+pub mod access;
 mod command;
 pub mod derived;
 mod kube_ovn;

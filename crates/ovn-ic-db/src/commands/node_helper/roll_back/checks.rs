@@ -7,9 +7,10 @@ use ic_schemas::IcDatabase;
 use ic_settings::directories::host_data::{
     DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY, HostFile, comparison_advice, describe, move_command,
 };
-use ovsdb_util::text::shell_word;
+use ovsdb_util::text::{self, shell_word};
 
 use super::node::{Installation, Node, OldContainer, distribution_path};
+use super::ports::Lack;
 use crate::commands::node_helper::migration::options::{ADDRESS, INSECURE_REMOTE, name_for};
 
 const BY_HAND: &str = "follow docs/user/upgrade.md#without-a-service";
@@ -98,15 +99,13 @@ impl Node {
     pub fn port_warning(&self) -> Option<String> {
         let is_debian =
             self.services.is_debian || self.services.installation == Installation::Package;
-        // A service that has run with options that cannot be read probably has its ports from there.
-        if !is_debian
-            || self.without_port.is_empty()
-            || self.has_unread_options && self.has_had_service()
-        {
+        let closed = self.lacks.iter().filter(|(_, lack)| *lack == Lack::Port);
+        let closed = Vec::from_iter(closed.map(|(database, _)| *database));
+        if !is_debian || closed.is_empty() || self.has_run_with_unread_options() {
             return None;
         }
         let for_each = |text: fn(IcDatabase) -> String, separator| {
-            Vec::from_iter(self.without_port.iter().copied().map(text)).join(separator)
+            Vec::from_iter(closed.iter().copied().map(text)).join(separator)
         };
         let advice = if self.databases.refuses_plaintext {
             format!(
@@ -134,6 +133,31 @@ impl Node {
              for {}, so the zones of other hosts could not connect. {advice}",
             for_each(|it| it.database().to_owned(), " or ")
         ))
+    }
+
+    /// Returns a warning if the old servers would open the ports of `pssl:` rows, but fail each handshake.
+    pub fn keys_warning(&self) -> Option<String> {
+        let (mut names, mut commands) = (Vec::new(), Vec::new());
+        for (database, lack) in &self.lacks {
+            if let Lack::Keys(command) = lack {
+                names.push(database.database());
+                commands.push(format!("`{}`", text::line(command)));
+            }
+        }
+        (!names.is_empty() && !self.has_run_with_unread_options()).then(|| {
+            format!(
+                "no SSL row or option was found that gives the old server keys for the pssl: rows of {}, so the zones \
+                 of other hosts may be unable to connect. For TLS, name the keys with `set-ssl`. To accept plaintext \
+                 instead, run {}",
+                names.join(" and "),
+                commands.join(" and ")
+            )
+        })
+    }
+
+    /// Returns whether the old service probably has its ports and keys from options that cannot be read.
+    fn has_run_with_unread_options(&self) -> bool {
+        self.has_unread_options && self.has_had_service()
     }
 
     fn has_had_service(&self) -> bool {

@@ -5,6 +5,7 @@ mod hold;
 mod loss;
 mod node;
 mod plan;
+mod ports;
 #[cfg(test)]
 pub mod tests;
 
@@ -23,12 +24,12 @@ use ic_settings::record::Record;
 use ic_settings::tls_rows::TlsConfig;
 use ovsdb_engine::Version;
 use ovsdb_server::admission::Plaintext;
-use ovsdb_server::remotes::plan::{PlainClients, Rows};
+use ovsdb_server::remotes::plan::PlainClients;
 
 use self::node::{Databases, Misfits, Node, Services};
 use super::container::Container;
 use super::migration;
-use super::migration::options::{CONFIG_FILE, INSECURE_REMOTE, Options, USE_ROWS};
+use super::migration::options::Options;
 use super::migration::settings::{ENABLE_SSL, KEYS};
 use super::{OTHER_VERSION, ThisHost, edit};
 use crate::preflight::files::ExistingFile;
@@ -70,7 +71,7 @@ pub fn steps(host: &ThisHost, facts: &str, options: &str, input: &[u8]) -> Resul
             ..found
         },
         old_files: IcDatabase::BOTH.map(old_file),
-        without_port: without_port(&databases, &options),
+        lacks: ports::lacks(&databases, &options),
         has_unread_options: options.is_guess,
         old_directory: options.directory,
         files,
@@ -133,26 +134,6 @@ fn with_keys_of_rows(mut values: Values, files: &[ExistingFile], requires_tls: b
         values.insert(ENABLE_SSL.to_owned(), "true".to_owned());
     }
     values
-}
-
-/// Returns those databases with readable rows for which `ovn-ctl` would open no TCP port.
-fn without_port(files: &[ExistingFile], options: &Options) -> Vec<IcDatabase> {
-    let closed = files.iter().filter_map(|file| {
-        let rows = file.tls_rows()?;
-        (!may_open_port(file.database, options, rows.targets())).then_some(file.database)
-    });
-    closed.collect()
-}
-
-fn may_open_port<'a>(
-    database: IcDatabase,
-    options: &Options,
-    targets: impl Iterator<Item = &'a str>,
-) -> bool {
-    let option = |name| options.get(database, name);
-    option(INSECURE_REMOTE) == Some("yes")
-        || option(CONFIG_FILE).is_some()
-        || option(USE_ROWS) != Some("no") && !Rows::parse(targets).is_empty()
 }
 
 fn rows_refuse_plaintext(database: IcDatabase, settings: &Settings, version: &Version) -> bool {

@@ -8,6 +8,8 @@ use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::directories::host_data::{DISTRIBUTION_DIRECTORY, HostFile, HostFiles};
 
+use super::ports::Lack;
+
 /// How ovn-ic-db is installed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Installation {
@@ -116,8 +118,8 @@ pub struct Node {
     pub old_files: [Option<PathBuf>; 2],
     /// The directory that the variables of the old service name, or `None` for the default.
     pub old_directory: Option<PathBuf>,
-    /// The databases for which neither the options that were found nor the rows make the old service open a TCP port.
-    pub without_port: Vec<IcDatabase>,
+    /// The databases to which other hosts could not connect, by the rows and the options that were found.
+    pub lacks: Vec<(IcDatabase, Lack)>,
     /// Whether the old service may have other options than those that were found.
     pub has_unread_options: bool,
 }

@@ -238,9 +238,8 @@ impl Node {
     /// Returns the steps about which the operator is asked.
     fn objections(&self) -> Result<impl Iterator<Item = Step>> {
         let quorum = self.services.is_running.then_some(Step::CheckQuorum);
-        Ok(quorum
-            .into_iter()
-            .chain(self.warnings()?.into_iter().map(Step::Warn)))
+        let warnings = self.warnings()?.into_iter().chain(self.keys_warning());
+        Ok(quorum.into_iter().chain(warnings.map(Step::Warn)))
     }
 
     /// Returns the steps that remove what a crash of our server may have left.

@@ -4,7 +4,9 @@ use std::time::{Duration, SystemTime};
 use ic_settings::directories::host_data::{HostFile, HostFiles};
 use ovsdb_testkit::{Line, check_directory};
 
+use super::ports::{Lack, lack};
 use super::*;
+use crate::commands::node_helper::migration::access::Keys;
 
 /// Reads a word such as `/etc/ovn/nb@5`, which is a file with its date. With `#1`, files are links to each other.
 fn file(position: usize, word: &str) -> Option<HostFile> {
@@ -30,6 +32,15 @@ pub fn plan(line: Line<'_>) -> Result<Vec<String>> {
         .enumerate()
         .filter_map(|(at, it)| file(at, it));
     let directory = Path::new(value("directory=").unwrap_or("/etc/ovn"));
+    let lacks = [
+        ("no-port=", Lack::Port),
+        ("no-keys=", Lack::Keys("COMMAND".to_owned())),
+    ];
+    let lack_of = |database: IcDatabase| {
+        let is_named = |word| value(word).is_some_and(|names| names.contains(database.short()));
+        let (_, lack) = lacks.iter().find(|(word, _)| is_named(word))?;
+        Some((database, lack.clone()))
+    };
     let node = Node {
         services: Services::parse(facts)?,
         databases: Databases {
@@ -55,10 +66,7 @@ pub fn plan(line: Line<'_>) -> Result<Vec<String>> {
         has_record: line.has("record"),
         old_files: [None, value("option=").map(PathBuf::from)],
         old_directory: value("OVN_DBDIR=").map(PathBuf::from),
-        without_port: IcDatabase::BOTH
-            .into_iter()
-            .filter(|it| value("no-port=").is_some_and(|names| names.contains(it.short())))
-            .collect(),
+        lacks: IcDatabase::BOTH.into_iter().filter_map(lack_of).collect(),
         has_unread_options: line.has("unread-options"),
     };
     Ok(node.plan()?.iter().map(ToString::to_string).collect())
@@ -88,8 +96,56 @@ fn port_comes_from_an_option_or_a_row() {
         ("--db-ic-nb-addr=10.0.0.1", "", false),
         ("--db-ic-nb-config-file=/etc/a", "", true),
     ] {
-        let options = Options::parse(&format!("OVN_CTL_OPTS=\"{words}\"\n"));
-        let found = may_open_port(IcDatabase::Northbound, &options, [target].into_iter());
+        let found = northbound_lack(words, target, &Keys::default()) != Some(Lack::Port);
         assert_eq!(found, expected, "{words} {target}");
+    }
+}
+
+fn northbound_lack(words: &str, targets: &str, ssl_row: &Keys) -> Option<Lack> {
+    let options = Options::parse(&format!("OVN_CTL_OPTS=\"{words}\"\n"));
+    let targets = Vec::from_iter(targets.split(' '));
+    lack(IcDatabase::Northbound, &options, &targets, ssl_row, None)
+}
+
+#[test]
+fn tls_rows_need_keys_unless_a_plain_port_is_certain() {
+    let key = "--ovn-ic-nb-db-ssl-key=/k";
+    let all = format!("{key} --ovn-ic-nb-db-ssl-cert=/c --ovn-ic-nb-db-ssl-ca-cert=/a");
+    let insecure = "--db-ic-nb-create-insecure-remote=yes";
+    let none = ["", "", ""];
+    for (words, targets, row, expected) in [
+        ("", "pssl:6645", none, Some("ptcp:6645")),
+        ("", "pssl:7645:10.0.0.1", none, Some("ptcp:7645:10.0.0.1")),
+        ("", "pssl:6645", ["/k", "/c", "/a"], None),
+        (&all, "pssl:6645", none, None),
+        (key, "pssl:6645", none, Some("ptcp:6645")),
+        (key, "pssl:6645", ["", "/c", "/a"], None),
+        ("", "pssl:6645 ptcp:6645", none, Some("ptcp:6645")),
+        ("", "pssl:7645 ptcp:6645", none, None),
+        (
+            "",
+            "pssl:1 ptcp:2:127.0.0.1",
+            none,
+            Some("ptcp:1 ptcp:2:127.0.0.1"),
+        ),
+        (insecure, "pssl:6645", none, Some("ptcp:6645")),
+        (insecure, "pssl:7645", none, None),
+    ] {
+        let [key, certificate, ca] = row.map(str::to_owned);
+        let found = northbound_lack(
+            words,
+            targets,
+            &Keys {
+                key,
+                certificate,
+                ca,
+            },
+        );
+        let command = |rows| format!("ovn-ic-nbctl --no-leader-only set-connection {rows}");
+        assert_eq!(
+            found,
+            expected.map(command).map(Lack::Keys),
+            "{words} {targets}"
+        );
     }
 }
