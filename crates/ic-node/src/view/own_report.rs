@@ -1,5 +1,6 @@
 //! This server's report about itself: its databases, its Raft members, its disk and its certificate.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use ovsdb::Tag;
 use ovsdb_net::address::Host;
 use ovsdb_net::tls::Tls;
 use ovsdb_raft::status::{self as raft, ElectionReason, MemberStatus};
+use ovsdb_server::admission::Plaintext;
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_util::text::os_error_text;
@@ -88,6 +90,23 @@ impl OwnReporter {
             .iter()
             .filter_map(|(database, server)| server.members.get(database.database()));
         members.map(|member| member.status())
+    }
+
+    /// Returns the settings that must match on all members. `allow` differs from an unset `OVN_IC_DB_PLAINTEXT` only
+    /// beside `pssl:` rows, and members of 0.12.0 report both as `allow`. So that difference has a name of its own.
+    fn shared_settings(&self) -> BTreeMap<String, String> {
+        let mut settings = self.fixed.settings.clone();
+        let ports = self.servers.iter().filter_map(|(_, it)| it.port.as_ref());
+        for plan in ports.map(|port| port.plan()) {
+            let value = match plan.plaintext {
+                Some(Plaintext::Allow) if plan.rows.has_tls() => "allow",
+                None if plan.rows.has_tls() => "unset",
+                _ => continue,
+            };
+            let name = "OVN_IC_DB_PLAINTEXT beside pssl: rows";
+            settings.insert(name.to_owned(), value.to_owned());
+        }
+        settings
     }
 
     /// Returns the number of southbound transactions that have violated a constraint.
@@ -183,6 +202,7 @@ impl OwnReporter {
                 .keys()
                 .map_or_else(String::new, |tls| absolute(tls.certificate_file())),
             elections: handles.iter().filter_map(|it| election(now, it)).collect(),
+            settings: self.shared_settings(),
             ..self.fixed.clone()
         }
     }

@@ -169,3 +169,37 @@ fn member_without_keys_votes_but_serves_no_plain_client() -> Result<()> {
         .ctl("nb", &["--no-leader-only", "ts-add", "kept"])?;
     Ok(())
 }
+
+#[test]
+fn member_that_alone_allows_plaintext_is_reported_beside_tls_rows() -> Result<()> {
+    let mut cluster = Cluster::new(&Options {
+        election_timer: Some(30_000),
+        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+    })?;
+    let port = cluster.network().ports().northbound;
+    let keys = cluster.node_mut(0).path("keys");
+    create_pki(&keys)?;
+    cluster.launch_with(0, "NODE_IPS=@0,@1 LOCAL_IP=@0")?;
+    cluster.launch_with(1, "NODE_IPS=@0,@1 LOCAL_IP=@1 OVN_IC_DB_PLAINTEXT=allow")?;
+    for node in 0..2 {
+        cluster.wait(node, "health", 0, "healthy")?;
+    }
+    let keys = keys.display();
+    let line = format!(
+        "--no-leader-only set-ssl {keys}/key {keys}/cert {keys}/cacert -- set-connection pssl:{port}"
+    );
+    let rows = Vec::from_iter(line.split(' '));
+    cluster.node_mut(0).ctl("nb", &rows)?;
+    let host = cluster.network().address(1);
+    let expected = format!("OVN_IC_DB_PLAINTEXT beside pssl: rows is allow on {host}, unset on");
+    eventually(|| {
+        // The finding waits for the restarts of a rolling change.
+        cluster
+            .node(0)
+            .control("sb", &["ovn-ic-db/skip-time", "1000"])?;
+        let (_, said) = cluster.node(0).cli().shell("ovn-ic-db doctor")?;
+        let said = Vec::from_iter(said.split_whitespace()).join(" ");
+        ensure!(said.contains(&expected), "{said}");
+        Ok(())
+    })
+}
