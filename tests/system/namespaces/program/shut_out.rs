@@ -24,11 +24,17 @@ struct Site {
 impl Site {
     /// `listen` is the value of `OVN_IC_DB_LISTEN`.
     fn start(listen: &str) -> Result<Site> {
+        Site::start_with(listen, "")
+    }
+
+    /// `plaintext` is the value of `OVN_IC_DB_PLAINTEXT`.
+    fn start_with(listen: &str, plaintext: &str) -> Result<Site> {
         let network = network()?;
         let mut node = Node::new()?
             .arguments(&["run"])
             .on_all_addresses(&network.enter())
-            .set("OVN_IC_DB_LISTEN", listen);
+            .set("OVN_IC_DB_LISTEN", listen)
+            .set("OVN_IC_DB_PLAINTEXT", plaintext);
         node.start()?;
         set_rows(&node, "ptcp:PORT")?;
         let mut zone = eventually(|| {
@@ -90,10 +96,10 @@ impl Site {
     }
 }
 
-fn set_rows(node: &Node, target: &str) -> Result<()> {
+fn set_rows(node: &Node, targets: &str) -> Result<()> {
     for (db, port) in PORTS {
-        let target = target.replace("PORT", &port.to_string());
-        node.ctl(db, &["set-connection", &target])?;
+        let line = format!("set-connection {targets}").replace("PORT", &port.to_string());
+        node.ctl(db, &Vec::from_iter(line.split(' ')))?;
     }
     Ok(())
 }
@@ -152,14 +158,45 @@ fn zone_that_a_start_with_other_addresses_shuts_out_is_explained() -> Result<()>
 #[test]
 fn plaintext_zone_is_announced_before_a_tls_row_gets_its_socket() -> Result<()> {
     let mut site = Site::start("::")?;
-    for (db, port) in PORTS {
-        let rows = ["ptcp", "pssl"].map(|it| format!("{it}:{port}"));
-        site.node.ctl(db, &["set-connection", &rows[0], &rows[1]])?;
-    }
+    set_rows(&site.node, "ptcp:PORT pssl:PORT")?;
     let said = site.check("rows")?;
     ensure!(said.contains("only a pssl: row would listen"), "{said}");
     ensure!(!site.check("::")?.contains("would refuse"));
     site.node.stop()
+}
+
+#[test]
+fn forecast_names_the_zone_only_if_the_next_start_refuses_it() -> Result<()> {
+    let plain_here = format!("pssl:PORT:{NAMED} ptcp:PORT:{OTHER}");
+    let tls_here = format!("pssl:PORT:{OTHER} ptcp:PORT:{NAMED}");
+    // With `rows`, the first of these takes the port from the second.
+    let competing = format!("pssl:PORT:{NAMED} ptcp:PORT");
+    for (rows, listen, is_refused) in [
+        (&plain_here, "", false),
+        (&plain_here, "rows", false),
+        (&tls_here, "", true),
+        (&competing, "rows", true),
+    ] {
+        let mut site = Site::start_with("", "allow")?;
+        set_rows(&site.node, rows)?;
+        site.node.set_variable("OVN_IC_DB_PLAINTEXT", "");
+        let said = site.check(listen)?;
+        ensure!(
+            said.contains("would refuse") == is_refused,
+            "{rows} {listen}: {said}"
+        );
+        site.restart(listen)?;
+        eventually(|| {
+            let expected = if is_refused { 0 } else { 2 };
+            ensure!(
+                served_databases(&site.network) == expected,
+                "{rows} {listen}"
+            );
+            Ok(())
+        })?;
+        site.node.stop()?;
+    }
+    Ok(())
 }
 
 #[test]
