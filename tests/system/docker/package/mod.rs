@@ -2,6 +2,7 @@
 
 mod life_cycle;
 pub mod neighbours;
+mod restrictions;
 pub mod takeover;
 
 use anyhow::{Result, ensure};
