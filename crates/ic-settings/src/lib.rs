@@ -60,7 +60,7 @@ pub struct Settings {
     pub nb_port: u16,
     /// The client port of the southbound database. 0 selects a free one.
     pub sb_port: u16,
-    /// The addresses on which clients are accepted. See also [`Settings::listens_everywhere`].
+    /// The addresses on which clients are accepted. See also [`Settings::port_plan`].
     pub listen: Vec<IpAddr>,
     /// The host names in `OVN_IC_DB_LISTEN`. `run` moves those that resolve at startup into `listen`.
     pub listen_hosts: Vec<Host>,
@@ -317,11 +317,6 @@ impl Settings {
         Sources { environment }.path("--db-dir", flag, &variables)
     }
 
-    /// Returns whether the server has a socket of its own for all IPv6 and IPv4 addresses, as it has by default.
-    pub fn listens_everywhere(&self) -> bool {
-        !self.listens_by_rows && self.listen.is_empty() && self.listen_hosts.is_empty()
-    }
-
     /// Returns whether `OVN_IC_DB_LISTEN` or its flag lists the addresses.
     pub fn is_listen_set(&self) -> bool {
         let has_list = !self.listen.is_empty() || !self.listen_hosts.is_empty();
@@ -330,9 +325,10 @@ impl Settings {
 
     /// Returns the plan of a database's client port, without rows, and without the addresses of host names.
     pub fn port_plan(&self, database: IcDatabase) -> PortPlan {
+        let has_names = !self.listen_hosts.is_empty() || self.own_name_to_bind.is_some();
         let (listen, addresses) = if self.listens_by_rows {
             (Listen::Rows, Vec::new())
-        } else if self.listens_everywhere() && self.own_name_to_bind.is_none() {
+        } else if self.listen.is_empty() && !has_names {
             (Listen::Unset, vec![Ipv6Addr::UNSPECIFIED.into()])
         } else {
             (Listen::List, self.listen.clone())

@@ -231,7 +231,8 @@ fn rows_leave_the_server_no_address_of_its_own() {
         let settings = resolve(&[("OVN_IC_DB_LISTEN", value), member[0], member[1]]).expect(value);
         assert!(settings.listens_by_rows, "{value}");
         assert!(settings.listen.is_empty() && settings.listen_hosts.is_empty());
-        assert!(!settings.listens_everywhere() && !settings.is_listen_set());
+        let plan = settings.port_plan(IcDatabase::Northbound);
+        assert!(plan.addresses.is_empty() && !settings.is_listen_set());
     }
     let named = resolve(&[("OVN_IC_DB_LISTEN", "rows.test")]).expect("a name");
     assert!(!named.listens_by_rows && named.is_listen_set());

@@ -21,6 +21,7 @@ use ovsdb_server::remotes::plan::PortPlan;
 use ovsdb_util::text::shell_word;
 
 use super::Objections;
+use super::listen_hosts::own_port;
 
 /// A database file that exists.
 pub struct ExistingFile {
@@ -73,14 +74,8 @@ impl ExistingFile {
     /// Returns the plan of the client port under some settings, or `None` if the rows are unknown. It has the addresses
     /// of those host names that [`check`](super::check) has resolved.
     pub fn plan(&self, settings: &Settings) -> Option<PortPlan> {
-        let mut plan = self.tls_rows()?.plan(settings);
-        plan.rows = plan.rows.resolved(address_of_name);
-        let listed = settings.listen_hosts.iter().flat_map(names::listen_address);
-        let own = settings
-            .own_name_to_bind
-            .iter()
-            .flat_map(names::local_addresses);
-        plan.addresses.extend(listed.chain(own.flatten()));
+        let rows = self.tls_rows()?.rows().resolved(address_of_name);
+        let mut plan = own_port(settings, self.database).with_rows(rows);
         let member = self.member_host(settings);
         plan.member_addresses = member.iter().flat_map(names::addresses).collect();
         Some(plan)

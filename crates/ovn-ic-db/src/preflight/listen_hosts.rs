@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use ic_schemas::IcDatabase;
 use ic_settings::Settings;
 use ovsdb_daemon::program;
 use ovsdb_net::names;
 use ovsdb_server::remote::NetworkTarget;
 use ovsdb_server::remotes::RowHosts;
+use ovsdb_server::remotes::plan::PortPlan;
 
 use super::files::ExistingFile;
 use super::{Objections, Predecessor, own_address};
@@ -66,11 +68,20 @@ pub(super) fn check(
     }
 }
 
+/// Returns the plan of a client port without rows, with the addresses of those host names that [`check`] has resolved.
+pub(super) fn own_port(settings: &Settings, database: IcDatabase) -> PortPlan {
+    let mut plan = settings.port_plan(database);
+    let listed = settings.listen_hosts.iter().flat_map(names::listen_address);
+    let own = settings.own_name_to_bind.iter();
+    let own = own.flat_map(names::local_addresses).flatten();
+    plan.addresses.extend(listed.chain(own));
+    plan
+}
+
 /// Returns a warning for each port that the rows would leave without an address for other hosts. It is no error, as the
 /// host may get a virtual address later.
 fn foreign_rows(settings: &Settings, files: &[ExistingFile]) -> Vec<String> {
-    let is_member = settings.cluster.is_some() || files.iter().any(|it| it.member().is_some());
-    if is_member {
+    if files.iter().any(|it| it.member_host(settings).is_some()) {
         return Vec::new();
     }
     let warning = |file: &ExistingFile| {

@@ -10,6 +10,7 @@ use ovsdb_server::listener::includes;
 use ovsdb_server::remotes::plan::PortPlan;
 
 use super::files::ExistingFile;
+use super::listen_hosts::own_port;
 
 /// Returns a warning if no interface has this node's address. With `ip_nonlocal_bind=1`, the server starts all the same.
 pub(super) fn without_interface(settings: &Settings) -> Option<String> {
@@ -39,9 +40,7 @@ pub(super) fn on_loopback(settings: &Settings) -> Option<String> {
 /// Returns a warning if the other members would find no client port at this node's address.
 pub(super) fn without_listener(settings: &Settings, files: &[ExistingFile]) -> Option<String> {
     let own = settings.cluster.as_ref()?.nodes.own.ip()?;
-    let named = settings.listen_hosts.iter().flat_map(names::listen_address);
-    let mut addresses = settings.listen.iter().copied().chain(named);
-    if !settings.is_listen_set() || addresses.any(|it| includes(it, own)) {
+    if !settings.is_listen_set() || own_port(settings, IcDatabase::Northbound).has_address(own) {
         return None;
     }
     let of_file = |file: &ExistingFile| Some((file.database, row_at(&file.plan(settings)?, own)));

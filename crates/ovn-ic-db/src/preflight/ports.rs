@@ -5,31 +5,27 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
-use ovsdb_net::names;
+use ovsdb_server::remotes::plan::Listen;
 use ovsdb_util::text::os_error_text;
 
 use super::Predecessor;
 use super::files::ExistingFile;
+use super::listen_hosts::own_port;
 
 /// Returns the sockets that a server listens on, each with the variable that sets its port.
 fn sockets(settings: &Settings) -> Vec<(String, SocketAddr)> {
     let any = IpAddr::from(Ipv4Addr::UNSPECIFIED);
     let mut all = Vec::from_iter(settings.http.map(|it| ("OVN_IC_DB_HTTP".to_owned(), it)));
-    let named = settings.listen_hosts.iter().flat_map(names::listen_address);
-    let named: Vec<_> = named.collect();
     for database in IcDatabase::BOTH {
         let prefix = format!("OVN_IC_DB_{}", database.short().to_uppercase());
-        for ip in settings
-            .listen
-            .iter()
-            .copied()
-            .chain(named.iter().copied())
-            .chain(settings.listens_everywhere().then_some(any))
-        {
-            all.push((
-                format!("{prefix}_PORT"),
-                (ip, settings.port(database)).into(),
-            ));
+        let plan = own_port(settings, database);
+        for ip in plan.addresses {
+            let ip = if plan.listen == Listen::Unset {
+                any
+            } else {
+                ip
+            };
+            all.push((format!("{prefix}_PORT"), (ip, plan.port).into()));
         }
         if let Some(cluster) = &settings.cluster {
             let ip = cluster.nodes.own.ip().unwrap_or(any);

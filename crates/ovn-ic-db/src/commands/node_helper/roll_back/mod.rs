@@ -21,8 +21,6 @@ use ic_settings::Settings;
 use ic_settings::directories::host_data::Starter;
 use ic_settings::file::Values;
 use ic_settings::record::Record;
-use ic_settings::tls_rows::TlsConfig;
-use ovsdb_engine::Version;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remotes::plan::PlainClients;
 
@@ -101,8 +99,9 @@ fn examine(files: &[ExistingFile], settings: Option<&Settings>) -> Databases {
                 };
                 found.is_guard_enforcing |=
                     RulesCache::default().rules_of(version).mode() == Mode::Enforce;
+                let plan = settings.and_then(|it| Some(file.tls_rows()?.plan(it)));
                 found.refuses_plaintext |=
-                    settings.is_some_and(|it| rows_refuse_plaintext(file.database, it, version));
+                    plan.is_some_and(|it| it.plain_clients() != PlainClients::Everywhere);
             }
         }
     }
@@ -134,9 +133,4 @@ fn with_keys_of_rows(mut values: Values, files: &[ExistingFile], requires_tls: b
         values.insert(ENABLE_SSL.to_owned(), "true".to_owned());
     }
     values
-}
-
-fn rows_refuse_plaintext(database: IcDatabase, settings: &Settings, version: &Version) -> bool {
-    let rows = TlsConfig::read(database, version.clone());
-    rows.plan(settings).plain_clients() != PlainClients::Everywhere
 }
