@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ic_paths::analysis::Analysis;
+use ic_paths::findings::incus;
 use ic_paths::findings::switches::{recreate_switch, reinsert_switches};
 use ic_view::finding::Issue;
 use ic_view::kube_ovn;
@@ -158,6 +159,7 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
     issue.effect = Text::from(EFFECT);
     issue.evidence = hosts.evidence();
     let named = &switches[..switches.len().min(MAX_CREATED)];
+    incus::add_caveat(&mut issue, contents, named);
     if !hosts.may_be_stray {
         issue.commands.push(restore());
     }
