@@ -67,7 +67,7 @@ impl Observer {
     }
 
     /// Returns those that keep a hold from ending.
-    fn missing_switches(&self) -> Vec<String> {
+    pub(super) fn missing_switches(&self) -> Vec<String> {
         let Some(report) = &self.hold.own else {
             return Vec::new();
         };
