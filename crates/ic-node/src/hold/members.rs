@@ -6,40 +6,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ic_observer::hold::decision::RECONNECT_TIME;
-use ic_observer::reports::member::{DatabaseReport, KnownTransactions, MemberReport};
+use ic_observer::reports::member::{KnownTransactions, MemberReport};
 use ic_view::view::Timestamp;
 
 use crate::clock::milliseconds;
 
-/// What another member has answered.
-#[derive(Debug)]
-pub(crate) enum MemberAnswer {
-    Known(Box<KnownTransactions>),
-    /// It serves this cluster's database, and shares no IDs.
-    Withheld,
-    /// It is down, has yet to load the database, or has another one.
-    Absent,
-}
-
-impl MemberAnswer {
-    /// Takes the IDs out of a member's report. `own` is this server's report.
-    pub(crate) fn take_from(report: &mut MemberReport, own: &MemberReport) -> MemberAnswer {
-        let known = report.transactions_of_hold.take();
-        let Some(northbound) = report.databases.first() else {
-            return MemberAnswer::Withheld;
-        };
-        let cluster = |database: &DatabaseReport| Some(database.raft.as_ref()?.cluster_id.clone());
-        // Two databases without a mark differ only in their cluster IDs.
-        if northbound.schema_version.is_empty()
-            || cluster(northbound) != own.databases.first().and_then(cluster)
-        {
-            return MemberAnswer::Absent;
-        }
-        match known {
-            Some(known) => MemberAnswer::Known(Box::new(known)),
-            None => MemberAnswer::Withheld,
-        }
+/// Takes the IDs out of another member's report. Returns `None` if it shares none, or has another database. `own` is this
+/// server's report.
+pub(crate) fn take_shared_ids(
+    report: &mut MemberReport,
+    own: &MemberReport,
+) -> Option<KnownTransactions> {
+    let cluster = |report: &MemberReport| {
+        let northbound = report.databases.first()?;
+        Some(northbound.raft.as_ref()?.cluster_id.clone())
+    };
+    // Two databases without a mark differ only in their cluster IDs.
+    if cluster(report) != cluster(own) {
+        report.transactions_of_hold = None;
     }
+    report.transactions_of_hold.take()
 }
 
 /// What follows from an ID that this member does not know.
@@ -47,8 +33,8 @@ impl MemberAnswer {
 pub(super) enum IdCheck {
     /// Nothing, as a member that does not share its IDs may know it.
     Impossible,
-    /// Some member may yet be heard. The nodes of a rebuilt cluster start one by one, and its zones must not pass
-    /// in between.
+    /// A member may yet share its IDs. The nodes of a rebuilt cluster start one by one, and its zones must not pass
+    /// in between. One that is starting looks like one that never shares, so only time tells them apart.
     Undecided,
     /// No member knows it.
     Certain,
@@ -58,7 +44,6 @@ pub(super) enum IdCheck {
 enum Sharing {
     Awaited { since: Timestamp },
     Shares,
-    Withholds,
 }
 
 #[derive(Debug, Default)]
@@ -79,17 +64,16 @@ impl OtherMembers {
         removed
     }
 
-    pub(super) fn record(&mut self, now: Timestamp, host: &str, answer: &MemberAnswer) {
+    /// Records whether a member's last answer had its IDs.
+    pub(super) fn record(&mut self, now: Timestamp, host: &str, shares: bool) {
         let Some(sharing) = self.all.as_mut().and_then(|all| all.get_mut(host)) else {
             return;
         };
-        *sharing = match (answer, *sharing) {
-            (MemberAnswer::Known(_), _) => Sharing::Shares,
-            (MemberAnswer::Withheld, _) => Sharing::Withholds,
-            // One missed answer must not let a zone pass.
-            (MemberAnswer::Absent, Sharing::Shares) => Sharing::Awaited { since: now },
-            (MemberAnswer::Absent, former) => former,
-        };
+        if shares {
+            *sharing = Sharing::Shares;
+        } else if *sharing == Sharing::Shares {
+            *sharing = Sharing::Awaited { since: now };
+        }
     }
 
     /// Asks for new answers, now that the mark is gone. 0.12.0 has shared its IDs only until then.
@@ -110,7 +94,7 @@ impl OtherMembers {
             Sharing::Awaited { since } if now < since + milliseconds(RECONNECT_TIME) => {
                 IdCheck::Undecided
             }
-            Sharing::Awaited { .. } | Sharing::Withholds => IdCheck::Impossible,
+            Sharing::Awaited { .. } => IdCheck::Impossible,
         });
         checks.min().unwrap_or(IdCheck::Certain)
     }
@@ -118,14 +102,13 @@ impl OtherMembers {
 
 #[cfg(test)]
 mod tests {
-    use ic_observer::reports::member::RaftReport;
+    use ic_observer::reports::member::{DatabaseReport, RaftReport};
 
     use super::IdCheck::{Certain, Impossible, Undecided};
     use super::*;
 
-    fn report(cluster: &str, schema_version: &str, shares: bool) -> MemberReport {
+    fn report(cluster: &str, shares: bool) -> MemberReport {
         let database = DatabaseReport {
-            schema_version: schema_version.to_owned(),
             raft: Some(RaftReport {
                 cluster_id: Some(cluster.to_owned()),
                 ..RaftReport::default()
@@ -141,28 +124,21 @@ mod tests {
 
     #[test]
     fn ids_are_checked_only_while_all_members_share_theirs() {
-        let own = report("own", "1.0.0", true);
-        let (joining, stranger) = (report("own", "", false), report("other", "1.0.0", true));
-        let (earlier, ovsdb_server) = (report("own", "1.0.0", false), MemberReport::default());
+        let (own, earlier) = (report("own", true), report("own", false));
+        let (stranger, ovsdb_server) = (report("other", true), MemberReport::default());
         for (reports, expected) in [
             (vec![], [Undecided, Impossible]),
-            (vec![&joining], [Undecided, Impossible]),
             (vec![&stranger], [Undecided, Impossible]),
-            (vec![&joining, &own], [Certain, Certain]),
-            (vec![&own, &joining], [Undecided, Impossible]),
-            (vec![&earlier], [Impossible, Impossible]),
-            (vec![&ovsdb_server], [Impossible, Impossible]),
+            (vec![&ovsdb_server], [Undecided, Impossible]),
+            (vec![&own, &earlier], [Undecided, Impossible]),
             (vec![&earlier, &own], [Certain, Certain]),
         ] {
             let mut members = OtherMembers::default();
             assert_eq!(members.id_check(0), Undecided);
             members.set_hosts(0, ["b".to_owned()].into());
             for report in &reports {
-                members.record(
-                    0,
-                    "b",
-                    &MemberAnswer::take_from(&mut (*report).clone(), &own),
-                );
+                let known = take_shared_ids(&mut (*report).clone(), &own);
+                members.record(0, "b", known.is_some());
             }
             let checks = [25_999, 26_000].map(|now| members.id_check(now));
             assert_eq!(checks, expected, "{reports:?}");

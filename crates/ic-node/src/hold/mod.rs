@@ -38,7 +38,7 @@ use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
 
 pub(crate) use self::after_repair::mark_after_repair;
-pub(crate) use self::members::MemberAnswer;
+pub(crate) use self::members::take_shared_ids;
 use self::state::{Attempt, Committed, HoldState};
 pub use self::switches::switch_names;
 use crate::clock::timestamp;
@@ -265,11 +265,11 @@ impl Hold {
         self.state.lock().set_members(timestamp(), hosts);
     }
 
-    /// Adds what another member knows. Its transaction IDs may predate this member's join.
-    pub(crate) fn learn_from_member(&self, host: &str, answer: MemberAnswer) {
+    /// Adds what another member knows, or `None` if it shares nothing. Its transaction IDs may predate this member's join.
+    pub(crate) fn learn_from_member(&self, host: &str, other: Option<KnownTransactions>) {
         if let Some(database) = self.database() {
             self.with_state(&database, |state, _| {
-                state.learn_from_member(timestamp(), host, answer);
+                state.learn_from_member(timestamp(), host, other);
             });
         }
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ic_observer::observer::Observer;
 use ic_observer::reports::backups::{BackupStatus, MAX_RESTORED_PORTS, RestoredPort};
-use ic_observer::reports::member::MemberReport;
+use ic_observer::reports::member::{KnownTransactions, MemberReport};
 use ic_protocol::methods::VIEW_STOPPED_PREFIX;
 use ic_view::text::Text;
 use ic_view::view::{Event, LocalAuthor, Trace, View, is_starting};
@@ -16,7 +16,7 @@ use tokio::sync::{Notify, watch};
 
 use super::publishers::Publishers;
 use super::timestamp;
-use crate::hold::MemberAnswer;
+use crate::hold::take_shared_ids;
 
 /// Age at which the view counts as stalled. Normally a new one is built every second.
 const MAX_AGE: Duration = Duration::from_secs(10);
@@ -193,8 +193,8 @@ impl InterconnectionHandle {
     }
 
     /// Takes the IDs out of another member's report.
-    pub(super) fn take_answer(&self, report: &mut MemberReport) -> MemberAnswer {
-        MemberAnswer::take_from(report, &self.0.current.lock().report)
+    pub(super) fn take_shared_ids(&self, report: &mut MemberReport) -> Option<KnownTransactions> {
+        take_shared_ids(report, &self.0.current.lock().report)
     }
 
     pub(super) fn set_report(&self, report: MemberReport) {

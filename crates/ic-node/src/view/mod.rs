@@ -60,7 +60,7 @@ use self::peers::{PeerAnswer, Peers};
 use self::sessions::SessionReader;
 use crate::blank_host::{self, Fence};
 use crate::clock::{self, milliseconds, timestamp};
-use crate::hold::{Hold, MemberAnswer};
+use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
@@ -322,7 +322,7 @@ impl Driver {
             match answer {
                 PeerAnswer::Report(report) if self.aliases.is_other_member(&host, &report.host) => {
                     let why = format!("{} answers at its address", report.host);
-                    self.hold.learn_from_member(&host, MemberAnswer::Absent);
+                    self.hold.learn_from_member(&host, None);
                     observer.member_lost(now, &host, &why);
                 }
                 PeerAnswer::Report(mut report) => {
@@ -330,14 +330,14 @@ impl Driver {
                     self.aliases.apply(&mut report);
                     // Trust only current members: a cluster that `cluster recover` of 0.4.0 has replaced has the same
                     // mark, but different transactions.
-                    let answer = self.handle.take_answer(&mut report);
+                    let known = self.handle.take_shared_ids(&mut report);
                     if self.members.contains(&host) {
-                        self.hold.learn_from_member(&host, answer);
+                        self.hold.learn_from_member(&host, known);
                     }
                     observer.report(now, *report);
                 }
                 PeerAnswer::Lost(why) => {
-                    self.hold.learn_from_member(&host, MemberAnswer::Absent);
+                    self.hold.learn_from_member(&host, None);
                     observer.member_lost(now, &host, &why);
                 }
             }

@@ -16,8 +16,8 @@ use super::data::{Data, Northbound, RowKey, Southbound, changes};
 use super::node::{Node, Process};
 use super::steps::Step;
 use super::zones::{Instance, Zone};
-use crate::hold::MemberAnswer;
 use crate::hold::state::MarkChange;
+use crate::hold::take_shared_ids;
 
 pub(super) const SECOND: u64 = 1_000;
 /// Time between two passes of a follower during a pause. It must be less than the age at which its report is ignored.
@@ -237,16 +237,14 @@ impl World {
             };
             for (other, host) in members.iter().filter(|it| has_peers && it.0 != index) {
                 let Some(mut report) = reports[*other].clone() else {
-                    process
-                        .state
-                        .learn_from_member(now, host, MemberAnswer::Absent);
+                    process.state.learn_from_member(now, host, None);
                     process
                         .observer
                         .member_lost(now, host, "connection refused");
                     continue;
                 };
                 let own = reports[index].as_ref().expect("a report");
-                let answer = MemberAnswer::take_from(&mut report, own);
+                let answer = take_shared_ids(&mut report, own);
                 process.state.learn_from_member(now, host, answer);
                 process.observer.report(now, report);
             }

@@ -22,7 +22,7 @@ pub(super) use self::requests::Attempt;
 #[cfg(test)]
 pub(super) use self::requests::Verdict;
 use super::known::{self, StartFile, short_id};
-use super::members::{IdCheck, MemberAnswer, OtherMembers};
+use super::members::{IdCheck, OtherMembers};
 use super::sessions::ServedSessions;
 use super::switches::switch_names;
 use crate::clock::milliseconds;
@@ -417,14 +417,19 @@ impl HoldState {
         }
     }
 
-    /// Adds what another member knows.
-    pub(super) fn learn_from_member(&mut self, now: Timestamp, host: &str, answer: MemberAnswer) {
+    /// Adds what another member knows, or `None` if it shares nothing.
+    pub(super) fn learn_from_member(
+        &mut self,
+        now: Timestamp,
+        host: &str,
+        other: Option<KnownTransactions>,
+    ) {
         // One of the two members has yet to see the last change of the mark.
-        if matches!(&answer, MemberAnswer::Known(other) if other.mark != self.known.mark) {
+        if other.as_ref().is_some_and(|it| it.mark != self.known.mark) {
             return;
         }
-        self.members.record(now, host, &answer);
-        let MemberAnswer::Known(mut other) = answer else {
+        self.members.record(now, host, other.is_some());
+        let Some(mut other) = other else {
             return self.sessions.admit_lost_member(&mut self.known, host);
         };
         // The report may be old, and the members must not extend a release by passing it around.
@@ -438,7 +443,7 @@ impl HoldState {
         }
         self.sessions
             .set_member(host, std::mem::take(&mut other.in_use));
-        known::learn_from(&mut self.known, *other);
+        known::learn_from(&mut self.known, other);
     }
 
     /// Returns the state to persist across a restart, which ends all sessions.

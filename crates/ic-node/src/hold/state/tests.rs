@@ -153,7 +153,7 @@ fn follower_admits_later_zones_only_if_the_leader_reports_a_release() {
     follow(&mut follower, &empty());
     let judge = |state: &HoldState, now| state.judge(now, &attempt("a", FOREIGN));
     assert_eq!(judge(&follower, 1), Some(Reason::OtherData));
-    let report = MemberAnswer::Known(Box::new(leader.state_to_share(2)));
+    let report = Some(leader.state_to_share(2));
     follower.learn_from_member(2, "leader", report);
     assert_eq!(judge(&follower, 2), None);
     let end = milliseconds(TRUST_TIME);
