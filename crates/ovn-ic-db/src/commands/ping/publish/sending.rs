@@ -25,8 +25,47 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// less. Each new connection downloads the rows, so the time doubles while no server is of use.
 const PATIENCE: Duration = Duration::from_secs(8);
 const MAX_PATIENCE: Duration = Duration::from_secs(256);
+/// Time for which a server must keep closing connections before the log suggests why, if it has never replied and if it
+/// has. One that restarts closes them too, and so does a proxy before it.
+const REFUSAL_TIME: Duration = Duration::from_secs(3);
+const RESTART_TIME: Duration = Duration::from_secs(30);
 /// The first download may take this many times as long as a reply.
 const DOWNLOAD_FACTOR: u32 = 6;
+
+/// What is known of one server.
+#[derive(Debug, Default)]
+struct ServerState {
+    log: StateLog,
+    has_replied: bool,
+    /// Since when it has closed each connection. `None` if it has done anything else last.
+    closing_since: Option<Instant>,
+}
+
+impl ServerState {
+    fn replied(&mut self) {
+        self.has_replied = true;
+        self.closing_since = None;
+    }
+
+    /// Returns the line for the log about a failure.
+    fn failed(&mut self, server: &Address, error: &anyhow::Error, now: Instant) -> String {
+        if !is_closed(error) {
+            self.closing_since = None;
+            return explain(server, error);
+        }
+        let since = *self.closing_since.get_or_insert(now);
+        let patience = if self.has_replied {
+            RESTART_TIME
+        } else {
+            REFUSAL_TIME
+        };
+        if now - since < patience {
+            format!("{server} has closed the connection; trying again")
+        } else {
+            explain(server, error)
+        }
+    }
+}
 
 struct Sender<'a> {
     query: &'a ViewQuery,
@@ -47,7 +86,7 @@ pub async fn run(
         .servers
         .of(IcDatabase::Southbound)
         .iter()
-        .map(|it| (it, StateLog::default()))
+        .map(|it| (it, ServerState::default()))
         .collect();
     // The gateways spread over the members.
     let first = fastrand::usize(..servers.len().max(1));
@@ -64,9 +103,10 @@ pub async fn run(
         patience: PATIENCE,
     };
     loop {
-        for (server, log) in &mut servers {
-            if let Err(error) = sender.serve(server, log).await {
-                log.set(explain(server, &error));
+        for (server, state) in &mut servers {
+            if let Err(error) = sender.serve(server, state).await {
+                let line = state.failed(server, &error, Instant::now());
+                state.log.set(line);
             }
         }
         sleep(PAUSE).await;
@@ -75,10 +115,12 @@ pub async fn run(
 
 impl Sender<'_> {
     /// Uses one server until it fails, or until another one should be tried.
-    async fn serve(&mut self, server: &Address, log: &mut StateLog) -> anyhow::Result<()> {
+    async fn serve(&mut self, server: &Address, state: &mut ServerState) -> anyhow::Result<()> {
         let limit = self.query.limit;
         let mut client = within(limit, Client::connect(server)).await??;
         within(limit, client.call(PUBLISH, "[]")).await??;
+        state.replied();
+        let log = &mut state.log;
         let mut monitor =
             within(limit * DOWNLOAD_FACTOR, PortMonitor::start(&mut client)).await??;
         let (mut has_new_rows, mut was_useful) = (true, Instant::now());
@@ -152,10 +194,7 @@ fn explain(server: &Address, error: &anyhow::Error) -> String {
         (Some(CallError::Rejected(why)), _) => {
             return format!("{server} refuses the results: {why}");
         }
-        // A server that closes the connection at once shows as any of several errors.
-        (Some(CallError::Io(error)), _) | (_, Some(error)) if is_reset(error) => {
-            CallError::Closed.to_string()
-        }
+        _ if is_closed(error) => CallError::Closed.to_string(),
         (_, Some(error)) => ovsdb_util::text::os_error_text(error),
         _ => match error.downcast_ref::<TimedOut>() {
             Some(late) => late.reason(),
@@ -166,7 +205,44 @@ fn explain(server: &Address, error: &anyhow::Error) -> String {
     NoReply::Servers(vec![ServerFailure { server, why }]).with_guard_advice(LOCKED_OUT)
 }
 
+/// Returns whether the server has closed the connection, which shows as any of several errors.
+fn is_closed(error: &anyhow::Error) -> bool {
+    match (error.downcast_ref(), error.downcast_ref::<std::io::Error>()) {
+        (Some(CallError::Closed), _) => true,
+        (Some(CallError::Io(error)), _) | (_, Some(error)) => is_reset(error),
+        _ => false,
+    }
+}
+
 fn is_reset(error: &std::io::Error) -> bool {
     use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind::{ConnectionRefused, ConnectionReset};
+
+    use super::*;
+
+    #[test]
+    fn keys_are_advised_only_if_a_server_keeps_closing_connections() {
+        let server: Address = "tcp:192.0.2.1:6646".parse().expect("an address");
+        let start = Instant::now();
+        let advises = |state: &mut ServerState, second, kind| {
+            let now = start + Duration::from_secs(second);
+            let line = state.failed(&server, &std::io::Error::from(kind).into(), now);
+            line.contains("pass -p, -c and -C")
+        };
+        let mut state = ServerState::default();
+        assert!(!advises(&mut state, 0, ConnectionReset));
+        assert!(advises(&mut state, 4, ConnectionReset));
+
+        state.replied();
+        assert!(!advises(&mut state, 100, ConnectionReset));
+        assert!(!advises(&mut state, 120, ConnectionRefused));
+        assert!(!advises(&mut state, 140, ConnectionReset));
+        assert!(!advises(&mut state, 160, ConnectionReset));
+        assert!(advises(&mut state, 170, ConnectionReset));
+    }
 }
