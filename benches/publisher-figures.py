@@ -10,7 +10,8 @@ are those of the measured process alone. The kernel forwards between veth device
 filter weighs more than on a real card.
 
 With one gateway in each zone, the played publishers then report all their paths as down. ZONES has the sizes,
-SECONDS_EACH the length of each measurement, and ROUNDS=0 leaves out the forwarding rate.
+SECONDS_EACH the length of each measurement, and ROUNDS=0 leaves out the forwarding rate. For each number in TENANTS, three
+zones are measured with that many switches.
 """
 
 import asyncio
@@ -33,6 +34,7 @@ from contextlib import ExitStack, contextmanager
 
 ZONES = [int(it) for it in os.environ.get("ZONES", "3 100 1000").split()]
 GATEWAYS = [int(it) for it in os.environ.get("GATEWAYS", "1 2").split()]
+TENANTS = [int(it) for it in os.environ.get("TENANTS", "40 500").split()]
 SECONDS = int(os.environ.get("SECONDS_EACH", "30"))
 ROUNDS = int(os.environ.get("ROUNDS", "15"))
 PACKETS = 200_000
@@ -132,8 +134,14 @@ def serve_vswitch(stack: ExitStack, work: str, zones: int) -> None:
     subprocess.run(["ovs-vsctl", "--retry", "--timeout=120", "--no-wait", *words], check=True)
 
 
-def add_zones(zones: int, gateways: int) -> None:
-    rows: list[tuple[str, str, dict[str, object]]] = [("Datapath_Binding", "ts", {"transit_switch": "ts", "tunnel_key": 7})]
+def switches(tenants: int) -> list[str]:
+    return ["ts", *(f"ts{it}" for it in range(1, tenants))]
+
+
+def add_zones(zones: int, gateways: int, tenants: int) -> None:
+    rows: list[tuple[str, str, dict[str, object]]] = [
+        ("Datapath_Binding", it, {"transit_switch": it, "tunnel_key": key}) for key, it in enumerate(switches(tenants), 7)
+    ]
     for n in range(1, zones + 1):
         zone, host = ["named-uuid", f"z{n}"], f"{n >> 8}.{n & 255}"
         address = f"02:00:00:{n.to_bytes(3, 'big').hex(':')} 169.254.{host}/16"
@@ -141,11 +149,16 @@ def add_zones(zones: int, gateways: int) -> None:
             ("Availability_Zone", f"z{n}", {"name": f"az{n}"}),
             ("Encap", f"e{n}", {"type": "geneve", "ip": f"198.18.{host}", "gateway_name": f"gw{n}"}),
             ("Gateway", f"g{n}", {"name": f"gw{n}", "availability_zone": zone, "encaps": ["named-uuid", f"e{n}"]}),
-            ("Port_Binding", f"p{n}", {"logical_port": f"ts-az{n}", "transit_switch": "ts", "availability_zone": zone,
-                                       "tunnel_key": n, "gateway": f"gw{n}", "address": address}),
-            ("Route", f"r{n}", {"transit_switch": "ts", "availability_zone": zone, "origin": "connected",
-                                "ip_prefix": f"10.{host}.0/24", "nexthop": f"169.254.{host}"}),
         ]
+        for switch in switches(tenants):
+            own = {"transit_switch": switch, "availability_zone": zone}
+            router = ["map", [["router-id", f"{switch}-router"]]]
+            rows += [
+                ("Port_Binding", f"p{n}{switch}", own | {"logical_port": f"{switch}-az{n}", "tunnel_key": n,
+                                                         "gateway": f"gw{n}", "address": address, "external_ids": router}),
+                ("Route", f"r{n}{switch}", own | {"origin": "connected", "ip_prefix": f"10.{host}.0/24",
+                                                  "nexthop": f"169.254.{host}"}),
+            ]
         if gateways == 2:
             rows += [
                 ("Encap", f"f{n}", {"type": "geneve", "ip": tunnel_address(n, True), "gateway_name": chassis(n, True)}),
@@ -156,7 +169,7 @@ def add_zones(zones: int, gateways: int) -> None:
     assert b'"details"' not in reply, reply[-300:]
 
 
-def path_results(zone: int, zones: int, is_down: bool) -> dict[str, object]:
+def path_results(zone: int, zones: int, tenants: int, is_down: bool) -> dict[str, object]:
     """Returns as many listed paths as a real publisher has. Their round trip changes from call to call."""
     if is_down:
         state, cause = "down", {"cause": {"kind": "silent_tunnel", "udp_port": 6081}}
@@ -164,14 +177,14 @@ def path_results(zone: int, zones: int, is_down: bool) -> dict[str, object]:
     else:
         state, cause = "up", {}
         figures = {"loss_percent": 0, "time_ms": round(random.uniform(1, 2), 3), "largest_packet": 1442}
-    others = (n for n in range(1, zones + 1) if n != zone)
+    others = ((switch, n) for switch in switches(tenants) for n in range(1, zones + 1) if n != zone)
     listed = itertools.islice(others, MAX_LISTED if is_down else min(MAX_LISTED, 2000 // zones))
-    paths = [{"from": f"ts-az{zone}", "to": f"ts-az{n}", "gateway": f"gw{n}", "state": state, "figures": figures,
-              "has_answered": True} | cause for n in listed]
-    return {"paths": paths, "unlisted": {state: zones - 1 - len(paths)}, "unlisted_figures": figures}
+    paths = [{"from": f"{switch}-az{zone}", "to": f"{switch}-az{n}", "gateway": f"gw{n}", "state": state, "figures": figures,
+              "has_answered": True} | cause for switch, n in listed]
+    return {"paths": paths, "unlisted": {state: (zones - 1) * tenants - len(paths)}, "unlisted_figures": figures}
 
 
-async def publish_as(zone: int, is_standby: bool, zones: int, peers: dict[str, object] | None) -> None:
+async def publish_as(zone: int, is_standby: bool, zones: int, tenants: int, peers: dict[str, object] | None) -> None:
     """Plays a publisher with its monitor. Its paths are up until OUTAGE is set."""
     await asyncio.sleep(INTERVAL * zone / zones)
     reader, writer = await asyncio.open_connection("127.0.0.1", 6646, limit=1 << 24)
@@ -182,19 +195,20 @@ async def publish_as(zone: int, is_standby: bool, zones: int, peers: dict[str, o
     while True:
         if not is_down:
             is_down = bool(OUTAGE.value)
-            publication = request("ovn_ic_db.publish", results | ({} if is_standby else path_results(zone, zones, is_down)))
+            paths = {} if is_standby else path_results(zone, zones, tenants, is_down)
+            publication = request("ovn_ic_db.publish", results | paths)
         writer.write(publication)
         while b'"served"' not in await reader.read(1 << 24):
             assert not reader.at_eof()
         await asyncio.sleep(INTERVAL)
 
 
-def publish_as_others(zones: int, gateways: int) -> None:
+def publish_as_others(zones: int, gateways: int, tenants: int) -> None:
     ring = all_gateways(zones, gateways)
     reports = {it: peer_report(ring, place) if gateways == 2 else None for place, it in enumerate(ring) if it[0] != 1}
 
     async def play() -> None:
-        await asyncio.gather(*(publish_as(zone, is_standby, zones, peers) for (zone, is_standby), peers in reports.items()))
+        await asyncio.gather(*(publish_as(*gateway, zones, tenants, peers) for gateway, peers in reports.items()))
 
     asyncio.run(play())
 
@@ -223,20 +237,20 @@ def view() -> dict:
     return json.loads(call("ovn_ic_db.interconnection"))["result"] or {}
 
 
-def is_sound(zones: int, gateways: int) -> bool:
+def is_sound(zones: int, gateways: int, tenants: int) -> bool:
     """Returns whether all paths are up, and all standbys reachable if the program tests them."""
     tunnels = view().get("tunnels") or {}
-    if tunnels.get("counts", {}).get("up") != zones * (zones - 1):
+    if tunnels.get("counts", {}).get("up") != zones * (zones - 1) * tenants:
         return False
     testing = [zone for zone in tunnels["zones"] if "other_gateways" in zone]
     return all([it["state"] for it in zone["other_gateways"]] == ["reachable"] * (gateways - 1) for zone in testing)
 
 
-def has_outage(zones: int) -> bool:
+def has_outage(zones: int, tenants: int) -> bool:
     """Returns whether all paths of the played publishers are down, and have their finding."""
     now = view()
     down = (now.get("tunnels") or {}).get("counts", {}).get("down")
-    return down == (zones - 1) ** 2 and any(it["kind"] == "tunnel_down" for it in now["findings"])
+    return down == (zones - 1) ** 2 * tenants and any(it["kind"] == "tunnel_down" for it in now["findings"])
 
 
 def cpu_seconds(pid: int) -> float:
@@ -295,20 +309,21 @@ def compare_forwarding(publisher: tuple[str, ...]) -> None:
         print(f"  forwarding {name} a publisher: {statistics.median(values):.0f} kpps ({min(values):.0f} to {max(values):.0f})")
 
 
-def measure(zones: int, gateways: int) -> None:
+def measure(zones: int, gateways: int, tenants: int = 1) -> None:
     publisher = (PROGRAM, "ping", "--publish", "--host", "127.0.0.1")
     with ExitStack() as stack:
         work = stack.enter_context(tempfile.TemporaryDirectory())
         os.environ.update(OVN_DBDIR=work, OVN_RUNDIR=work, OVN_LOGDIR=work, OVS_RUNDIR=work, TS_NAME="ts")
         server = stack.enter_context(started(PROGRAM, "run", "--quiet"))
         wait_until(lambda: subprocess.run([PROGRAM, "health"], capture_output=True, check=False).returncode == 0)
-        add_zones(zones, gateways)
+        add_zones(zones, gateways, tenants)
         if gateways == 2:
             serve_vswitch(stack, work, zones)
         time.sleep(5)
-        print(f"{zones} zones of {gateways} gateway{'s' * (gateways - 1)}\n  server without publishers: {costs(server)[0]}")
+        print(f"{zones} zones of {gateways} gateway{'s' * (gateways - 1)}" + f", {tenants} tenants" * (tenants > 1))
+        print(f"  server without publishers: {costs(server)[0]}")
         OUTAGE.value = False
-        others = multiprocessing.Process(target=publish_as_others, args=(zones, gateways))
+        others = multiprocessing.Process(target=publish_as_others, args=(zones, gateways, tenants))
         others.start()
         stack.callback(others.terminate)
         with started(*publisher) as gateway:
@@ -316,15 +331,15 @@ def measure(zones: int, gateways: int) -> None:
             if gateways == 2:
                 sockets = [f"--{it}=unix:{work}/ovn_ic_{it}_db.sock" for it in ("nb", "sb")]
                 pids["standby"] = stack.enter_context(started("ip", "netns", "exec", "standby", *publisher[:3], *sockets))
-            wait_until(lambda: is_sound(zones, gateways))
+            wait_until(lambda: is_sound(zones, gateways, tenants))
             for name, cost in zip(pids, costs(*pids.values())):
                 print(f"  {name}: {cost}", flush=True)
-            assert is_sound(zones, gateways)
+            assert is_sound(zones, gateways, tenants)
         if gateways == 1:
             OUTAGE.value = True
-            wait_until(lambda: has_outage(zones))
+            wait_until(lambda: has_outage(zones, tenants))
             print(f"  server with all paths down: {costs(server)[0]}", flush=True)
-            assert has_outage(zones)
+            assert has_outage(zones, tenants)
         others.terminate()
         if zones == 100 and gateways == 1 and ROUNDS:
             compare_forwarding(publisher)
@@ -342,3 +357,5 @@ if __name__ == "__main__":
     with started("taskset", "-c", "0", "ip", "netns", "exec", "far", sys.executable, __file__, PROGRAM, "routers"):
         for size in itertools.product(ZONES, GATEWAYS):
             measure(*size)
+        for number in TENANTS:
+            measure(3, 1, number)

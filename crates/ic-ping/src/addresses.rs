@@ -57,6 +57,10 @@ impl Addresses {
         self.path(self.used)
     }
 
+    pub fn first(&self) -> &Path {
+        self.path(0)
+    }
+
     pub fn path(&self, place: usize) -> &Path {
         &self.all[place].path
     }

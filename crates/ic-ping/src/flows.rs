@@ -16,6 +16,7 @@ pub const HELLO: [u8; HEADER] = [VERSION, 0, 0, 8, 0, 0, 0, 0];
 const ERROR: u8 = 1;
 const MULTIPART_REQUEST: u8 = 18;
 const MULTIPART_REPLY: u8 = 19;
+const ALL_TABLES: u8 = 0xff;
 /// Length of a flow's counters and other fields before its match, in bytes.
 const STATISTICS: usize = 48;
 /// Headers of match fields. OVN keeps the key of the switch in `metadata`.
@@ -27,16 +28,26 @@ const SET_OUTPUT_PORT: [u8; 10] = [0, 25, 0, 16, 0, 1, 30, 4, 0, 0];
 /// The key of the output port, by the key of the switch and the destination MAC address.
 pub type OutputPorts = HashMap<(i64, Mac), u16>;
 
-/// Returns the request for the flows of a switch.
-pub fn request(switch_key: i64) -> Vec<u8> {
+/// What the replies have shown so far.
+#[derive(Debug, Default)]
+pub struct Flows {
+    pub ports: OutputPorts,
+    /// The first table that selects an output port. `None` until one was seen.
+    table: Option<u8>,
+}
+
+/// Returns the request for the flows of a switch. Open vSwitch goes through all flows of the tables that it is asked for,
+/// so with many switches it matters that only the first request is for all tables.
+pub fn request(switch_key: i64, known: &Flows) -> Vec<u8> {
     let header = [VERSION, MULTIPART_REQUEST, 0, 64, 0, 0, 0, 1];
     let of_flows = [0, 1, 0, 0, 0, 0, 0, 0];
-    let (any_table, any_port_and_group, any_cookie) = ([0xff, 0, 0, 0], [0xff; 8], [0; 20]);
+    let table = [known.table.unwrap_or(ALL_TABLES), 0, 0, 0];
+    let (any_port_and_group, any_cookie) = ([0xff; 8], [0; 20]);
     let one_field = [0, 1, 0, 16];
     [
         &header[..],
         &of_flows,
-        &any_table,
+        &table,
         &any_port_and_group,
         &any_cookie,
         &one_field,
@@ -46,8 +57,8 @@ pub fn request(switch_key: i64) -> Vec<u8> {
     .concat()
 }
 
-/// Adds the flows of a message to `ports`. Returns whether it ends the reply, or `None` if it is an error or malformed.
-pub fn read_message(message: &[u8], ports: &mut OutputPorts) -> Option<bool> {
+/// Adds the flows of a message to `known`. Returns whether it ends the reply, or `None` if it is an error or malformed.
+pub fn read_message(message: &[u8], known: &mut Flows) -> Option<bool> {
     match *message.get(1)? {
         ERROR => return None,
         MULTIPART_REPLY => {}
@@ -56,7 +67,10 @@ pub fn read_message(message: &[u8], ports: &mut OutputPorts) -> Option<bool> {
     let (headers, mut flows) = message.split_first_chunk::<16>()?;
     while let Some(length) = flows.first_chunk() {
         let (flow, rest) = flows.split_at_checked(u16::from_be_bytes(*length).into())?;
-        ports.extend(read_flow(flow.get(STATISTICS..)?));
+        if let Some((destination, port)) = read_flow(flow.get(STATISTICS..)?) {
+            known.ports.insert(destination, port);
+            known.table = Some(flow[2].min(known.table.unwrap_or(ALL_TABLES)));
+        }
         flows = rest;
     }
     let has_more = headers[11] & 1 == 1;
@@ -87,9 +101,12 @@ mod tests {
             b"\0\x01\0\x1a\x80\0\x06\x06ABCDEF\x80\0\x04\x08\0\0\0\0\0\xff\0\x02\0\0\0\0\0\0",
         );
         message.extend(b"\0\x04\0\x18\0\0\0\0\0\x19\0\x10\0\x01\x1e\x04\0\0\0\x09\0\0\0\0");
-        let mut ports = OutputPorts::new();
+        message[18] = 35;
+        let mut ports = Flows::default();
+        assert_eq!(request(7, &ports)[16], ALL_TABLES);
         assert_eq!(read_message(&message, &mut ports), Some(true));
-        assert_eq!(ports, [((0xff_0002, *b"ABCDEF"), 9)].into());
+        assert_eq!(ports.ports, [((0xff_0002, *b"ABCDEF"), 9)].into());
+        assert_eq!(request(7, &ports)[16], 35);
         for place in 0..message.len() {
             read_message(&message[..place], &mut ports);
             for byte in 0..=u8::MAX {

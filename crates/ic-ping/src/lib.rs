@@ -4,7 +4,7 @@
 //! [`plan`] finds the targets in the rows, and [`path`] the tunnel from this [`host`] to each. [`search`] decides what is
 //! sent to one target, [`packet`] builds and reads the packets, and [`echoes`] matches the replies. [`report`] has the
 //! result. For `--publish`, the [`watcher`] takes the place of the last two, and never ends. Beside it,
-//! [`peers`] exchanges [`marked`] packets with the gateways that only a failover needs.
+//! [`peers`] exchanges [`marked`] packets with the gateways that no path measures.
 
 mod addresses;
 pub mod echoes;
@@ -21,6 +21,7 @@ pub mod replanning;
 mod replies;
 pub mod report;
 pub mod search;
+mod sharing;
 mod verdict;
 pub mod vswitch;
 mod watch;

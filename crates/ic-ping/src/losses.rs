@@ -17,6 +17,11 @@ const MIN_LOST: usize = 6;
 const CLEAN: usize = 3;
 /// Number of echoes in a row that a flow must lose, while others answer, to count as a dead link.
 const DEAD_FLOW: u8 = 3;
+/// The percentage and the number of lost echoes from which a path has a loss of its own, although the lead of its tunnel
+/// has none, and the percentage below which that has ended. Chance must not bring one of hundreds of paths so far.
+const HEAVY: usize = 25;
+const MIN_HEAVY_LOST: usize = 8;
+const LIGHT: usize = 10;
 /// Number of turns after which an outage gets a finding of its own.
 pub(crate) const LONG_OUTAGE: usize = 20;
 /// Number of turns within which [`MIN_EVENTS`] shorter outages count as lasting loss.
@@ -48,6 +53,15 @@ struct Turn {
     is_outage: bool,
 }
 
+/// What the other paths through its tunnel say about the losses of a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TunnelLoss {
+    /// Nothing, as this path is the lead.
+    Unknown,
+    Lasting,
+    Absent,
+}
+
 /// The recent losses of one target.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Losses {
@@ -59,7 +73,7 @@ pub(crate) struct Losses {
 
 impl Losses {
     /// Adds a turn. In an outage, no flow answers.
-    pub fn add(&mut self, sample: Sample, is_outage: bool) {
+    pub fn add(&mut self, sample: Sample, is_outage: bool, tunnel: TunnelLoss) {
         let had_answer = self.turns.back().is_none_or(|it| it.lost < it.sent);
         let (sent, lost) = (sample.sent.count_ones() as usize, sample.lost());
         let is_event = lost > 0 && (had_answer || lost < sent);
@@ -107,12 +121,20 @@ impl Losses {
             .map_or(0, |(last, first)| last - first);
         let lost: usize = self.turns.iter().map(|it| it.lost).sum();
         let percent = percent(self.turns.iter());
-        self.is_lasting = self.misses.iter().any(|it| *it >= DEAD_FLOW)
-            || (events.len() >= MIN_EVENTS
-                && span >= MIN_SPAN
-                && percent >= LOSSY
-                && lost >= MIN_LOST)
-            || (self.is_lasting && percent >= CLEAN);
+        let recurs = events.len() >= MIN_EVENTS && span >= MIN_SPAN;
+        self.is_lasting = match tunnel {
+            TunnelLoss::Unknown => {
+                self.misses.iter().any(|it| *it >= DEAD_FLOW)
+                    || (recurs && percent >= LOSSY && lost >= MIN_LOST)
+                    || (self.is_lasting && percent >= CLEAN)
+            }
+            // The lead may have a fault of its own, so a path that has lost nothing does not share it.
+            TunnelLoss::Lasting => self.turns.iter().any(|it| it.lost > 0 && !it.is_outage),
+            TunnelLoss::Absent => {
+                (recurs && percent >= HEAVY && lost >= MIN_HEAVY_LOST)
+                    || (self.is_lasting && percent >= LIGHT)
+            }
+        };
     }
 
     /// Returns the loss in percent. An outage that is over counts only if it has been one of several.

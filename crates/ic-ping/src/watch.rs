@@ -1,15 +1,16 @@
 //! Decides, turn by turn, what a publisher sends to one target, and what the answers show.
 //!
 //! A turn has one small echo. After a loss, the next one has a *burst*: an echo in each flow. If none is answered, the
-//! target is down, and gets single echoes until it returns.
+//! target is down, and gets single echoes until it returns. A path that does not [lead](crate::sharing) its tunnel does less.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ic_tunnels::causes::Cause;
 use ic_view::view::{Figures, MIN_PACKET};
 
 use crate::addresses::Addresses;
-use crate::losses::{Flaps, LONG_OUTAGE, Losses, Sample};
+use crate::losses::{Flaps, LONG_OUTAGE, Losses, Sample, TunnelLoss};
 use crate::packet::{MIN_SIZE, Tunnel};
 use crate::path::Path;
 use crate::search::{FLOWS, Probe, Search};
@@ -30,6 +31,15 @@ const SEARCH_RETRY: Duration = Duration::from_secs(30);
 const TIME_TURNS: usize = 8;
 /// Number of echoes that a burst has for each further address of the far gateway.
 const OTHER_FLOWS: usize = 4;
+/// Number of turns in a row without an answer, after which a path that does not lead its tunnel wants a burst.
+const MISSES_BEFORE_BURST: usize = 2;
+
+/// What the lead of a tunnel has measured.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Lead {
+    loss: TunnelLoss,
+    largest: Option<(u16, usize)>,
+}
 
 /// Why an echo is sent.
 #[derive(Debug, Clone, Copy)]
@@ -65,6 +75,10 @@ pub(crate) struct Watch {
     turn: Turn,
     turns: usize,
     pub wants_burst: bool,
+    /// The number of turns in a row without an answer.
+    pub misses: usize,
+    /// `None` if this path leads its tunnel.
+    lead: Option<Lead>,
     /// The turn of the last burst, if that has had a loss or has been a part of a lasting one.
     lossy_burst: Option<usize>,
     /// The turn in which it went down. `None` unless it is down.
@@ -82,6 +96,10 @@ pub(crate) struct Watch {
     search_due: Duration,
     /// The largest packet, and a flow that takes no larger one.
     largest: Option<(u16, usize)>,
+    /// Whether its own search has found that packet, and the lead's has not. A router can have an MTU of its own.
+    has_own_size: bool,
+    /// Whether a check has contradicted that packet.
+    doubts_size: bool,
 }
 
 impl Watch {
@@ -93,6 +111,8 @@ impl Watch {
             turn: Turn::default(),
             turns: offset,
             wants_burst: false,
+            misses: 0,
+            lead: None,
             lossy_burst: None,
             down_since: None,
             has_answered: false,
@@ -104,6 +124,56 @@ impl Watch {
             search: None,
             search_due: Duration::ZERO,
             largest: None,
+            has_own_size: false,
+            doubts_size: false,
+        }
+    }
+
+    /// Returns the address that stands for the far gateway, and so for the tunnel.
+    pub fn far_gateway(&self) -> IpAddr {
+        self.addresses.first().tunnel.outer.1
+    }
+
+    pub fn is_lead(&self) -> bool {
+        self.lead.is_none()
+    }
+
+    /// Returns whether its results say something about the tunnel. A short outage does not end that, as it may recur.
+    pub fn can_lead(&self) -> bool {
+        self.has_answered && !self.has_long_outage()
+    }
+
+    pub fn as_lead(&self) -> Lead {
+        Lead {
+            loss: if self.losses.is_lasting {
+                TunnelLoss::Lasting
+            } else {
+                TunnelLoss::Absent
+            },
+            largest: self.largest,
+        }
+    }
+
+    fn tunnel_loss(&self) -> TunnelLoss {
+        self.lead.map_or(TunnelLoss::Unknown, |it| it.loss)
+    }
+
+    /// Takes what the lead of its tunnel has measured, or with `None` becomes the lead.
+    pub fn set_lead(&mut self, lead: Option<Lead>) {
+        let had_loss = self.tunnel_loss() == TunnelLoss::Lasting;
+        self.lead = lead;
+        // The lead has tried all flows, while single echoes would take long to show that the loss has ended.
+        if had_loss && self.tunnel_loss() == TunnelLoss::Absent {
+            self.losses = Losses::default();
+        }
+        let Some((size, narrowest)) = lead.and_then(|it| it.largest) else {
+            return;
+        };
+        if self.largest.is_some_and(|it| it.0 == size) {
+            self.has_own_size = false;
+        } else if self.has_answered && !self.is_down() && !self.has_own_size {
+            self.largest = Some((size, narrowest));
+            self.doubts_size = false;
         }
     }
 
@@ -119,15 +189,17 @@ impl Watch {
         }
     }
 
+    /// Returns whether the next turn should have a burst: to retry after a loss, or to see whether that has ended.
+    pub fn needs_burst(&self) -> bool {
+        let is_due = |burst: usize| self.turns + 1 - burst >= VERIFY_AFTER;
+        self.wants_burst || (!self.is_down() && self.lossy_burst.is_some_and(is_due))
+    }
+
     /// Returns the echoes of a new turn.
-    pub fn begin_turn(&mut self) -> Vec<Purpose> {
+    pub fn begin_turn(&mut self, is_burst: bool) -> Vec<Purpose> {
         self.turns += 1;
         self.times[self.turns % TIME_TURNS] = None;
-        let is_verifying = !self.is_down()
-            && self
-                .lossy_burst
-                .is_some_and(|it| self.turns - it >= VERIFY_AFTER);
-        let flows = if self.wants_burst || is_verifying {
+        let flows = if is_burst {
             0..FLOWS
         } else {
             self.turns..self.turns + 1
@@ -143,7 +215,11 @@ impl Watch {
             echoes.extend(self.addresses.places().map(Purpose::Host));
         }
         let is_failing = self.wants_burst || self.is_down() || !self.has_answered;
-        let count = if self.wants_burst { OTHER_FLOWS } else { 1 };
+        let count = if self.wants_burst && is_burst {
+            OTHER_FLOWS
+        } else {
+            1
+        };
         for place in self.addresses.begin_turn(self.turns, is_failing) {
             let probes = (self.turns..self.turns + count).map(|it| Probe::new(it, MIN_SIZE));
             echoes.extend(probes.map(|it| Purpose::Other(place, it)));
@@ -184,7 +260,12 @@ impl Watch {
 
     /// Returns since when a search has been due, or `None` if none is.
     pub fn wants_search(&self, now: Duration) -> Option<Duration> {
-        (self.can_search() && self.search_due <= now).then_some(self.search_due)
+        let needs_own_search = self.lead.is_none_or(|lead| {
+            // A lead that loses echoes does not search.
+            let is_left_alone = self.largest.is_none() && lead.loss == TunnelLoss::Lasting;
+            self.has_own_size || self.doubts_size || is_left_alone
+        });
+        (needs_own_search && self.can_search() && self.search_due <= now).then_some(self.search_due)
     }
 
     pub fn start_search(&mut self) {
@@ -202,6 +283,8 @@ impl Watch {
             let found = search.largest().map(|it| (it, search.narrowest));
             self.search_due = now + found.map_or(SEARCH_RETRY, |_| SEARCH_INTERVAL);
             self.largest = found.or(self.largest);
+            self.has_own_size |= found.is_some();
+            self.doubts_size = false;
         }
         probes.into_iter().map(Purpose::Search).collect()
     }
@@ -225,11 +308,20 @@ impl Watch {
         *shortest = Some(shortest.map_or(time, |it| it.min(time)));
     }
 
-    /// Evaluates the turn.
-    pub fn end_turn(&mut self, now: Duration) {
+    pub fn has_answer_in_turn(&self) -> bool {
+        self.turn.has_answer
+    }
+
+    pub fn has_burst_in_turn(&self) -> bool {
+        self.turn.sample.is_burst()
+    }
+
+    /// Evaluates the turn. `is_tunnel_dead` is whether no path through its tunnel got an answer, not even to a burst.
+    pub fn end_turn(&mut self, now: Duration, is_tunnel_dead: bool) {
         let turn = std::mem::take(&mut self.turn);
         let (sample, was_retry) = (turn.sample, std::mem::take(&mut self.wants_burst));
-        let is_dead = !turn.has_answer && (sample.is_burst() || self.is_down());
+        self.misses = if turn.has_answer { 0 } else { self.misses + 1 };
+        let is_dead = !turn.has_answer && (sample.is_burst() || was_retry || self.is_down());
         if self.addresses.end_turn(is_dead) {
             return self.restart_at_other_address(now);
         }
@@ -243,13 +335,16 @@ impl Watch {
             if let Some(start) = self.down_since.take().filter(|_| self.has_answered) {
                 self.flaps.add(start..self.turns);
             }
-        } else if sample.is_burst() {
+        } else if sample.is_burst() || (was_retry && is_tunnel_dead) {
+            self.down_since = Some(self.turns);
             // The fault may have changed the way, and with it the MTU.
-            (self.down_since, self.search, self.search_due, self.largest) =
-                (Some(self.turns), None, now, None);
+            self.forget_size(now);
         }
         self.fault = turn.fault.filter(|_| !turn.has_answer);
-        self.wants_burst = sample.lost() > 0 && !sample.is_burst() && !self.is_down();
+        self.wants_burst = sample.lost() > 0
+            && !sample.is_burst()
+            && !self.is_down()
+            && (self.is_lead() || self.misses >= MISSES_BEFORE_BURST);
         if sample.is_burst() {
             self.lossy_burst =
                 (sample.lost() > 0 || (was_retry && self.losses.is_lasting)).then_some(self.turns);
@@ -259,11 +354,12 @@ impl Watch {
         }
         // Gateways drop the first packets while they resolve a neighbour.
         if self.has_answered {
-            self.losses.add(sample, self.is_down());
+            self.losses.add(sample, self.is_down(), self.tunnel_loss());
         }
         self.has_answered |= turn.has_answer;
         if turn.check == Some(self.is_too_small()) && self.largest.is_some() && sample.lost() == 0 {
             self.search_due = self.search_due.min(now);
+            self.doubts_size = true;
         }
     }
 
@@ -274,9 +370,15 @@ impl Watch {
         self.fault = None;
         self.lossy_burst = None;
         self.losses = Losses::default();
+        self.misses = 0;
+        self.forget_size(now);
+    }
+
+    fn forget_size(&mut self, now: Duration) {
         self.search = None;
         self.search_due = now;
         self.largest = None;
+        self.has_own_size = false;
     }
 
     /// Returns whether the largest packet is known to be smaller than those that the path must carry.
@@ -289,6 +391,16 @@ impl Watch {
         self.down_since.is_some()
     }
 
+    fn has_long_outage(&self) -> bool {
+        self.down_since
+            .is_some_and(|it| self.turns - it >= LONG_OUTAGE)
+    }
+
+    /// Returns whether it has stopped answering, but has yet to get the burst that tells whether it is down.
+    pub fn awaits_burst(&self) -> bool {
+        self.wants_burst && self.misses > MISSES_BEFORE_BURST
+    }
+
     pub fn host_answers(&self) -> bool {
         self.host_credit > 0
     }
@@ -296,9 +408,7 @@ impl Watch {
     /// Returns whether echoes keep being lost, or did until a moment ago.
     pub fn is_lossy(&self) -> bool {
         (self.losses.is_lasting || self.flaps.percent(self.turns).is_some())
-            && self
-                .down_since
-                .is_none_or(|it| self.turns - it < LONG_OUTAGE)
+            && !self.has_long_outage()
     }
 
     /// Returns the shortest recent round trip.

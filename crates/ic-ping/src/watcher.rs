@@ -17,6 +17,7 @@ use crate::path::Obstacle;
 use crate::plan::Plan;
 use crate::replies::{EchoState, ReplyCheck};
 use crate::search::{Probe, TIMEOUT};
+use crate::sharing::{self, Placed};
 use crate::vswitch::Setup;
 use crate::watch::{Purpose, Watch};
 
@@ -172,38 +173,23 @@ impl Watcher {
             self.forget_echoes(self.echoes.len());
             self.first = 0;
         }
+        self.set_leads();
         let (later, earlier): (Vec<_>, Vec<_>) = self.watches().partition(|it| it.0 >= self.cursor);
-        let all = || later.iter().chain(&earlier);
-        let regular: Vec<usize> = all()
-            .filter(|it| !it.1.wants_burst)
-            .map(|it| it.0)
-            .take(TURNS)
-            .collect();
-        let retrying: Vec<usize> = all()
-            .filter(|it| it.1.wants_burst)
-            .map(|it| it.0)
-            .take(TURNS)
-            .collect();
-        let mut searching: Vec<usize> = all()
-            .filter(|it| it.1.is_searching())
-            .map(|it| it.0)
-            .collect();
-        let mut due: Vec<_> = all()
-            .filter_map(|it| Some((it.1.wants_search(now)?, it.0)))
-            .collect();
-        due.sort_unstable();
-        let running = searching.len();
-        searching.extend(
-            due.into_iter()
-                .map(|it| it.1)
-                .take(SEARCHES.saturating_sub(running)),
-        );
-        let slowest = all().filter_map(|it| it.1.time()).max().unwrap_or_default();
+        let all = [later, earlier].concat();
+        let bursts = sharing::bursts(&all);
+        let (retrying, regular): (Vec<Placed>, Vec<Placed>) = all
+            .iter()
+            .partition(|it| it.1.wants_burst && bursts.contains(&it.0));
+        let [regular, retrying] =
+            [regular, retrying].map(|list| Vec::from_iter(list.iter().map(|it| it.0).take(TURNS)));
+        let searching = searches(&all, now);
+        let times = all.iter().filter_map(|it| it.1.time());
+        let slowest = times.max().unwrap_or_default();
 
         self.cursor = regular.last().map_or(self.cursor, |it| it + 1);
         self.playing = [regular, retrying].concat();
         for target in self.playing.clone() {
-            self.add_echoes(target, Watch::begin_turn);
+            self.add_echoes(target, |watch| watch.begin_turn(bursts.contains(&target)));
         }
         for target in searching {
             self.add_echoes(target, |watch| {
@@ -215,6 +201,16 @@ impl Watcher {
         }
         let numbers = self.first + self.current..self.first + self.echoes.len();
         (numbers, (2 * slowest).clamp(TIMEOUT, MAX_TIMEOUT))
+    }
+
+    fn set_leads(&mut self) {
+        let leads = sharing::leads(self.watches());
+        for (place, target) in self.targets.iter_mut().enumerate() {
+            if let Ok(watch) = &mut target.watch {
+                let lead = leads.get(&watch.far_gateway()).filter(|it| it.0 != place);
+                watch.set_lead(lead.map(|it| it.1));
+            }
+        }
     }
 
     fn add_echoes(&mut self, target: usize, purposes: impl FnOnce(&mut Watch) -> Vec<Purpose>) {
@@ -232,9 +228,12 @@ impl Watcher {
 
     /// Evaluates the round.
     pub fn end_round(&mut self, now: Duration) {
-        for target in std::mem::take(&mut self.playing) {
+        let playing = std::mem::take(&mut self.playing);
+        let watches = playing.iter().flat_map(|it| &self.targets[*it].watch);
+        let dead = sharing::dead_tunnels(watches);
+        for target in playing {
             if let Ok(watch) = &mut self.targets[target].watch {
-                watch.end_turn(now);
+                watch.end_turn(now, dead.contains(&watch.far_gateway()));
             }
         }
     }
@@ -295,11 +294,22 @@ impl Watcher {
             _ if is_down => (PathState::Down, Some(path.silence(watch.host_answers()))),
             _ if !watch.has_answered => (PathState::NotTested, None),
             _ if watch.is_lossy() => (PathState::Loss, None),
+            _ if watch.awaits_burst() => (PathState::NotTested, None),
             _ if watch.is_too_small() => (PathState::SmallPackets, None),
             (.., Some(doubt)) => (PathState::Inconclusive, Some(doubt)),
             _ => (PathState::Up, None),
         }
     }
+}
+
+/// Returns the places of the watches that search for their largest packet in this round: those that have begun, and
+/// then those that have waited for longest.
+fn searches(watches: &[Placed], now: Duration) -> Vec<usize> {
+    let mut running = Vec::from_iter(watches.iter().copied().filter(|it| it.1.is_searching()));
+    let mut due = Vec::from_iter(watches.iter().filter(|it| it.1.wants_search(now).is_some()));
+    due.sort_unstable_by_key(|it| (it.1.wants_search(now), it.0));
+    running.extend(due);
+    sharing::admit(running).take(SEARCHES).collect()
 }
 
 impl Target {

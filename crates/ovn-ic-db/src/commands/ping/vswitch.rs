@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use ic_client::within;
-use ic_ping::flows::{self, OutputPorts};
+use ic_ping::flows::{self, Flows, OutputPorts};
 use ic_ping::host::Host;
 use ic_ping::vswitch::Vswitch;
 use ic_zones::interconnection::Interconnection;
@@ -56,7 +56,7 @@ pub async fn read_output_ports(
     host: &Host<'_>,
     limit: Duration,
 ) -> OutputPorts {
-    let mut ports = OutputPorts::new();
+    let mut known = Flows::default();
     let read = async {
         let socket = socket_path(&format!("{}.mgmt", host.vswitch.as_ref().ok()?.bridge()));
         let gateway = all.gateways.iter().find(|it| host.is_gateway(it))?;
@@ -70,16 +70,19 @@ pub async fn read_output_ports(
         let mut stream = UnixStream::connect(socket).await.ok()?;
         stream.write_all(&flows::HELLO).await.ok()?;
         for switch in switches {
-            stream.write_all(&flows::request(switch)).await.ok()?;
-            read_flows(&mut stream, &mut ports).await?;
+            stream
+                .write_all(&flows::request(switch, &known))
+                .await
+                .ok()?;
+            read_flows(&mut stream, &mut known).await?;
         }
         Some(())
     };
     let _ = timeout(limit, read).await;
-    ports
+    known.ports
 }
 
-async fn read_flows(stream: &mut UnixStream, ports: &mut OutputPorts) -> Option<()> {
+async fn read_flows(stream: &mut UnixStream, known: &mut Flows) -> Option<()> {
     let mut reply = stream.take(MAX_REPLY as u64);
     loop {
         let mut message = vec![0; flows::HEADER];
@@ -89,7 +92,7 @@ async fn read_flows(stream: &mut UnixStream, ports: &mut OutputPorts) -> Option<
             .read_exact(message.get_mut(flows::HEADER..)?)
             .await
             .ok()?;
-        if flows::read_message(&message, ports)? {
+        if flows::read_message(&message, known)? {
             return Some(());
         }
     }
