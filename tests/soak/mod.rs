@@ -14,6 +14,7 @@ mod package;
 mod packets;
 mod publisher;
 mod rollback;
+mod shared_tunnels;
 mod standbys;
 mod takeover;
 mod tunnel_results;

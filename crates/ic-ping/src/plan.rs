@@ -1,5 +1,6 @@
 //! Finds this host among the gateways, and the ports that it can ping.
 
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 use ic_view::text::{Text, text};
@@ -93,7 +94,17 @@ pub fn plan<'a>(
                 has(address) || equal.any(|it| it.switch == port.switch && has(it.next_hop))
             })
     };
-    let targets = targets(all, host, gateway, address, |_, port| is_wanted(port));
+    // A port that is not a router's is pinged only by its address, and is the source only for lack of a router.
+    let routers = all.ports_of(&gateway.zone).filter(|it| it.is_router);
+    let with_router = HashSet::<&String>::from_iter(routers.map(|it| &it.switch));
+    let mut targets = targets(all, host, gateway, address, |own, port| {
+        (own.is_router || !with_router.contains(&own.switch)) && is_wanted(port)
+    });
+    let shares_switch = !targets.is_empty();
+    targets.retain(|it| it.port.is_router || address.is_some());
+    let others = zone
+        .filter(|it| *it != gateway.zone)
+        .unwrap_or("another zone");
     match (targets.is_empty(), address) {
         (false, _) => Ok(Plan {
             all,
@@ -107,16 +118,20 @@ pub fn plan<'a>(
             address,
             gateway.zone
         )),
+        (true, None) if shares_switch => Err(text!(
+            "{:name} shares no transit switch with a router of {:name}. To ping another port, specify its address.",
+            gateway.zone,
+            others
+        )),
         (true, None) => Err(text!(
             "{:name} shares no transit switch with {:name}.",
             gateway.zone,
-            zone.filter(|it| *it != gateway.zone)
-                .unwrap_or("another zone")
+            others
         )),
     }
 }
 
-/// Plans the pings from the ports that are bound to this host. A standby has no target.
+/// Plans the pings from the routers' ports that are bound to this host, to the other routers. A standby has no target.
 ///
 /// # Errors
 /// A sentence that says why this host is no gateway.
@@ -125,8 +140,8 @@ pub fn plan_own_ports<'a>(all: &'a Interconnection, host: &Host) -> Result<Plan<
     Ok(Plan {
         all,
         gateway,
-        targets: targets(all, host, gateway, None, |own, _| {
-            all.gateway(own) == Some(gateway)
+        targets: targets(all, host, gateway, None, |own, port| {
+            own.is_router && port.is_router && all.gateway(own) == Some(gateway)
         }),
         address: None,
         setup: host.setup(),
@@ -154,13 +169,14 @@ fn targets<'a>(
     address: Option<IpAddr>,
     is_wanted: impl Fn(&TransitPort, &TransitPort) -> bool,
 ) -> Vec<Target<'a>> {
+    let mut by_switch: HashMap<&str, Vec<&TransitPort>> = HashMap::new();
+    for port in all.ports.iter().filter(|it| it.zone != gateway.zone) {
+        by_switch.entry(&port.switch).or_default().push(port);
+    }
     let mut targets = Vec::new();
     for own in all.ports_of(&gateway.zone) {
-        let others = all
-            .ports
-            .iter()
-            .filter(|it| it.switch == own.switch && it.zone != own.zone && is_wanted(own, it));
-        for port in others {
+        let others = by_switch.get(&*own.switch).into_iter().flatten().copied();
+        for port in others.filter(|it| is_wanted(own, it)) {
             let mut other_paths = Vec::new();
             let path = paths(all, host, gateway, (own, port), address).map(|mut paths| {
                 other_paths = paths.split_off(1);

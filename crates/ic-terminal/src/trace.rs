@@ -84,6 +84,8 @@ struct Row {
     label: String,
     kind: &'static str,
     is_missing: bool,
+    /// Whether it is a tunnel that was measured as dead.
+    is_dead: bool,
     text: String,
 }
 
@@ -102,6 +104,7 @@ fn rows(trace: &Trace, way: &Way, text: &impl Fn(&Text) -> String) -> Vec<Row> {
                 label: std::mem::take(&mut label),
                 kind: link.kind.name(),
                 is_missing: link.is_missing,
+                is_dead: leg.is_dead(link),
                 text: text(&link.text) + &since.unwrap_or_default(),
             });
         }
@@ -112,6 +115,7 @@ fn rows(trace: &Trace, way: &Way, text: &impl Fn(&Text) -> String) -> Vec<Row> {
             label: label.unwrap_or_default(),
             kind: "route",
             is_missing: true,
+            is_dead: false,
             text: text(missing),
         });
     }
@@ -130,7 +134,11 @@ fn write_rows(out: &mut String, rows: &[Row], sign: &str) {
         if is_narrow && !label.is_empty() {
             let _ = writeln!(out, "{}", paint(std::mem::take(&mut label), BOLD));
         }
-        let sign = if row.is_missing { sign } else { " " };
+        let sign = match (row.is_dead, row.is_missing) {
+            (true, _) => &paint("!", RED),
+            (_, true) => sign,
+            _ => " ",
+        };
         let lines = wrap(&row.text, width().saturating_sub(indent));
         let _ = writeln!(
             out,

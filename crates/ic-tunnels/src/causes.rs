@@ -84,6 +84,14 @@ impl Cause {
         )
     }
 
+    /// Returns whether it holds for all paths between the two gateways, and not only for one port.
+    pub(crate) fn is_of_whole_tunnel(self) -> bool {
+        !matches!(
+            self,
+            Cause::SilentPort | Cause::OutdatedKey { .. } | Cause::ReplyKeys { .. } | Cause::Other
+        )
+    }
+
     /// Returns what the measuring gateway has seen of the port `port` on the gateway `host`.
     pub fn note(self, host: &str, port: &str) -> Text {
         match self {

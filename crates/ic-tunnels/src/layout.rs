@@ -1,4 +1,4 @@
-//! Indexes the ports and gateways of the rows. Zones, gateways and ports are places in the lists of the
+//! Indexes the gateways and the routers' ports. Zones, gateways and ports are places in the lists of the
 //! [`Interconnection`], from which `ping` also takes its targets.
 
 use std::collections::HashMap;
@@ -63,14 +63,17 @@ pub struct Layout {
     pub(crate) ends: Vec<End>,
     /// A hash of each zone's name.
     pub(crate) zone_hashes: Vec<u128>,
-    /// The ports of each zone, and those of each gateway.
+    /// The ports of each zone, and those of each gateway. Each list is sorted by the names of the switches.
     pub(crate) of_zone: Vec<Vec<usize>>,
     pub(crate) of_gateway: Vec<Vec<usize>>,
     pub(crate) pairs: Pairs,
 }
 
 impl Layout {
-    pub fn new(all: Interconnection) -> Layout {
+    pub fn new(mut all: Interconnection) -> Layout {
+        let pairs = Pairs::new(&all);
+        // A path has a router at each end. What a publisher reports of any other port is thus dropped.
+        all.ports.retain(|it| it.is_router);
         let mut layout = Layout {
             by_hash: all
                 .ports
@@ -82,7 +85,7 @@ impl Layout {
             zone_hashes: all.zones.iter().map(|it| digest([it.as_str()])).collect(),
             of_zone: vec![Vec::new(); all.zones.len()],
             of_gateway: vec![Vec::new(); all.gateways.len()],
-            pairs: Pairs::new(&all),
+            pairs,
             all,
         };
         let mut switches: HashMap<&str, (usize, usize)> = HashMap::new();
@@ -206,10 +209,19 @@ impl Layout {
 
     /// Returns the paths from one zone to another.
     pub(crate) fn between(&self, from: usize, to: usize) -> impl Iterator<Item = (usize, usize)> {
-        let pairs = self.of_zone[from]
-            .iter()
-            .flat_map(move |from| self.of_zone[to].iter().map(|to| (*from, *to)));
-        pairs.filter(|(from, to)| self.is_path(*from, *to))
+        self.of_zone[from].iter().flat_map(move |&from| {
+            let ports = self.on_switch(to, &self.port(from).switch);
+            let paths = ports.iter().map(move |&to| (from, to));
+            paths.filter(|(from, to)| self.is_path(*from, *to))
+        })
+    }
+
+    /// Returns the ports that a zone has on a switch.
+    pub(crate) fn on_switch(&self, zone: usize, switch: &str) -> &[usize] {
+        let ports = &self.of_zone[zone];
+        let start = ports.partition_point(|it| self.port(*it).switch.as_str() < switch);
+        let end = ports.partition_point(|it| self.port(*it).switch.as_str() <= switch);
+        &ports[start..end]
     }
 
     /// Returns the number of paths that begin at some ports.

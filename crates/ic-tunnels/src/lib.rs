@@ -3,7 +3,7 @@
 //! A gateway sends a [`publication`], in which a failing path has one of the [`causes`] that `ping` knows. The [`store`]
 //! keeps the latest one of each gateway. A [`survey`] compares them with the rows, and gives the view and the findings.
 //! A lasting fault stays until its path answers, and is [`saved`] across restarts.
-//! The tunnels that only a failover needs are those of the [`pairs`] that exchange marked packets.
+//! The tunnels that no path measures are those of the [`pairs`] that exchange marked packets.
 
 pub mod addresses;
 pub mod advice;

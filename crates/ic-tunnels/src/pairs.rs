@@ -1,4 +1,5 @@
-//! The pairs of gateways that exchange marked packets, because a failover may need their tunnel.
+//! The pairs of gateways that exchange marked packets, because no path measures their tunnel. A failover may need it, or
+//! a transit router, or a port that is not a router's.
 //!
 //! A gateway and a server derive the same list of *peers* from the rows. A publication thus needs one letter for each.
 
@@ -73,7 +74,7 @@ impl PeerReport {
     }
 }
 
-/// The peers of one gateway. They do not depend on where the ports are bound, so a failover keeps the list.
+/// The peers of one gateway. A failover keeps the list.
 #[derive(Debug)]
 pub struct Peers {
     /// Their places among the gateways, in ascending order.
@@ -104,14 +105,17 @@ struct BoundPort {
 struct GatewayFacts {
     id: u64,
     zone: usize,
+    /// Sorted by switch.
     ports: Vec<BoundPort>,
     peers: OnceLock<Peers>,
 }
 
 #[derive(Debug, Clone, Default)]
 struct ZoneFacts {
-    /// Sorted.
-    switches: Vec<usize>,
+    /// The transit switches and routers on which it has a port, sorted.
+    datapaths: Vec<usize>,
+    /// Those on which it has a port that gets no echoes, sorted.
+    without_echoes: Vec<usize>,
     gateways: usize,
 }
 
@@ -121,6 +125,10 @@ pub struct Pairs {
     gateways: Vec<GatewayFacts>,
     zones: Vec<ZoneFacts>,
     by_id: FxHashMap<u64, usize>,
+    /// The number of each transit switch and router. A switch goes before a router of the same name.
+    datapaths: HashMap<String, usize>,
+    /// Whether any zone has a port that gets no echoes. Most have none, and then need not look at their peers.
+    pub(crate) has_any_port_without_echoes: bool,
 }
 
 impl Pairs {
@@ -138,12 +146,27 @@ impl Pairs {
                 peers: OnceLock::new(),
             });
         }
-        let mut switches: HashMap<&str, usize> = HashMap::new();
-        for port in &all.ports {
-            let next = switches.len();
-            let switch = *switches.entry(&port.switch).or_insert(next);
-            zones[zone_of(&port.zone)].switches.push(switch);
-            if let Some(chassis) = &port.gateway
+        // A transit router may have the name of a switch.
+        let mut numbers: HashMap<(&str, bool), usize> = HashMap::new();
+        let mut number_of = |name, is_transit_router| {
+            let next = numbers.len();
+            *numbers.entry((name, is_transit_router)).or_insert(next)
+        };
+        for (zone, router) in &all.transit_router_ports {
+            let router = number_of(router, true);
+            let zone = &mut zones[zone_of(zone)];
+            zone.datapaths.push(router);
+            zone.without_echoes.push(router);
+        }
+        // All zones have a port of `tsp-add` without a chassis, whichever zone its row names, so it needs no tunnel.
+        let ports = all.ports.iter();
+        for port in ports.filter(|it| it.is_router || it.gateway.is_some()) {
+            let switch = number_of(&port.switch, false);
+            let zone = &mut zones[zone_of(&port.zone)];
+            zone.datapaths.push(switch);
+            if !port.is_router {
+                zone.without_echoes.push(switch);
+            } else if let Some(chassis) = &port.gateway
                 && let Ok(place) = all.gateways.binary_search_by(|it| it.chassis.cmp(chassis))
                 && port.mac.is_some()
             {
@@ -155,10 +178,23 @@ impl Pairs {
             }
         }
         for zone in &mut zones {
-            zone.switches.sort_unstable();
+            for list in [&mut zone.datapaths, &mut zone.without_echoes] {
+                list.sort_unstable();
+                list.dedup();
+            }
         }
+        for gateway in &mut gateways {
+            gateway.ports.sort_unstable_by_key(|it| it.switch);
+        }
+        let mut named = Vec::from_iter(numbers);
+        named.sort_unstable_by_key(|((_, is_transit_router), _)| !is_transit_router);
+        let named = named
+            .into_iter()
+            .map(|((name, _), number)| (name.to_owned(), number));
         Pairs {
+            datapaths: named.collect(),
             by_id: gateways.iter().map(|it| it.id).zip(0..).collect(),
+            has_any_port_without_echoes: zones.iter().any(|it| !it.without_echoes.is_empty()),
             gateways,
             zones,
         }
@@ -184,12 +220,36 @@ impl Pairs {
 
     /// Returns whether echoes pass between two gateways of different zones anyway.
     pub fn is_measured(&self, one: usize, other: usize) -> bool {
+        let far_ports = &self.gateways[other].ports;
         self.gateways[one].ports.iter().any(|near| {
-            self.gateways[other].ports.iter().any(|far| {
-                near.switch == far.switch
-                    && ((near.has_ipv4 && far.has_ipv4) || (near.has_ipv6 && far.has_ipv6))
-            })
+            let first = far_ports.partition_point(|it| it.switch < near.switch);
+            let mut on_switch = far_ports[first..]
+                .iter()
+                .take_while(|it| it.switch == near.switch);
+            on_switch.any(|far| (near.has_ipv4 && far.has_ipv4) || (near.has_ipv6 && far.has_ipv6))
         })
+    }
+
+    pub(crate) fn find_datapath(&self, name: &str) -> Option<usize> {
+        self.datapaths.get(name).copied()
+    }
+
+    /// Returns whether a zone has a port on a transit switch or router.
+    pub(crate) fn has_port(&self, zone: usize, datapath: usize) -> bool {
+        self.zones[zone].datapaths.binary_search(&datapath).is_ok()
+    }
+
+    /// Returns whether the zone of a gateway has a port that gets no echoes.
+    pub(crate) fn has_port_without_echoes(&self, gateway: usize) -> bool {
+        !self.zones[self.zone(gateway)].without_echoes.is_empty()
+    }
+
+    /// Returns whether a port that gets no echoes connects the zones of two gateways. Their tunnel may then carry
+    /// traffic today, although no path measures it.
+    pub(crate) fn may_be_in_use(&self, one: usize, other: usize) -> bool {
+        let [near, far] = [one, other].map(|it| &self.zones[self.zone(it)]);
+        intersect(&near.without_echoes, &far.datapaths)
+            || intersect(&far.without_echoes, &near.datapaths)
     }
 
     /// Returns whether two gateways both send marked packets to each other.
@@ -228,15 +288,20 @@ impl Pairs {
         }
     }
 
-    /// Returns whether a failover can make two gateways a pair.
+    /// Returns whether two gateways may need marked packets, now or after a failover.
     fn may_need_tunnel(&self, one: usize, other: usize) -> bool {
-        if self.zone(one) == self.zone(other) || !(self.has_sibling(one) || self.has_sibling(other))
-        {
-            return false;
-        }
-        let mut lists = [one, other].map(|it| &self.zones[self.zone(it)].switches);
-        lists.sort_by_key(|it| it.len());
-        let [short, long] = lists;
-        short.iter().any(|it| long.binary_search(it).is_ok())
+        let (near, far) = (self.zone(one), self.zone(other));
+        // A measured pair that cannot fail over would only take the place of another one among the peers.
+        near != far
+            && intersect(&self.zones[near].datapaths, &self.zones[far].datapaths)
+            && (self.has_sibling(one) || self.has_sibling(other) || !self.is_measured(one, other))
     }
+}
+
+/// Returns whether two sorted lists have an item in common.
+fn intersect(one: &[usize], other: &[usize]) -> bool {
+    let mut lists = [one, other];
+    lists.sort_by_key(|it| it.len());
+    let [short, long] = lists;
+    short.iter().any(|it| long.binary_search(it).is_ok())
 }

@@ -1,5 +1,6 @@
 //! What a gateway sends to a server, and what the members pass on. `docs/dev/methods.md` describes the JSON.
 
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::ops::Not;
 use std::sync::Arc;
@@ -84,21 +85,28 @@ impl Publication {
     }
 
     /// Lists the worst paths of a gateway, and counts the others. `zones` is the number of all zones.
-    pub fn new(
-        zone: String,
-        gateway: String,
-        mut paths: Vec<PathResult>,
-        zones: usize,
-    ) -> Publication {
+    pub fn new(zone: String, gateway: String, paths: Vec<PathResult>, zones: usize) -> Publication {
         // A path that has stopped answering must not be pushed out by those that are isolated on purpose.
         let is_urgent = |it: &PathResult| it.state.is_failing() && it.has_answered;
-        paths.sort_by_key(|it| {
+        // Nor may the many tenants of one tunnel push out another tunnel. So each far gateway has its first path in
+        // a state listed before any has its second.
+        let mut seen: HashMap<(String, PathState, bool), usize> = HashMap::new();
+        let mut paths = Vec::from_iter(paths.into_iter().map(|path| {
+            let key = (path.gateway.clone(), path.state, is_urgent(&path));
+            let number = seen.entry(key).or_default();
+            *number += 1;
+            (*number, path)
+        }));
+        paths.sort_by_key(|(number, it)| {
             (
                 !is_urgent(it),
+                it.state == PathState::Up,
+                *number,
                 it.state.rank(),
                 it.silent_addresses.is_empty(),
             )
         });
+        let mut paths = Vec::from_iter(paths.into_iter().map(|(_, path)| path));
         let urgent = paths.iter().filter(|it| is_urgent(it)).count();
         let others = paths.iter().filter(|it| it.state != PathState::Up).count() - urgent;
         let wanted = (urgent + others.min(MAX_DOUBTFUL))

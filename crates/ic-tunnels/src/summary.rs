@@ -3,7 +3,10 @@
 use ic_view::format::count;
 use ic_view::name_order::compare_names;
 use ic_view::text::{Text, text};
-use ic_view::view::{Figures, PathCounts, PathEnd, PathState, TunnelPath, Tunnels, ZoneTunnels};
+use ic_view::tunnel_wording::reaches;
+use ic_view::view::{
+    Figures, PathCounts, PathEnd, PathState, ReachCounts, TunnelPath, Tunnels, ZoneTunnels,
+};
 
 use crate::findings::named;
 use crate::survey::{Listed, Survey};
@@ -14,7 +17,13 @@ pub(crate) const MAX_SHOWN: usize = 500;
 impl Survey<'_> {
     /// Returns the view's part, with the paths of one zone or of all.
     pub fn view(&self, zone: Option<&str>) -> Tunnels {
-        Survey::summarize(self.zones(), self.shown_paths(zone), self.stale.len())
+        let without_path = self.tunnels_without_path(None);
+        Survey::summarize(
+            self.zones(),
+            self.shown_paths(zone),
+            self.stale.len(),
+            without_path,
+        )
     }
 
     /// Adds the counts and the sentence. `unmeasured_faults` is the number of stale paths.
@@ -22,9 +31,18 @@ impl Survey<'_> {
         zones: Vec<ZoneTunnels>,
         paths: Vec<TunnelPath>,
         unmeasured_faults: usize,
+        without_path: ReachCounts,
     ) -> Tunnels {
         let counts = zones.iter().map(|it| it.counts).sum();
-        let mut text = sentence(counts, &zones);
+        let mut text = sentence(counts, without_path, &zones);
+        if !without_path.is_empty() {
+            let states = reaches(|it| without_path.of(it));
+            text = text!(
+                "{} Tunnels that only marked packets can test: {}.",
+                text,
+                states
+            );
+        }
         match unmeasured_faults {
             0 => {}
             1 => text = text!("{} 1 path failed when it was last measured.", text),
@@ -41,6 +59,7 @@ impl Survey<'_> {
             text,
             unmeasured_faults,
             counts,
+            without_path,
             zones,
             paths,
         }
@@ -81,7 +100,9 @@ impl Survey<'_> {
         for (zone, others) in zones.iter_mut().zip(self.other_gateways()) {
             zone.other_gateways = others;
         }
-        zones.retain(|it| it.counts.total() > 0 || !it.publishers.is_empty());
+        zones.retain(|it| {
+            it.counts.total() > 0 || !it.publishers.is_empty() || !it.other_gateways.is_empty()
+        });
         zones.sort_by(|a, b| compare_names(&a.zone, &b.zone));
         zones
     }
@@ -125,11 +146,14 @@ impl Survey<'_> {
             port: self.layout.port(port).name.clone(),
             gateway: self.layout.host(port).to_owned(),
         };
+        let switch = self.layout.port(from).switch.clone();
+        let ends = (end(from), end(to));
+        let (from, to) = self.measured_path((from, to));
         let listed = self.find(from, to);
         let mut path = TunnelPath {
-            switch: self.layout.port(from).switch.clone(),
-            from: end(from),
-            to: end(to),
+            switch,
+            from: ends.0,
+            to: ends.1,
             state: self.state(from, to),
             figures: listed.map_or_else(Figures::default, |it| it.result.figures),
             measured: self.publisher(from).map_or(0, |it| it.received),
@@ -150,7 +174,7 @@ impl Survey<'_> {
     }
 }
 
-fn sentence(counts: PathCounts, zones: &[ZoneTunnels]) -> Text {
+fn sentence(counts: PathCounts, without_path: ReachCounts, zones: &[ZoneTunnels]) -> Text {
     let (tested, all) = (counts.tested(), counts.total());
     let verb = |number, one, several| if number == 1 { one } else { several };
     let extent = text!(
@@ -185,7 +209,9 @@ fn sentence(counts: PathCounts, zones: &[ZoneTunnels]) -> Text {
     };
     let measuring: Vec<_> = zones.iter().filter(|it| it.counts.tested() > 0).collect();
     if all == 0 {
-        "There is no tunnel to test.".into()
+        sentence_without_paths(without_path).into()
+    } else if faults.is_empty() && without_path.cut_off > 0 {
+        text!("Not all tunnels are sound: {}{}.", extent, doubts)
     } else if tested == 0 {
         text!("Nothing is known of the tunnels: {}{}.", extent, doubts)
     } else if !faults.is_empty() {
@@ -207,5 +233,17 @@ fn sentence(counts: PathCounts, zones: &[ZoneTunnels]) -> Text {
             "zones",
         );
         text!("The tunnels answer from {}: {}{}.", sides, extent, doubts)
+    }
+}
+
+fn sentence_without_paths(tunnels: ReachCounts) -> &'static str {
+    if tunnels.is_empty() {
+        "There is no tunnel to test."
+    } else if tunnels.cut_off > 0 {
+        "Not all tunnels are sound."
+    } else if tunnels.reachable == 0 {
+        "Nothing is known of the tunnels."
+    } else {
+        "Marked packets pass between the gateways that were tested."
     }
 }

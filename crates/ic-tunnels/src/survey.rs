@@ -7,6 +7,7 @@ use ic_view::text::Text;
 use ic_view::view::{Figures, PathCounts, PathState, Timestamp};
 use rustc_hash::FxHashMap;
 
+use crate::causes::Cause;
 use crate::continuity::ONSET;
 use crate::cut_offs::{CutOffs, Reports};
 use crate::entry::{Entry, Record};
@@ -223,6 +224,31 @@ impl<'a> Survey<'a> {
         let paths = &self.listed[self.places[gateway].clone()];
         let place = paths.binary_search_by_key(&(from, to), |it| (it.from, it.to));
         paths.get(place.ok()?)
+    }
+
+    /// Returns the path whose result holds for this one: itself, unless it has none and a listed one shows that its
+    /// tunnel is dead. A gateway with many tenants only counts most of its paths.
+    pub(crate) fn measured_path(&self, (from, to): (usize, usize)) -> (usize, usize) {
+        let ends = &self.layout.ends;
+        let has_result =
+            self.state(from, to) != PathState::NotTested || self.find_stale(from, to).is_some();
+        let Some(gateway) = ends[from].gateway.filter(|_| !has_result) else {
+            return (from, to);
+        };
+        let own = &self.listed[self.places[gateway].clone()];
+        let dead = own.iter().chain(&self.stale).find(|path| {
+            ends[path.from].gateway == Some(gateway)
+                && ends[path.to].gateway == ends[to].gateway
+                && path.result.state == PathState::Down
+                && path.result.cause.is_some_and(Cause::is_of_whole_tunnel)
+        });
+        dead.map_or((from, to), |path| (path.from, path.to))
+    }
+
+    /// Returns whether the fault of a path may also be that of unlisted paths through the same tunnel.
+    pub(crate) fn may_stand_for_others(&self, path: &Listed) -> bool {
+        let are_others_up = self.publisher(path.from).is_some_and(|it| it.are_others_up);
+        !are_others_up && path.result.cause.is_none_or(Cause::is_of_whole_tunnel)
     }
 
     /// Returns the fault of a path that is no longer measured.

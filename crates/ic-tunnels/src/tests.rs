@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use ic_rows::row::Row;
 use ic_view::finding::{Issue, MAX_SENTENCES};
-use ic_view::view::{Figures, FindingKind, PathCounts, PathState, Subject, Timestamp};
+use ic_view::view::{
+    Answer, Figures, FindingKind, Leg, Link, LinkKind, PathCounts, PathState, Subject, Timestamp,
+    Trace, Way,
+};
 use ic_zones::interconnection::Interconnection;
 use ovsdb_testkit::{Line, check_directory};
 
@@ -249,6 +252,43 @@ impl Scene {
         lines
     }
 
+    /// Returns what becomes of a path that the rows show from az1 to az2, on the switch with the line's number.
+    fn trace(&self, line: Line) -> Vec<String> {
+        let layout = self.layout();
+        let survey = self.store.survey(self.now, &layout);
+        let mut issues = Vec::new();
+        if line.has("accepted") {
+            survey.judge(&[], |_| false).0.add_to(&mut issues);
+        }
+        let accepted = Vec::from_iter(issues.into_iter().map(|it| it.into_finding(0)));
+        let leg = Leg {
+            from: "az1".to_owned(),
+            to: "az2".to_owned(),
+            switch: format!("ts{}", line.number(1)),
+            links: vec![Link {
+                kind: LinkKind::Tunnel,
+                is_missing: false,
+                text: "tunnel".into(),
+                since: None,
+            }],
+            ..Leg::default()
+        };
+        let mut trace = Trace {
+            from: leg.from.clone(),
+            to: leg.to.clone(),
+            ways: vec![Way {
+                legs: vec![leg],
+                ..Way::default()
+            }],
+            ..Trace::default()
+        };
+        trace.conclude(Answer::Path, "There is a path.".into());
+        survey.explain(&mut trace, &accepted);
+        let link = &trace.ways[0].legs[0].links[0];
+        let lines = [trace.text.to_string(), link.text.to_string()];
+        lines.into_iter().chain(trace.finding).collect()
+    }
+
     fn handle(&mut self, line: Line) -> Vec<String> {
         let zones = || line.list("zones").unwrap_or_default();
         match line.word(0) {
@@ -261,6 +301,7 @@ impl Scene {
                 }
             }
             "show" => return self.show(line),
+            "trace" => return self.trace(line),
             "stop" => self.stopped = zones(),
             "move" => self.moved = zones(),
             "zones" => self.zones = line.number(1),
@@ -408,6 +449,36 @@ fn list_is_bounded_and_begins_with_what_has_failed() {
     let publication = Publication::new(String::new(), String::new(), vec![long; 50], 2);
     assert!(serde_json::to_string(&publication).expect("JSON").len() < 64 << 10);
     assert_eq!(publication.counts().total(), 50);
+}
+
+#[test]
+fn tenants_of_one_tunnel_do_not_push_another_off_the_list() {
+    let (mut scene, _) = scene(3);
+    scene.switches = 500;
+    scene.rules = vec![
+        "filtered 1 2 answered".to_owned(),
+        "lossy 1 3 switch=400".to_owned(),
+    ];
+    let listed = scene.publication(1, "gw1").paths;
+    assert!(listed.iter().any(|it| it.state == PathState::Loss));
+}
+
+#[test]
+fn tenant_whose_path_is_only_counted_has_the_fault_of_its_tunnel() {
+    let (mut scene, _) = scene(3);
+    scene.switches = 150;
+    scene.rules = vec!["filtered 1 2 both answered".to_owned()];
+    let layout = scene.layout();
+    scene.step(&layout);
+    let survey = scene.store.survey(scene.now, &layout);
+    let view = survey.view_of_switch("ts149");
+    assert_eq!(view.counts.down, 2);
+    assert_eq!(
+        (&*view.paths[0].switch, view.paths[0].state),
+        ("ts149", PathState::Down)
+    );
+    let failing = Vec::from_iter(survey.failing().copied());
+    assert!(survey.switches_of(&failing).any(|it| it == "ts149"));
 }
 
 #[test]

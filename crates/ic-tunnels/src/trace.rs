@@ -7,11 +7,12 @@ use crate::memory::Memory;
 use crate::survey::Survey;
 
 impl Survey<'_> {
-    /// Adds the state of each tunnel, and takes back the path if one of them has a critical finding.
-    pub fn explain(&self, trace: &mut Trace, findings: &[Finding]) {
+    /// Adds the state of each tunnel, and takes back the path if one of them is down, whether or not that is a finding
+    /// yet. `accepted` has the accepted findings.
+    pub fn explain(&self, trace: &mut Trace, accepted: &[Finding]) {
         let mut down = Vec::new();
         for leg in trace.ways.iter_mut().flat_map(|it| &mut it.legs) {
-            let Some(path) = self.worst_path(leg) else {
+            let Some(path) = self.worst_path(leg).map(|it| self.measured_path(it)) else {
                 continue;
             };
             let state = self.state(path.0, path.1);
@@ -21,41 +22,57 @@ impl Survey<'_> {
                 .find(|it| it.kind == LinkKind::Tunnel && !it.is_missing)
             {
                 link.text = text!("{}: {}", link.text, self.words(path, state));
-                leg.tunnel_state = Some(state);
                 let last = self.find_stale(path.0, path.1).map(|it| it.result.state);
-                down.extend((last.unwrap_or(state) == PathState::Down).then_some(path));
+                let last = last.filter(|_| state != PathState::Down);
+                leg.tunnel_state = Some(last.unwrap_or(state));
+                down.extend((leg.tunnel_state == Some(PathState::Down)).then_some(path));
             }
         }
         if down.is_empty() || !trace.has_path {
             return;
         }
-        let issues = self
-            .issues(self.failing().copied().collect(), &mut Memory::default())
-            .into_iter();
-        let mut issues = issues.filter(|(issue, paths)| {
-            issue.kind == FindingKind::TunnelDown
-                && paths.iter().any(|it| down.contains(&(it.from, it.to)))
+        let issues = self.issues(self.failing().copied().collect(), &mut Memory::default());
+        let mut issues = issues.into_iter().filter(|(issue, paths)| {
+            matches!(
+                issue.kind,
+                FindingKind::TunnelDown | FindingKind::TunnelSilent
+            ) && paths.iter().any(|it| down.contains(&(it.from, it.to)))
         });
+        let issue = issues.next().map(|(issue, _)| issue);
+        let silence = issue
+            .as_ref()
+            .filter(|it| it.kind == FindingKind::TunnelSilent);
+        // The operator has said that these routers are not meant to answer.
+        if silence.is_some_and(|issue| accepted.iter().any(|it| it.key == issue.key)) {
+            return;
+        }
         // A policy can drop the echo alone, so it is not known that there is no path.
-        if let Some(finding) =
-            issues.find_map(|(issue, _)| findings.iter().find(|it| it.key == issue.key))
-        {
-            let text = text!(
-                "The rows show a path from {:name} to {:name}, but a tunnel on it is down.",
-                trace.from,
-                trace.to
-            );
-            trace.conclude(Answer::Unknown, text);
-            trace.finding = Some(finding.key.clone());
-            trace.remedy = text!("{}. {}", finding.what, finding.remedy);
+        let text = text!(
+            "The rows show a path from {:name} to {:name}, but a tunnel on it {}.",
+            trace.from,
+            trace.to,
+            if silence.is_some() {
+                "has never answered"
+            } else {
+                "is down"
+            }
+        );
+        trace.conclude(Answer::Unknown, text);
+        if let Some(issue) = issue {
+            trace.remedy = text!("{}. {}", issue.what, issue.remedy);
+            trace.finding = Some(issue.key);
         }
     }
 
     /// Returns the ports of a leg. If a zone has several on the switch, they are those of the worst path.
     fn worst_path(&self, leg: &Leg) -> Option<(usize, usize)> {
         let layout = self.layout;
-        let paths = layout.between(layout.find_zone(&leg.from)?, layout.find_zone(&leg.to)?);
-        let paths = paths.filter(|(from, _)| layout.port(*from).switch == leg.switch);
+        let near = layout.on_switch(layout.find_zone(&leg.from)?, &leg.switch);
+        let far = layout.on_switch(layout.find_zone(&leg.to)?, &leg.switch);
+        let paths = near
+            .iter()
+            .flat_map(|from| far.iter().map(|to| (*from, *to)));
+        let paths = paths.filter(|(from, to)| layout.is_path(*from, *to));
         let is_next_hop = |port| {
             layout
                 .port(port)

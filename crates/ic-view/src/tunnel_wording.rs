@@ -10,8 +10,7 @@ use crate::view::{
 /// What an answer does not prove.
 pub const ECHO: &str = "An echo ends at the far router, so the way on to the pods is not tested.";
 /// What the other gateways are, and what their state does not prove.
-pub const OTHER_GATEWAYS: &str =
-    "A failover may need their tunnels. Whether OVN would choose them is not known.";
+pub const OTHER_GATEWAYS: &str = "No path measures some of their tunnels, which a failover or a transit router may need. Whether OVN would choose them is not known.";
 /// Maximum number of names in a sentence about publishers. The others are counted.
 const MAX_NAMES: usize = 12;
 
@@ -118,12 +117,16 @@ pub fn other_gateways(tunnels: &Tunnels) -> impl Iterator<Item = Text> {
 /// Returns the sentence that counts the other gateways that are not shown. `None` if there are none.
 pub fn gateways_left_out(rest: impl Iterator<Item = Reach>) -> Option<String> {
     let rest = Vec::from_iter(rest);
-    let parts = Reach::ALL.into_iter().filter_map(|state| {
-        let number = rest.iter().filter(|it| **it == state).count();
-        (number > 0).then(|| format!("{} {}", count(number as u64), state.words()))
-    });
-    let (all, parts) = (counted(rest.len(), "gateway"), Vec::from_iter(parts));
-    (!rest.is_empty()).then(|| format!("{all} not shown: {}.", sentence_list(&parts)))
+    let states = reaches(|state| rest.iter().filter(|it| **it == state).count());
+    let all = counted(rest.len(), "gateway");
+    (!rest.is_empty()).then(|| format!("{all} not shown: {states}."))
+}
+
+/// Returns the number of gateways or tunnels in each state, the worst first: `1 cut off and 2 reachable`.
+pub fn reaches(number_of: impl Fn(Reach) -> usize) -> String {
+    let present = Reach::ALL.into_iter().filter(|it| number_of(*it) > 0);
+    let parts = present.map(|it| format!("{} {}", count(number_of(it) as u64), it.words()));
+    sentence_list(&Vec::from_iter(parts))
 }
 
 fn hosts(

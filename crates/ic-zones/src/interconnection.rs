@@ -7,6 +7,7 @@ use ic_addresses::{Mac, PortAddresses, route_prefix};
 use ic_rows::listing::{ListedZone, Listing};
 use ic_rows::routes::Origin;
 use ic_rows::row::{Row, RowChange, RowId};
+use ic_rows::switches::ROUTER_PORT;
 use ipnet::IpNet;
 
 /// A gateway chassis.
@@ -32,6 +33,8 @@ pub struct TransitPort {
     pub networks: Vec<IpNet>,
     /// The chassis name of its gateway. `None` if it is not bound.
     pub gateway: Option<String>,
+    /// Whether it is known to be a router's. Any other port, such as that of a VM, need not answer an echo.
+    pub is_router: bool,
 }
 
 /// A route that a zone advertises.
@@ -64,6 +67,8 @@ pub struct Interconnection {
     pub gateways: Vec<Gateway>,
     /// Sorted by zone and switch.
     pub ports: Vec<TransitPort>,
+    /// The zone and the router's name for each port of a transit router. Its row does not name a gateway.
+    pub transit_router_ports: Vec<(String, String)>,
     pub offers: Vec<Offer>,
     /// The tunnel key of each transit switch.
     pub switch_keys: HashMap<String, i64>,
@@ -93,7 +98,6 @@ impl Interconnection {
         for zone in listing.zones {
             all.add_zone(zone);
         }
-        // The ports of transit routers have no tunnels of their own.
         all.ports
             .retain(|it| all.switch_keys.contains_key(&it.switch));
         all.gateways.sort_by(|a, b| a.chassis.cmp(&b.chassis));
@@ -126,6 +130,11 @@ impl Interconnection {
             });
         }
         for port in zone.ports {
+            if port.kind.as_deref() == Some(ROUTER_PORT) {
+                self.transit_router_ports
+                    .push((zone.name.clone(), port.switch));
+                continue;
+            }
             let addresses = PortAddresses::new(&port.address);
             let hosts = addresses.bare.into_iter().map(IpNet::from);
             self.ports.push(TransitPort {
@@ -136,6 +145,7 @@ impl Interconnection {
                 mac: addresses.mac,
                 networks: addresses.networks.into_iter().chain(hosts).collect(),
                 gateway: port.gateway.filter(|it| !it.is_empty()),
+                is_router: port.is_router,
             });
         }
         self.offers.extend(zone.routes.into_iter().filter_map(|it| {
@@ -222,6 +232,7 @@ mod tests {
             chassis: None,
             tunnel_key: 1,
             address: "02:00:00:00:00:01 169.254.100.1/24,fd00::1/112 10.0.0.1".into(),
+            is_router: true,
         };
         let mut all = Interconnection::default();
         all.add_zone(ListedZone {

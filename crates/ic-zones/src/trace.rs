@@ -133,7 +133,8 @@ impl Evidence {
         let probe = self.probe_routers(runs, pairs, are_zones);
         // The rows of a zone that advertises nothing say too little. Other findings make them unreliable.
         let has_finding = trace.finding.is_some() && !trace.has_path && !is_about_no_subnet(trace);
-        let is_reliable = trace.answer != Answer::Unknown || !has_finding;
+        let is_reliable =
+            trace.answer != Answer::Unknown || !(has_finding || trace.has_dead_tunnel());
         let has_failed = !runs.failures.is_empty();
         match probe.worst().map(|it| (it, &it.outcome)) {
             Some((journey, Outcome::Lost(fault))) => self.conclude_lost(trace, &probe, journey, fault),

@@ -300,7 +300,7 @@ mod tests {
             (
                 PUBLISH,
                 r#"[{"zone":"az1","gateway":"gw"}]"#,
-                "error: the southbound database does not have",
+                "error: it is starting or has no quorum",
             ),
             (
                 PUBLICATIONS,

@@ -445,10 +445,7 @@ impl Observer {
         });
         view.notes.extend(view.not_joined_note());
         if let Some(tunnels) = &view.tunnels {
-            let is_sound = tunnels.counts.up > 0
-                && tunnels.counts.up == tunnels.counts.tested()
-                && tunnels.unmeasured_faults == 0;
-            let list = if is_sound {
+            let list = if tunnels.is_sound() {
                 &mut view.checks
             } else {
                 &mut view.notes

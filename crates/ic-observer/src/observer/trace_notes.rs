@@ -5,7 +5,7 @@ use ic_paths::TraceRequest;
 use ic_tunnels::survey::Survey;
 use ic_view::text::{Text, text};
 use ic_view::unseen::add_key_flags;
-use ic_view::view::{Connection, Finding, FindingKind, PathState, Timestamp, Trace};
+use ic_view::view::{Answer, Connection, Finding, FindingKind, PathState, Timestamp, Trace};
 
 use super::Observer;
 
@@ -28,6 +28,19 @@ impl Observer {
             );
             return Err(text!("{}`--host`.", text));
         }
+        // A member that has just started may get its rows only with its quorum.
+        if self.zones.iter().next().is_none() && !self.is_served(now) {
+            let mut trace = Trace {
+                time: now,
+                from: from.to_owned(),
+                to: to.to_owned(),
+                ..Trace::default()
+            };
+            trace.conclude_unknown(
+                &"this server is starting or has no quorum, and has no rows yet".into(),
+            );
+            return Ok(self.step.applied(trace));
+        }
         let paths = self.tunnels.view.iter().flat_map(|tunnels| &tunnels.paths);
         let dead = paths.filter(|path| path.assumed_state() == PathState::Down);
         let dead_paths = dead
@@ -43,8 +56,15 @@ impl Observer {
             },
         )?;
         let survey = self.tunnels.survey(now);
+        let is_behind = !self.members.databases(now).is_empty() && !self.is_served(now);
         for (_, trace) in &mut all.traces {
             self.complete_trace(trace, survey.as_ref());
+            // The link may be among the rows that this server has yet to get.
+            if is_behind && trace.answer == Answer::NoPath {
+                let reason = "a link is missing, but this server is starting or has no quorum";
+                trace.conclude_unknown(&reason.into());
+                (trace.finding, trace.remedy, trace.commands) = Default::default();
+            }
         }
         Ok(self.step.applied(all.combined()))
     }
@@ -69,7 +89,7 @@ impl Observer {
         self.guard.explain_trace(&self.contents, trace);
         trace.check_against(self.tracker.findings());
         if let Some(survey) = survey {
-            survey.explain(trace, self.tracker.findings());
+            survey.explain(trace, self.tracker.accepted());
         }
         add_key_flags(
             &mut trace.checks,

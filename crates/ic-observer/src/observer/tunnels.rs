@@ -104,14 +104,17 @@ impl Observer {
     /// Takes a gateway's publication.
     ///
     /// # Errors
-    /// If the rows do not have the gateway.
+    /// If the rows do not have the gateway, or are not known yet.
     pub fn publish(&mut self, now: Timestamp, publication: Publication) -> Result<(), String> {
         let TunnelResults { store, layout, .. } = &mut self.tunnels;
-        store.publish(
-            now,
-            layout.get_or_insert_with(|| layout_of(&self.contents)),
-            publication,
-        )
+        let layout = layout.get_or_insert_with(|| layout_of(&self.contents));
+        store.publish(now, layout, publication).map_err(|why| {
+            if self.is_served(now) {
+                why
+            } else {
+                "it is starting or has no quorum, and so does not know this gateway yet".to_owned()
+            }
+        })
     }
 
     /// Takes the publications of another member, which have arrived at `time`.

@@ -2,11 +2,12 @@
 
 use ic_rows::row::{Row, RowChange};
 use ic_rows::testing::rows::changes;
+use ic_tunnels::publication::Publication;
 use ic_view::acceptance::StoredAcceptance;
 use ic_view::view::{Answer, FindingKind, Timestamp};
 
 use crate::observer::Observer;
-use crate::reports::member::Commit;
+use crate::reports::member::{Commit, DatabaseReport, MemberReport};
 
 /// A time after the delay of all findings about rows.
 const LATER: Timestamp = 40_000;
@@ -51,6 +52,24 @@ fn critical_finding_on_the_way_takes_the_path_back_while_it_counts() {
     assert_eq!(answer(&mut observer), (Answer::Unknown, false));
     accept(&mut observer, FindingKind::TunnelAddressTwice);
     assert_eq!(answer(&mut observer), (Answer::Path, true));
+}
+
+#[test]
+fn server_that_is_starting_knows_no_answer_and_no_gateway() {
+    let mut observer = Observer::new("s".to_owned());
+    assert_eq!(answer(&mut observer), (Answer::Unknown, false));
+    let refusal = observer.publish(LATER, Publication::default());
+    assert!(refusal.is_err_and(|why| why.starts_with("it is starting")));
+
+    // Only the southbound database is loaded.
+    let mut observer = observe("join az2 42");
+    let report = MemberReport {
+        host: "s".to_owned(),
+        databases: vec![DatabaseReport::default()],
+        ..MemberReport::default()
+    };
+    observer.report(LATER, report);
+    assert_eq!(answer(&mut observer), (Answer::Unknown, false));
 }
 
 #[test]

@@ -2,7 +2,8 @@
 //! the faults to inject.
 //!
 //! Zone N has the gateways azNa, azNb and azNc at 192.168.N.1 to .3. The second is active for `ts1`, and the first for
-//! `ts0` and `ts2`. With `storage`, those of az2 also have 10.99.2.1 to .3, which only answer with `routed`.
+//! `ts0` and `ts2`. With `storage`, those of az2 also have 10.99.2.1 to .3, which only answer with `routed`. With
+//! `tenants=N`, the first gateways have N switches. `vm=N` gives zone N a VM on `ts0`, and `no-router=N` takes its router.
 
 mod peers;
 mod watching;
@@ -58,7 +59,23 @@ fn rows(line: Line) -> Interconnection {
                 tunnels,
             });
         }
-        for s in 0..number(line, "switches").unwrap_or(1) {
+        if line.list("vm").is_some_and(|it| it.contains(&(n as u64))) {
+            add(Row::Port {
+                zone,
+                name: format!("vm{n}"),
+                switch: "ts0".into(),
+                kind: Some("transit-switch-port".into()),
+                gateway: Some(hosts[0].clone()),
+                address: format!("02:00:00:00:ff:0{n} 169.254.0.10{n}"),
+                key: 100 + n,
+                router: String::new(),
+            });
+        }
+        let tenants = number(line, "tenants");
+        for s in 0..tenants.or(number(line, "switches")).unwrap_or(1) {
+            let [high, low] = s.to_be_bytes();
+            let address = format!("169.{}.{low}.{n}", 254 - high);
+            let gateway = if tenants.is_some() { 0 } else { s % 2 };
             let switch = format!("ts{s}");
             add(Row::Datapath {
                 switch: switch.clone(),
@@ -66,13 +83,16 @@ fn rows(line: Line) -> Interconnection {
                 is_router: false,
                 owner: None,
             });
+            if line.value("no-router") == Some(n as u64) {
+                continue;
+            }
             add(Row::Port {
                 zone,
                 name: format!("ts{s}-az{n}"),
                 switch: switch.clone(),
                 kind: None,
-                gateway: Some(hosts[usize::from(s % 2)].clone()),
-                address: format!("02:00:00:00:0{s}:0{n} 169.254.{s}.{n}/24"),
+                gateway: Some(hosts[usize::from(gateway)].clone()),
+                address: format!("02:00:00:{high:02x}:{low:02x}:0{n} {address}/24"),
                 key: n,
                 router: String::new(),
             });
@@ -81,7 +101,7 @@ fn rows(line: Line) -> Interconnection {
                 switch,
                 table: String::new(),
                 prefix: format!("10.{n}.0.0/16"),
-                next_hop: format!("169.254.{s}.{n}"),
+                next_hop: address,
                 origin: "connected".into(),
                 names_router: None,
                 marks: Default::default(),

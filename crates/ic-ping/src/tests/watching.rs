@@ -1,10 +1,12 @@
 //! Runs the scripts in `testdata/watching`. `start` makes a publisher on az1a. Each `run SECONDS` plays rounds with the
-//! faults of its line, and prints the changes of the first path's state, and what was sent.
+//! faults of its line, and prints the changes of the first path's state, and what was sent. `count SECONDS` prints
+//! those of all paths instead. `only=N` limits the faults to `tsN`, and `queue=N` drops a round's packets after the Nth.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use ic_view::tunnel_wording::states;
 use ic_view::view::PathState;
 use ovsdb_testkit::{Line, check_directory};
 
@@ -58,11 +60,15 @@ impl Scene {
             self.watcher
                 .received(number, None, self.now + delay.saturating_sub(ROUND));
         }
-        let flaps = line.value("flap").is_some_and(|down| {
-            self.now.as_secs() % line.value("every").unwrap_or(2 * down) < down
-        });
-        for number in numbers {
+        for (place, number) in (0..).zip(numbers) {
             let (tunnel, probe) = self.watcher.request(number);
+            let is_spared = line
+                .value("only")
+                .is_some_and(|it| 100 + it != u64::from(tunnel.switch_key));
+            let line = if is_spared { Line("") } else { line };
+            let flaps = line.value("flap").is_some_and(|down| {
+                self.now.as_secs() % line.value("every").unwrap_or(2 * down) < down
+            });
             small += usize::from(probe.is_some_and(|it| it.size == MIN_SIZE));
             large += usize::from(probe.is_some_and(|it| it.size > MIN_SIZE));
             let chance = BuildHasherDefault::<DefaultHasher>::default()
@@ -72,6 +78,7 @@ impl Scene {
             let is_lost = line.has("down")
                 || !is_routed(line, tunnel)
                 || flaps
+                || line.value("queue").is_some_and(|it| place >= it)
                 || chance < line.value("loss").unwrap_or(0)
                 || probe.is_some_and(|it| {
                     outer.is_none() || line.value("dead-flow") == Some(it.flow as u64)
@@ -131,9 +138,25 @@ impl Scene {
         lines
     }
 
+    fn count(&mut self, line: Line) -> Vec<String> {
+        let (mut lines, mut most) = (Vec::new(), 0);
+        for second in 1..=line.number(1) {
+            let (small, large) = self.round(line);
+            most = most.max(small + large);
+            let shown = states(self.watcher.publication().counts());
+            if shown != self.shown && (!line.has("briefly") || second == line.number(1)) {
+                lines.push(format!("{second} s: {shown}"));
+                self.shown = shown;
+            }
+        }
+        lines.push(format!("at most {most} echoes in a round"));
+        lines
+    }
+
     fn handle(&mut self, line: Line) -> Vec<String> {
         match line.word(0) {
             "run" => return self.run(line),
+            "count" => return self.count(line),
             "start" => *self = Scene::default(),
             _ => assert_eq!(line.word(0), "replan"),
         }
@@ -185,6 +208,24 @@ fn random_loss_is_never_an_outage_or_an_mtu_and_lasts_only_if_it_is_heavy() {
 }
 
 #[test]
+fn many_tenants_do_not_turn_stray_losses_into_a_fault() {
+    let mut scene = Scene::default();
+    scene.handle(Line("start tenants=100"));
+    scene.handle(Line("run 20"));
+    let failing = (0..80).map(|_| {
+        for _ in 0..5 {
+            scene.round(Line("loss=1"));
+        }
+        let counts = scene.watcher.publication().counts();
+        counts.up < counts.tested()
+    });
+    let failing = Vec::from_iter(failing);
+    let longest = failing.split(|it| !it).map(<[bool]>::len).max();
+    // Four of these steps would be a finding.
+    assert!(longest < Some(4), "{longest:?}");
+}
+
+#[test]
 fn many_targets_take_turns_and_still_retry_at_once() {
     let mut scene = Scene::default();
     scene.handle(Line("start switches=10"));
@@ -197,9 +238,16 @@ fn many_targets_take_turns_and_still_retry_at_once() {
     };
     let mut plan = plan_own_ports(&all, &host).expect("a gateway");
     plan.targets = plan.targets.iter().cycle().take(1000).cloned().collect();
+    // Each has a tunnel of its own.
+    for (target, number) in plan.targets.iter_mut().zip(0_u16..) {
+        let [high, low] = number.to_be_bytes();
+        target.path.as_mut().expect("a path").tunnel.outer.1 = [198, 18, high, low].into();
+    }
     scene.watcher = Watcher::default();
     scene.watcher.follow(&plan);
-    let rounds: Vec<_> = (0..290).map(|_| scene.round(Line(""))).collect();
+    let rounds: Vec<_> = (0..290)
+        .map(|_| scene.round(Line("reply-from=1")))
+        .collect();
     assert!(rounds.iter().all(|(small, large)| small + large < 1000));
     assert_eq!(scene.watcher.publication().counts().up, 1000);
     let down = (0..6).map(|_| {

@@ -90,8 +90,11 @@ fn add_row(
             gateway,
             address,
             key,
+            router,
             ..
         } => zone.ports.push(ListedPort {
+            // A release that writes no type has no `tsp-add` either. A link to another switch has no addresses.
+            is_router: address != "unknown" && (kind.is_none() || !router.is_empty()),
             chassis: requested_chassis.get(name.as_str()).copied().cloned(),
             name,
             switch,

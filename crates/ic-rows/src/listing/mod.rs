@@ -93,6 +93,9 @@ pub struct ListedPort {
     pub chassis: Option<String>,
     pub tunnel_key: i64,
     pub address: String,
+    /// Whether a zone's router is attached to a transit switch here, rather than a VM or another switch.
+    #[serde(skip)]
+    pub is_router: bool,
 }
 
 #[derive(Debug, Serialize)]

@@ -9,8 +9,8 @@ use crate::survey::Survey;
 /// What speaks against an end of a cut. Each field outweighs those below it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Suspicion {
-    /// Whether its zone can fail over at all.
-    has_sibling: bool,
+    /// Whether the tunnel can be needed at this end: its zone can fail over, or may be using it today.
+    is_needed: bool,
     /// Whether nothing at all is known to pass there in this direction.
     is_isolated: bool,
     /// The cuts in this direction at its zone, as from a site's firewall, and at the gateway itself.
@@ -55,19 +55,20 @@ impl Survey<'_> {
             listeners.add_cut(cut.to, pairs.zone(cut.to));
         }
         for placed in &mut cuts {
+            let (from, to) = (placed.from, placed.to);
             placed.cut.is_sender_blamed =
-                self.suspicion(&senders, placed.from) > self.suspicion(&listeners, placed.to);
+                self.suspicion(&senders, from, to) > self.suspicion(&listeners, to, from);
         }
         self.group_cuts(&mut cuts, &open);
         let ids = |it: &PlacedCut| (pairs.id(it.from), pairs.id(it.to));
         cut_offs.cuts = cuts.iter().map(|it| (ids(it), it.cut)).collect();
     }
 
-    fn suspicion(&self, side: &Side, gateway: usize) -> Suspicion {
+    fn suspicion(&self, side: &Side, gateway: usize, far: usize) -> Suspicion {
         let pairs = &self.layout.pairs;
         let is_standby = self.layout.of_gateway[gateway].is_empty();
         Suspicion {
-            has_sibling: pairs.has_sibling(gateway),
+            is_needed: pairs.has_sibling(gateway) || pairs.may_be_in_use(gateway, far),
             is_isolated: is_standby && !side.passing.contains(&gateway),
             zone_cuts: side.zone_cuts[&pairs.zone(gateway)],
             own_cuts: side.own_cuts[&gateway],

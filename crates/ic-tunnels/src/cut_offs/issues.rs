@@ -79,10 +79,19 @@ impl Survey<'_> {
                 .union(&far_zones)
                 .map(|it| text!("{:name}", layout.zone(*it))),
         );
-        issue.effect = text!(
-            "After a failover that needs these tunnels, traffic between {} would probably be lost.",
-            named(all_zones.into_iter(), "zones")
-        );
+        let all_zones = named(all_zones.into_iter(), "zones");
+        issue.effect = if cuts.iter().any(|it| pairs.may_be_in_use(it.from, it.to)) {
+            text!(
+                "Traffic between {} that needs these tunnels is probably lost. A transit router, or a port that is not a \
+                 router's, may be using them now.",
+                all_zones
+            )
+        } else {
+            text!(
+                "After a failover that needs these tunnels, traffic between {} would probably be lost.",
+                all_zones
+            )
+        };
         issue.evidence = self.cut_evidence(cuts);
         issue.subjects = zones
             .iter()

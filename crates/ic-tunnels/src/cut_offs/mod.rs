@@ -1,4 +1,4 @@
-//! Finds the gateways that a failover would find cut off, from the marked packets that their peers have heard.
+//! Finds the gateways that are cut off where no path shows it, from the marked packets that their peers have heard.
 //!
 //! A *cut* is one direction between two gateways in which no marked packet has arrived for over a minute. Only a packet
 //! that arrives, or a change of the rows, ends it.

@@ -45,7 +45,7 @@ impl<'a> Reports<'a> {
     }
 
     /// Returns the report of a gateway, if it is about the present rows.
-    fn report(&self, gateway: usize) -> Option<&'a PeerReport> {
+    pub(super) fn report(&self, gateway: usize) -> Option<&'a PeerReport> {
         let report = self.publication(gateway)?.peers.as_ref()?;
         (report.digest == self.pairs.peers(gateway).digest).then_some(report)
     }

@@ -2,11 +2,13 @@
 //!
 //! Zone N has the gateways Na, which is active, and Nb. A pattern is a list of beginnings of such names, or `*`.
 //! `block FROM TO` drops what is sent between them, or with `standbys` only what no path measures. `run SECONDS` prints
-//! how the findings change, and `show` the other gateways.
+//! how the findings change, and `show` the other gateways. In `rows`, the zones of `transit` have a transit router in place
+//! of the switch, those of `both` beside it, and those of `vm` a VM in place of their router.
 
 use std::collections::HashMap;
 
 use ic_rows::row::Row;
+use ic_rows::switches::ROUTER_PORT;
 use ic_view::acceptance::StoredAcceptance;
 use ic_view::finding::{Issue, MAX_SENTENCES, fingerprint};
 use ic_view::view::{FindingKind, PathState, Reach, Severity, Timestamp};
@@ -65,7 +67,19 @@ fn layout(line: Line) -> Layout {
                 tunnels: Vec::new(),
             });
         }
-        for switch in 0..switches {
+        if has("transit", n) || has("both", n) {
+            rows.push(Row::Port {
+                zone,
+                name: format!("tr-az{n}"),
+                switch: "tr".to_owned(),
+                kind: Some(ROUTER_PORT.to_owned()),
+                gateway: None,
+                address: "02:00:00:00:00:01".to_owned(),
+                key: 1,
+                router: String::new(),
+            });
+        }
+        for switch in (0..switches).filter(|_| !has("transit", n)) {
             let letter = if has("moved", n) || switch == 1 {
                 "b"
             } else {
@@ -76,8 +90,9 @@ fn layout(line: Line) -> Layout {
                 zone,
                 name: format!("ts{switch}-az{n}"),
                 switch: format!("ts{switch}"),
-                kind: None,
-                gateway: Some(format!("{n}{letter}")),
+                kind: (has("vm", n) || has("everywhere", n))
+                    .then(|| "transit-switch-port".to_owned()),
+                gateway: (!has("everywhere", n)).then(|| format!("{n}{letter}")),
                 address: "02:00:00:00:00:01 169.254.0.1/16".to_owned(),
                 key: 1,
                 router: String::new(),
@@ -246,7 +261,10 @@ impl Scene {
             .map(|(_, it)| format!("{} {}: {}", it.gateway, it.state.words(), it.note));
         let issues = self.issues.iter().filter(|_| line.has("whole"));
         let texts = issues.flat_map(|it| [&it.effect, &it.evidence]);
-        gateways.chain(texts.map(ToString::to_string)).collect()
+        let sentence = (!view.without_path.is_empty() || view.counts.total() == 0)
+            .then(|| view.text.to_string());
+        let texts = texts.map(ToString::to_string);
+        sentence.into_iter().chain(gateways).chain(texts).collect()
     }
 
     fn handle(&mut self, line: Line) -> Vec<String> {
@@ -322,6 +340,14 @@ fn peers_are_bounded_and_mostly_choose_each_other() {
             .filter(|it| pairs.peers(**it as usize).find(gateway).is_some());
         assert!(mutual.count() >= MAX_PEERS - 2);
     }
+}
+
+#[test]
+fn measured_pair_that_cannot_fail_over_takes_no_place_among_the_peers() {
+    let peers = |rows| layout(Line(rows)).pairs.peers(0).places.clone();
+    assert_eq!(peers("rows 3 single=1,2"), [2, 3]);
+    assert_eq!(peers("rows 3 single=1,2 both=1,2"), [2, 3]);
+    assert_eq!(peers("rows 3 single=1,2 vm=2"), [1, 2, 3]);
 }
 
 #[test]

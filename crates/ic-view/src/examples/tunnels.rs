@@ -57,9 +57,9 @@ fn measured(view: View, sentence: &str, state: fn(usize, usize) -> Option<PathSt
     let tunnels = Tunnels {
         text: text(sentence),
         counts: zones.iter().map(|it| it.counts).sum(),
-        unmeasured_faults: 0,
         paths: paths.collect(),
         zones,
+        ..Tunnels::default()
     };
     View {
         tunnels: Some(Arc::new(tunnels)),

@@ -368,8 +368,8 @@ finding_kinds! {
     /// Fix: Check that the gateways are up, and read their publishers' logs. If you have removed a publisher on purpose,
     /// accept the finding.
     GatewaySilent,
-    /// Paths: For a minute, no [marked packet](commands.md#the-tunnels-that-a-failover-needs) has passed between two
-    /// gateways that a failover could make a pair.
+    /// Paths: For a minute, no [marked packet](commands.md#tunnels-without-a-path) has passed between two
+    /// gateways whose tunnel a failover, a transit router or a VM's port may need.
     ///
     /// Fix: Open the tunnel's UDP port between all gateways in both directions, also in the hosts' own firewalls.
     GatewayCutOff,

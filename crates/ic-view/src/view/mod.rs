@@ -32,7 +32,7 @@ pub use guard::{
 };
 pub use impairment::Impairment;
 pub use later_versions::KindName;
-pub use other_gateways::{OtherGateway, Reach};
+pub use other_gateways::{OtherGateway, Reach, ReachCounts};
 pub use platform::Platform;
 pub use role::Role;
 pub use selection::Selection;
@@ -184,6 +184,17 @@ impl View {
     /// Returns whether the server was removed from the cluster of a database.
     pub fn is_removed(&self) -> bool {
         self.databases.iter().any(|database| database.removed)
+    }
+
+    /// Returns whether a verdict without a severity may still hide a fault: a finding is pending, or a zone is not known
+    /// to be connected, and that was not accepted.
+    pub fn is_in_doubt(&self) -> bool {
+        let is_in_doubt = |zone: &Arc<Zone>| match zone.connection {
+            Connection::Connected { .. } => false,
+            Connection::Gone { .. } => self.acceptances_about(&zone.name).next().is_none(),
+            Connection::Unknown => true,
+        };
+        !self.pending.is_empty() || self.zones.iter().any(is_in_doubt)
     }
 
     /// Returns whether both databases are served with a known leader.

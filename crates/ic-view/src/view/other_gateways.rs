@@ -1,4 +1,4 @@
-//! The gateways that a failover may need, and whether the far gateways reach them.
+//! The gateways with tunnels that no path measures, and whether the far gateways reach them.
 //!
 //! No word here says that a gateway is ready: the rows do not show whether OVN would choose it.
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
 
-/// A gateway that lacks some port of its zone, such as a standby, or any gateway that is cut off.
+/// A gateway that may need a tunnel that no path measures, such as a standby, or any gateway that is cut off.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OtherGateway {
@@ -45,5 +45,28 @@ impl Reach {
             Reach::NotTested => "not tested",
             Reach::Reachable => "reachable",
         }
+    }
+}
+
+/// The number of tunnels in each state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReachCounts {
+    pub cut_off: usize,
+    pub not_tested: usize,
+    pub reachable: usize,
+}
+
+impl ReachCounts {
+    pub fn of(self, state: Reach) -> usize {
+        match state {
+            Reach::CutOff => self.cut_off,
+            Reach::NotTested => self.not_tested,
+            Reach::Reachable => self.reachable,
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        *self == ReachCounts::default()
     }
 }

@@ -92,6 +92,12 @@ impl Trace {
         self.conclude(Answer::Unknown, text);
     }
 
+    /// Returns whether a tunnel on the way was measured as dead.
+    pub fn has_dead_tunnel(&self) -> bool {
+        let mut legs = self.ways.iter().flat_map(|way| &way.legs);
+        legs.any(|leg| leg.tunnel_state == Some(PathState::Down))
+    }
+
     /// Returns a critical finding after which the rows of a zone on the way may differ from what the zone does.
     pub fn unreliable_rows<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
         use FindingKind::{
@@ -182,9 +188,16 @@ pub struct Leg {
     pub switch: String,
     /// Its links, up to the first one that is missing.
     pub links: Vec<Link>,
-    /// What a gateway has measured of its tunnel. `None` unless a gateway runs `ping --publish`.
+    /// What a gateway has last measured of its tunnel. `None` unless a gateway runs `ping --publish`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tunnel_state: Option<PathState>,
+}
+
+impl Leg {
+    /// Returns whether one of its links is a tunnel that was measured as dead.
+    pub fn is_dead(&self, link: &Link) -> bool {
+        link.kind == LinkKind::Tunnel && self.tunnel_state == Some(PathState::Down)
+    }
 }
 
 /// A link of a path.

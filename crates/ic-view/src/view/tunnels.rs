@@ -1,6 +1,6 @@
 //! What the gateways that run `ping --publish` have measured.
 //!
-//! A *path* leads from a zone's port on a transit switch to the port of another zone, through the tunnel between their
+//! A *path* leads from a router's port on a transit switch to that of another zone, through the tunnel between their
 //! gateways. Its echo ends at the far router, so no word here says that pods reach each other.
 
 use std::collections::HashMap;
@@ -8,7 +8,7 @@ use std::iter::Sum;
 
 use serde::{Deserialize, Serialize};
 
-use super::{OtherGateway, Reach, Timestamp};
+use super::{OtherGateway, Reach, ReachCounts, Timestamp};
 use crate::text::{Text, text};
 
 /// The paths between all zones.
@@ -21,7 +21,10 @@ pub struct Tunnels {
     pub counts: PathCounts,
     /// The number of paths that have a [`TunnelPath::last_fault`], listed or not.
     pub unmeasured_faults: usize,
-    /// The zones that have a path or a publisher, by name.
+    /// The pairs of gateways that have no path, but that a transit router, or a port that is not a router's, may use.
+    #[serde(skip_serializing_if = "ReachCounts::is_empty")]
+    pub without_path: ReachCounts,
+    /// The zones that have a tunnel to test or a publisher, by name.
     pub zones: Vec<ZoneTunnels>,
     /// The paths that the gateways have listed, the worst first. A large interconnection has more.
     pub paths: Vec<TunnelPath>,
@@ -43,7 +46,7 @@ pub struct ZoneTunnels {
     pub publishers: Vec<String>,
     /// The host names of the gateways that have stopped publishing.
     pub silent_publishers: Vec<String>,
-    /// The gateways that a failover may need, the worst first.
+    /// The gateways with tunnels that no path measures, the worst first.
     pub other_gateways: Vec<OtherGateway>,
 }
 
@@ -302,6 +305,14 @@ impl<'a> PathPair<'a> {
 }
 
 impl Tunnels {
+    /// Returns whether something was measured, and nothing has failed.
+    pub fn is_sound(&self) -> bool {
+        (self.counts.up > 0 || self.without_path.reachable > 0)
+            && self.counts.up == self.counts.tested()
+            && self.unmeasured_faults == 0
+            && self.without_path.cut_off == 0
+    }
+
     /// Returns the other gateways of all zones, each with the name of its zone.
     pub fn other_gateways(&self) -> impl Iterator<Item = (&str, &OtherGateway)> {
         let zones = self.zones.iter();
@@ -338,6 +349,7 @@ impl Tunnels {
         }
         self.counts != other.counts
             || self.unmeasured_faults != other.unmeasured_faults
+            || self.without_path != other.without_path
             || reaches(self).ne(reaches(other))
             || states(self).ne(states(other))
             || publishers(self).ne(publishers(other))

@@ -339,7 +339,13 @@ pub fn restart_of_all_servers(watched: &Watched) -> Result<()> {
     watched
         .nodes()
         .try_for_each(|node| world.run(&node, "start_database").map(drop))?;
-    watched.wait_all_answer()
+    watched.wait_all_answer()?;
+    let log = world.run("az1", "cat publisher.log")?;
+    ensure!(
+        !log.contains("does not have this gateway") && !log.contains("If the"),
+        "a restart is no reason for advice:\n{log}"
+    );
+    Ok(())
 }
 
 /// Returns the events of all critical findings about tunnels that a node has ever had.

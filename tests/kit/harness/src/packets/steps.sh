@@ -421,6 +421,25 @@ add_far_subnet() {
     ovn-nbctl lr-route-add far 10.40.0.0/16 "100.65.$NUMBER.1"
 }
 
+# add_vm NAME ADDRESS/LENGTH: a VM at this gateway, on a port of the transit switch `ts` from `tsp-add`.
+add_vm() {
+    ovn-ic-nbctl tsp-add ts "$1" chassis="gw-$HOST"
+    ovn-ic-nbctl tsp-set-addr "$1" "$(mac "$1") ${2%/*}"
+    plug_pod "$1" "${2%.*}.254/${2#*/}" "${2%/*}"
+}
+
+# join_tenants COUNT: gives this zone the routers t1 and so on, each on the transit switch of its name.
+join_tenants() {
+    local n words=()
+    for ((n = 1; n <= $1; n++)); do
+        words+=(-- wait-until Logical_Switch "t$n" -- lr-add "t$n"
+            -- lrp-add "t$n" "$HOST-t$n" "$(mac "t$n")" "169.254.150.$NUMBER/24"
+            -- lsp-add "t$n" "t$n-$HOST" -- set Logical_Switch_Port "t$n-$HOST" type=router addresses=router
+            "options:router-port=$HOST-t$n" -- lrp-set-gateway-chassis "$HOST-t$n" "gw-$HOST")
+    done
+    ovn-nbctl "${words[@]}"
+}
+
 # join_spine: links a new switch `leaf` to the transit switch `spine`.
 join_spine() {
     add_switch spine
