@@ -34,16 +34,22 @@ pub fn name(name: &str) -> Markup {
 pub fn name_within(name: &str, columns: usize) -> Markup {
     if let Cow::Borrowed(plain) = visible(name)
         && plain.len() <= columns
-        && plain.is_ascii()
+        && is_plain(plain)
     {
         return html! { (plain) };
     }
     let (short, whole) = (format::cut_name(&visible(name), columns), whole_name(name));
     html! {
         @if short != whole { bdi title=(whole) { (short) } }
-        @else if short.is_ascii() { (short) }
+        @else if is_plain(&short) { (short) }
         @else { bdi { (short) } }
     }
+}
+
+/// Returns whether a name needs no element of its own. That isolates the direction of its letters, and keeps the spaces
+/// that a browser would drop.
+fn is_plain(name: &str) -> bool {
+    name.is_ascii() && name.trim() == name && !name.contains("  ")
 }
 
 /// Returns a whole name, unless it is very long.

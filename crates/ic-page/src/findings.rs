@@ -7,18 +7,20 @@ use maud::{Markup, html};
 use crate::commands::{code, command};
 use crate::elements::{age, text};
 use crate::marks::{self, MAX_LISTED};
-use crate::overlap;
+use crate::{overlap, picture};
 
 /// Returns the list. Nothing without findings.
 pub fn findings(view: &View) -> Markup {
     let left_out = view.findings.len().saturating_sub(MAX_LISTED);
+    let explained = picture::explained(view);
+    let is_explained = |finding: &Finding| explained.iter().any(|it| it.key == finding.key);
     html! {
         @if !view.findings.is_empty() {
             section.findings #findings aria-labelledby="findings-heading" {
                 h2 #findings-heading { (counts(view)) }
                 ol {
                     @for (index, finding) in view.findings.iter().take(MAX_LISTED).enumerate() {
-                        (item(view, finding, index == 0))
+                        (item(view, finding, index == 0, !is_explained(finding)))
                     }
                 }
                 @if let Some(note) = kube_ovn::note(&view.findings) { p.soft { (note) } }
@@ -70,7 +72,7 @@ fn counts(view: &View) -> String {
     }
 }
 
-fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
+fn item(view: &View, finding: &Finding, is_open: bool, with_effect: bool) -> Markup {
     let class = marks::class(finding.severity);
     html! {
         li id=(marks::anchor(&finding.key)) {
@@ -89,6 +91,7 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
                 }
                 div.more {
                     @if let Some(picture) = overlap::picture(finding) { (picture) }
+                    @if with_effect && !finding.effect.is_empty() { p { (text(&finding.effect)) } }
                     @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
                     @for line in &finding.commands { (command(&line.at, &line.line)) }
                     @if view.can_accept() {

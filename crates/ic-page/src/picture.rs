@@ -2,7 +2,7 @@
 //! lines between them.
 
 use ic_view::learning::Learned;
-use ic_view::view::{Connection, FindingKind, PathState, Port, Subject, Zone};
+use ic_view::view::{Connection, Finding, FindingKind, PathState, Port, Subject, View, Zone};
 use ic_view::{format, learning, protection};
 use maud::{Markup, html};
 
@@ -274,15 +274,20 @@ fn flagged_tile(page: &Page, zone: &Zone) -> Markup {
     }
 }
 
-/// Returns what the findings of the picture mean for traffic.
-fn effects(page: &Page) -> Markup {
-    let is_drawn = |subject: &Subject| !matches!(subject, Subject::Member(_));
-    let findings = page
-        .view
+/// Returns the findings whose effects stand below the picture.
+pub fn explained(view: &View) -> Vec<&Finding> {
+    let is_drawn =
+        |subject: &Subject| !view.zones.is_empty() && !matches!(subject, Subject::Member(_));
+    let findings = view
         .findings
         .iter()
         .filter(|finding| !finding.effect.is_empty() && finding.subjects.iter().any(is_drawn));
-    let findings: Vec<_> = findings.take(MAX_EFFECTS).collect();
+    findings.take(MAX_EFFECTS).collect()
+}
+
+/// Returns what the findings of the picture mean for traffic.
+fn effects(page: &Page) -> Markup {
+    let findings = explained(page.view);
     html! {
         @if !findings.is_empty() {
             ol.legend aria-label="What it means" {

@@ -9,7 +9,11 @@ use sha2::{Digest, Sha256};
 /// The page's only style sheet.
 pub const STYLE: &str = include_str!("style.css");
 /// The page's only script.
-pub const SCRIPT: &str = concat!(include_str!("refresh.js"), include_str!("copy.js"));
+pub const SCRIPT: &str = concat!(
+    include_str!("refresh.js"),
+    include_str!("copy.js"),
+    include_str!("links.js")
+);
 
 static POLICY: LazyLock<String> = LazyLock::new(|| {
     let hash = |text: &str| STANDARD.encode(Sha256::digest(text));

@@ -31,6 +31,10 @@ const maxAge = () => !document.hidden && document.getElementById('tunnels') ? MA
 const icon = document.querySelector('link[rel=icon]'), usualIcon = icon.href;
 const isStale = () => document.body.classList.contains('stale');
 let answered = Date.now(), loaded = answered, live, wanted = false, busy = false, probing = false;
+/* The verdict of a stale page stays at the top, so the target of a link has to stop below it. */
+const clearBanner = () => {
+  document.documentElement.style.scrollPaddingTop = isStale() ? `${document.querySelector('.verdict').offsetHeight}px` : '';
+};
 /* Takes back all that says how things are now: the verdict, and the parts of the class "health". The next update restores it. */
 const failed = error => {
   const time = new Date(answered).toUTCString(), since = `since ${time.slice(5, 11)}, ${time.slice(17, 25)} UTC`;
@@ -39,7 +43,10 @@ const failed = error => {
   document.title = document.getElementById('verdict').textContent = text;
   icon.href = icon.dataset.stale;
   for (const part of document.querySelectorAll('.health')) part.textContent = 'unknown';
+  /* The browser would replace the page by its own error. */
+  for (const button of document.querySelectorAll('form button')) button.disabled = true;
   document.body.classList.add('stale');
+  clearBanner();
 };
 const request = async (url, method, timeout) => {
   const answer = await fetch(url, { method, signal: AbortSignal.timeout(timeout) });
@@ -55,7 +62,7 @@ const load = async () => {
   update(document.body, next.body);
   if (focus !== document.activeElement) focus.focus({ preventScroll: true });
   /* The stream of a host that has crashed stays open, and is silent for ever. */
-  if (wasStale) { icon.href = usualIcon; listen() }
+  if (wasStale) { icon.href = usualIcon; clearBanner(); listen() }
 };
 const changed = async () => {
   wanted = true;
@@ -84,6 +91,7 @@ const listen = () => {
   live = new EventSource('/live');
   live.onmessage = live.onerror = changed;
 };
+addEventListener('resize', clearBanner);
 document.addEventListener('visibilitychange', listen);
 setInterval(probe, PROBE_INTERVAL);
 listen();

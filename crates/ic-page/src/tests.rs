@@ -8,7 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use ic_view::examples::{self, findings, healthy, many, no_quorum};
 use ic_view::text::text;
 use ic_view::view::{
-    Acceptance, Event, FindingKind, Gateway, Port, Severity, Subject, Subnet, Switch, Zone,
+    Acceptance, Connection, Event, Evidence, FindingKind, Gateway, LinkKind, PathState, Port,
+    Severity, Subject, Subnet, Switch, Zone,
 };
 use sha2::{Digest, Sha256};
 
@@ -621,8 +622,62 @@ fn page_says_how_to_publish_only_if_there_is_a_tunnel_and_no_publisher() {
     assert!(says(&view) && !check(&view).contains("#tunnels"));
     assert!(!says(&examples::tunnels_one_sided()));
     for zone in &mut view.zones[1..] {
+        // As with a transit router.
         let ports = &mut Arc::make_mut(zone).ports;
         ports.iter_mut().for_each(|port| port.gateway = None);
     }
+    assert!(says(&view));
+    for zone in &mut view.zones[1..] {
+        Arc::make_mut(zone).gateways.clear();
+    }
     assert!(!says(&view));
+}
+
+#[test]
+fn tick_needs_each_zone_to_be_known_as_connected() {
+    let has_tick = |view: &View| check(view).contains("<svg class=\"ok\"");
+    let mut view = healthy();
+    assert!(has_tick(&view));
+    for connection in [Connection::Unknown, Connection::Gone { since: view.time }] {
+        Arc::make_mut(&mut view.zones[1]).connection = connection;
+        assert!(!has_tick(&view) && check(&view).contains("<svg class=\"soft\""));
+    }
+}
+
+#[test]
+fn zone_that_is_only_counted_says_so() {
+    let mut view = healthy();
+    assert!(!check(&view).contains("(by count)"));
+    Arc::make_mut(&mut view.zones[1]).evidence = Some(Evidence::Count);
+    assert_eq!(check(&view).matches("(by count)").count(), 1);
+}
+
+#[test]
+fn effect_is_given_once_whatever_the_finding_is_about() {
+    let mut view = findings();
+    view.findings[0].effect = "It hurts.".into();
+    let zone = Subject::Zone(view.zones[0].name.clone());
+    for subjects in [vec![zone], vec![Subject::Member("a".into())], Vec::new()] {
+        view.findings[0].subjects = subjects;
+        assert_eq!(check(&view).matches("It hurts.").count(), 1);
+    }
+}
+
+#[test]
+fn tunnel_that_is_down_is_marked_in_a_trace() {
+    let marks = |state| {
+        let mut trace = examples::trace();
+        let leg = &mut trace.ways[0].legs[0];
+        leg.links[0].kind = LinkKind::Tunnel;
+        leg.links.truncate(1);
+        leg.tunnel_state = Some(state);
+        let query = TraceQuery {
+            from: String::new(),
+            to: String::new(),
+            result: Ok(trace),
+        };
+        let page = with_trace(&render(&healthy()), &query);
+        page.matches("class=\"dead\"").count()
+    };
+    assert_eq!([PathState::Up, PathState::Down].map(marks), [0, 1]);
 }

@@ -63,7 +63,7 @@ fn section(query: Option<&TraceQuery>, switch: Option<&String>) -> Markup {
                 @for (label, field, value) in fields {
                     label {
                         span.soft { (label) } " "
-                        input name=(field) value=[value.map(|value| visible(value.trim()))] required placeholder="address, subnet or zone"
+                        input name=(field) value=[value.map(|value| visible(value))] required placeholder="address, subnet or zone"
                             autocapitalize="off" autocomplete="off" spellcheck="false";
                     }
                 }
@@ -158,7 +158,7 @@ fn way(trace: &Trace, way: &Way) -> Markup {
                 }
                 dl.links {
                     @for one in &leg.links {
-                        (link(one.kind.name(), one.is_missing, html! {
+                        (link(one.kind.name(), one.is_missing, leg.is_dead(one), html! {
                             (text(&one.text))
                             @if let Some(since) = one.since { ", for " (age(trace.time, since)) }
                         }))
@@ -167,16 +167,16 @@ fn way(trace: &Trace, way: &Way) -> Markup {
             }
             @if let Some(missing) = &way.missing {
                 @if way.legs.is_empty() { h4 { "To " (name(&way.to)) } }
-                dl.links { (link("route", true, text(missing))) }
+                dl.links { (link("route", true, false, text(missing))) }
             }
             @for note in &way.notes { p.soft { (text(note)) } }
         }
     }
 }
 
-fn link(kind: &str, is_missing: bool, content: Markup) -> Markup {
+fn link(kind: &str, is_missing: bool, is_dead: bool, content: Markup) -> Markup {
     html! {
-        div.missing[is_missing] {
+        div.missing[is_missing].dead[is_dead] {
             dt { @if is_missing { span.vh { "not in the databases: " } } (kind) }
             dd { (content) }
         }

@@ -28,7 +28,10 @@ pub fn tunnels(view: &View) -> Markup {
     html! {
         section.wide.tunnels #tunnels aria-labelledby="tunnels-heading" {
             h2 #tunnels-heading { "Tunnels" }
-            p { span.health { (text(&tunnels.text)) } " " span.soft { (tunnel_wording::ECHO) } }
+            p {
+                span.health { (text(&tunnels.text)) }
+                @if tunnels.counts.total() > 0 { " " span.soft { (tunnel_wording::ECHO) } }
+            }
             @if !pairs.is_empty() {
                 table {
                     thead { tr {
@@ -50,7 +53,7 @@ pub fn tunnels(view: &View) -> Markup {
     }
 }
 
-/// Returns the table of the gateways that a failover may need, the worst first.
+/// Returns the table of the gateways with tunnels that no path measures, the worst first.
 fn other_gateways(tunnels: &Tunnels) -> Markup {
     let mut gateways = Vec::from_iter(tunnels.other_gateways());
     gateways.sort_by_key(|(_, it)| it.state.rank());
@@ -84,9 +87,10 @@ fn other_gateways(tunnels: &Tunnels) -> Markup {
 
 fn how_to_publish(view: &View) -> Markup {
     let zones = view.zones.iter();
-    let bound = zones.filter(|zone| zone.ports.iter().any(|port| port.gateway.is_some()));
+    // The port of a transit router does not name its gateway.
+    let joined = zones.filter(|zone| !zone.ports.is_empty() && !zone.gateways.is_empty());
     html! {
-        @if bound.count() >= 2 {
+        @if joined.count() >= 2 {
             p.soft.untested {
                 "The tunnels are not tested. To watch them, run this on each gateway: "
                 (code("ovn-ic-db ping --publish --host ADDRESS"))
@@ -112,7 +116,7 @@ fn rows(view: &View, pair: &PathPair) -> Markup {
                 @for (label, figure) in FIGURES.iter().zip(tunnel_wording::figures(pair)) {
                     td.figure data-is=(label.to_lowercase()) { (figure.unwrap_or_default()) }
                 }
-                td.figure data-is="age" { (age(view, tunnel_wording::measured(pair))) }
+                td.figure.health data-is="age" { (age(view, tunnel_wording::measured(pair))) }
             }
             @if !note.is_empty() { tr.note { td colspan="8" { (text(&note)) } } }
         }
@@ -140,7 +144,9 @@ pub fn fact(view: &View, tunnels: &Tunnels) -> Markup {
     let worst = severities.min_by_key(|it| it.severity);
     html! {
         a class=[worst.map(|it| class(it.severity))] href="#tunnels" {
-            @if tunnels.counts.total() == 0 { "none" } @else { (tunnel_wording::states(tunnels.counts)) }
+            @if tunnels.counts.total() > 0 { (tunnel_wording::states(tunnels.counts)) }
+            @else if tunnels.without_path.is_empty() { "none" }
+            @else { "only marked packets" }
             // The paths may all be up, and then do not explain the colour.
             @match worst.map(|it| it.kind) {
                 Some(FindingKind::GatewaySilent) => "; a gateway is silent",

@@ -32,7 +32,7 @@ pub fn verdict(view: &View) -> Markup {
 /// Returns the sign of the verdict. Each has its own shape, so that colour is not needed.
 fn sign(view: &View) -> Markup {
     match view.verdict.severity {
-        None if !view.pending.is_empty() => html! {
+        None if view.is_in_doubt() => html! {
             svg.soft viewBox="0 0 24 24" aria-hidden="true" {
                 circle cx="12" cy="12" r="10.5" fill="none" stroke="currentColor" stroke-width="2" stroke-dasharray="4" {}
             }

@@ -3,7 +3,7 @@
 use ic_view::finding::shell_argument;
 use ic_view::format;
 use ic_view::learning::{self, Learned};
-use ic_view::view::{Connection, FindingKind, Port, Subnet, Writer, Zone};
+use ic_view::view::{Connection, Evidence, FindingKind, Port, Subnet, Writer, Zone};
 use maud::{Markup, Render, html};
 
 use crate::commands::code;
@@ -75,7 +75,7 @@ fn rows(page: &Page, zone: &Zone, has_details: bool) -> Markup {
     let marked = page.marks.zone(&zone.name);
     let anchor = anchor(zone);
     html! {
-        tbody id=(anchor) {
+        tbody.brief[!has_details] id=(anchor) {
             tr {
                 th scope="row" { a href={ "#" (anchor) } { (name(&zone.name)) } (marks(marked.own.iter().copied())) }
                 td.health data-is="connection" { (connection(page, zone, marked)) }
@@ -107,7 +107,10 @@ fn without_details(zone: &Zone) -> Markup {
 fn connection(page: &Page, zone: &Zone, marked: &ZoneMarks) -> Markup {
     match zone.connection {
         Connection::Unknown => html! { span.soft { "unknown" } },
-        Connection::Connected { since } => html! { "connected for " (age(page.view, since)) },
+        Connection::Connected { since } => html! {
+            "connected for " (age(page.view, since))
+            @if zone.evidence == Some(Evidence::Count) { " (by count)" }
+        },
         Connection::Gone { since } if has(&marked.own, FindingKind::ZoneGone) => {
             html! { b.crit { "disconnected for " (age(page.view, since)) } }
         }

@@ -201,6 +201,7 @@ const IS_CURRENT: &str = "!document.title.includes('answer')
     && document.querySelector('link[rel=icon]').href == window.icon
     && document.querySelector('.verdict svg').checkVisibility()
     && !document.querySelector('p.if-stale').checkVisibility()
+    && !document.querySelector('form button:disabled')
     && document.getElementById('databases').innerText.includes('standalone')";
 
 /// Whether the page has taken back all that says how things are now.
@@ -209,6 +210,7 @@ const IS_STALE: &str = r"/answer from the server since \d\d \w+, [\d:]{8} UTC/.t
     && document.querySelector('link[rel=icon]').href != window.icon
     && !document.querySelector('.verdict svg').checkVisibility()
     && document.querySelector('p.if-stale').checkVisibility()
+    && !document.querySelector('form button:enabled')
     && [...document.querySelectorAll('[data-is=connection], [data-is=northbound]')].every(it => it.textContent == 'unknown')";
 
 const PREFIX: &str = "staging-eu-central-cluster-";
@@ -295,6 +297,41 @@ fn check_selection(browser: &Browser, server: &Standalone) -> Result<()> {
     Ok(())
 }
 
+/// Checks on a phone's screen that a link opens its finding, and what is left of a zone without details.
+fn check_many_zones(browser: &Browser, server: &Standalone) -> Result<()> {
+    let names = (1..=70).map(|it| format!("zone{it}"));
+    register(server, names.chain(["two  spaces".to_owned()]))?;
+    browser.wait_until("document.getElementById('zones').innerText.includes('two  spaces')")?;
+    browser.wait_until(
+        "['gateways', 'ports'].every(it => document.querySelector(`.brief [data-is=${it}]`).checkVisibility())",
+    )?;
+    browser.wait_until("document.querySelector('a.no:not(.pending)') != null")?;
+    // The second click does not change the address.
+    for _ in 0..2 {
+        let is_opened = browser.value(
+            "(link => {
+                const details = document.getElementById(link.hash.slice(1)).firstElementChild;
+                details.open = false;
+                link.click();
+                return details.open;
+            })(document.querySelector('a.no:not(.pending)'))",
+        )?;
+        ensure!(is_opened == true, "the finding stays closed");
+    }
+    Ok(())
+}
+
+/// Checks that the banner of a stale page does not hide the target of a link.
+fn check_banner(browser: &Browser) -> Result<()> {
+    let gap = browser.value(
+        "document.querySelector('nav a[href=\"#zones\"]').click(),
+            document.getElementById('zones').getBoundingClientRect().top
+                - document.querySelector('.verdict').getBoundingClientRect().bottom",
+    )?;
+    ensure!(gap.as_f64().is_some_and(|it| it >= 0.0), "{gap}");
+    Ok(())
+}
+
 /// Answers with status 503 at the address of a server that was killed, until the page says so.
 fn check_error_status(browser: &Browser, http: SocketAddr) -> Result<()> {
     let listener = wait_for("the port", || Ok(TcpListener::bind(http).ok()))?;
@@ -337,11 +374,13 @@ fn page_fits_a_phone_copies_commands_and_notices_a_failed_server() -> Result<()>
     check_layout(&browser)?;
     check_copy(&browser, &server, &query)?;
     check_selection(&browser, &server)?;
+    check_many_zones(&browser, &server)?;
     let console = browser.console()?;
     ensure!(console.is_empty(), "{console:#?}");
 
     server.node.kill9();
     browser.wait_until(IS_STALE)?;
+    check_banner(&browser)?;
     check_error_status(&browser, server.http())?;
     server.start_again()?;
     browser.wait_until(IS_CURRENT)
