@@ -30,7 +30,7 @@ fn wait_until_sound(world: &World) -> Result<()> {
     world.wait_all_reach()
 }
 
-/// OVN 26.09 does not lose a key by itself, so the test removes it while `ovn-ic` is paused.
+/// OVN 26.09 misses a key only by chance, so the test removes one while `ovn-ic` is paused.
 fn missing_key_is_named(world: &World) -> Result<()> {
     world.run(
         "az2",

@@ -123,7 +123,7 @@ impl Evidence {
         };
         let remedy = text!(
             "Without that key, no packet passes between the zones. Restart the `ovn-ic` of {:name}, or set the key by \
-             hand: after OVN 26.09, it can miss the key of a new switch or router.",
+             hand: from OVN 26.09 on, it can miss the key of a new switch or router.",
             zone.name
         );
         let switches = named.iter().filter(|copy| !copy.is_router);
