@@ -210,20 +210,17 @@ impl MonitorRegistry {
 
 /// Notifies sessions of updates so that a single worker runs them in the given order, the oldest first.
 ///
-/// That is the order of `ovsdb-server`, and an `ovn-ic` after OVN 26.09 misses tunnel keys far more often if its newer
-/// session gets an update first. tokio runs the task that was woken last before those in its queue, so the first session
-/// is woken last. Several workers keep no order.
-fn notify_in_order<'a>(mailboxes: impl Iterator<Item = &'a Arc<Mailbox>>) {
-    let mut first = None;
+/// That is the order of `ovsdb-server`. From OVN 26.09 on, an `ovn-ic` misses tunnel keys far more often if its newer
+/// session gets an update first. Several workers keep no order.
+fn notify_in_order<'a>(mailboxes: impl ExactSizeIterator<Item = &'a Arc<Mailbox>>) {
+    let are_several = mailboxes.len() > 1;
     for mailbox in mailboxes {
-        if first.is_none() && !mailbox.has_updates() {
-            first = Some(mailbox);
-        } else {
-            mailbox.notify_updates();
-        }
-    }
-    if let Some(mailbox) = first {
         mailbox.notify_updates();
+    }
+    // tokio runs the task that was woken last before those in its queue, so an empty task takes that place. Waking the
+    // oldest session last would not do: it is often the writer, which is already running.
+    if are_several {
+        tokio::spawn(async {});
     }
 }
 
@@ -282,7 +279,9 @@ mod tests {
                 }));
                 receiver.recv().await;
             }
-            notify_in_order(mailboxes.iter());
+            let running = new(0);
+            let all = Vec::from_iter([&running].into_iter().chain(&mailboxes));
+            notify_in_order(all.into_iter());
             for session in sessions {
                 session.await.expect("a session");
             }
