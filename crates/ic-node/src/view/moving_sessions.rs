@@ -111,6 +111,8 @@ mod tests {
         let start = Instant::now();
         let at = |time| start + Duration::from_millis(time);
         for (end, begin) in [(0, 0), (5, 200), (900, 20), (10, 2900), (4000, 1000)] {
+            // The observer keeps the start that a session has when it is first listed.
+            let mut first_ages = HashMap::new();
             for now in (0..12_000).step_by(10) {
                 let (mut open, mut ended) = (Vec::new(), Vec::new());
                 for (id, time) in [(1, 0), (2, 10), (3, 1500)] {
@@ -131,8 +133,11 @@ mod tests {
                     }
                 }
                 let found = count_moves_once(open, ended.into_iter(), at(now));
+                let are_counted = found.iter().all(|session| {
+                    *first_ages.entry(session.id).or_insert(session.age) >= MIN_QUIET_SESSION
+                });
                 assert!(
-                    found.len() == 3 && found.iter().all(|it| it.age >= MIN_QUIET_SESSION),
+                    found.len() == 3 && are_counted,
                     "{end} {begin} {now}: {found:?}"
                 );
             }
