@@ -115,10 +115,10 @@ pub(super) fn learn_from_file(known: &mut KnownTransactions, file: &StartFile<'_
     if has_other_mark || !is_continued {
         known.served_hosts.clear();
     }
-    // The sessions that a crash has ended may resume from any transaction since the last save.
+    // The sessions that a crash has ended may resume from the last saved transaction, or any later one.
     if let Some(saved) = known.ids.last().filter(|_| is_continued).copied() {
         let ids = file.ids.iter().copied().map(short_id);
-        admit(known, ids.skip_while(|id| *id != saved).skip(1));
+        admit(known, ids.skip_while(|id| *id != saved));
     }
     // The file's newer transactions have deleted these, just before a crash or while another release served it.
     let former = std::mem::take(&mut known.switches);

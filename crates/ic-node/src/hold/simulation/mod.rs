@@ -90,3 +90,10 @@ fn selected_seeds() -> Range<u64> {
 fn random_steps_break_no_rule() {
     play_all(selected_seeds());
 }
+
+/// In the first, a commit follows a migration before the hold has seen the database. In the second, a zone connects
+/// between the last save and a crash.
+#[test]
+fn rare_seeds_break_no_rule() {
+    play_all([1_074, 2_046]);
+}

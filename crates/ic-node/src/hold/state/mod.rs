@@ -187,7 +187,7 @@ impl HoldState {
         // The history also has the commits that the file brought.
         let is_behind =
             new_ids.is_empty() && self.known.ids.last() != Some(&short_id(version.id()));
-        if has_other_contents || is_behind {
+        if has_other_contents || is_behind || is_newly_loaded {
             self.learn_history(history, version);
         }
         self.has_news |= new_ids.len() >= MANY_COMMITS;
@@ -243,14 +243,14 @@ impl HoldState {
 
     fn learn_history(&mut self, history: &History, version: &Version) {
         let all = history_ids(history, version);
-        // The sessions that a crash has ended may resume from any transaction since the last save.
+        // The sessions that a crash has ended may resume from the last saved transaction, or any later one.
         if let Some(saved) = self.known.ids.last().copied() {
             let newer = all
                 .iter()
                 .copied()
                 .map(short_id)
                 .skip_while(|id| *id != saved);
-            known::admit(&mut self.known, newer.skip(1));
+            known::admit(&mut self.known, newer);
         }
         known::learn(&mut self.known, all);
     }

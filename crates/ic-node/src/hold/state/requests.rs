@@ -16,6 +16,9 @@ use crate::clock::milliseconds;
 use crate::hold::known::{self, short_id};
 use crate::hold::members::IdCheck;
 
+/// Time within which a held `ovn-ic` tries again if all members are up, in milliseconds. It backs off for up to 8 s.
+const MAX_RETRY_TIME: u64 = 15_000;
+
 /// A request for the northbound rows.
 pub(in crate::hold) struct Attempt<'a> {
     pub(in crate::hold) host: &'a str,
@@ -129,7 +132,15 @@ impl HoldState {
                 }
                 &mut self.held
             }
-            (Some(Reason::Loss | Reason::Founding), _) => &mut self.waiting,
+            (Some(Reason::Loss), _) => {
+                // Its `ovn-ic` has restarted, as under Kube-OVN, and must not stay held for its own former ID.
+                let former = self.held.get(&held.host);
+                if former.is_some_and(|it| now.saturating_sub(it.last) > MAX_RETRY_TIME) {
+                    self.held.remove(&held.host);
+                }
+                &mut self.waiting
+            }
+            (Some(Reason::Founding), _) => &mut self.waiting,
             (None, None) => {
                 self.waiting.remove(&held.host);
                 return false;

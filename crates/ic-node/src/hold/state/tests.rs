@@ -176,6 +176,19 @@ fn follower_keeps_its_ids_only_under_a_mark_that_continues_them() -> anyhow::Res
 }
 
 #[test]
+fn restarted_host_stops_counting_as_held_for_its_id() {
+    let mut state = marked();
+    state.admit(0, &attempt("a", FOREIGN));
+    for (now, expected) in [(8_000, 1), (16_000, 0)] {
+        assert_eq!(
+            state.admit(now, &attempt("a", None)).reason,
+            Some(Reason::Loss)
+        );
+        assert_eq!(state.held.len(), expected);
+    }
+}
+
+#[test]
 fn waiting_controller_is_only_named() {
     let mut state = standalone();
     let before = state.state_to_share(1);
