@@ -178,14 +178,14 @@ fn numbers_stand_at_what_findings_are_about() {
         ts 169.254.100.0/24
         ts1 169.254.101.0/24
         az1
-        10.16.0.0/16 1
-        10.20.0.0/24
+        10.16.0.0/16 on ts +1 1
+        10.20.0.0/24 on ts +1
         az1-worker1 +1
         2ts .41
         ts1 .41
         az2 3
-        10.17.0.0/16
-        10.21.0.0/24
+        10.17.0.0/16 on ts +1
+        10.21.0.0/24 on ts +1
         two clusters
         ts .42
         ts1 .42
@@ -199,7 +199,7 @@ fn numbers_stand_at_what_findings_are_about() {
         az4-worker1
         2ts .41
         az5
-        10.19.0.0/16
+        10.19.0.0/16 on ts +1
         az5-worker1
         ts .45
         ts1 .45
@@ -674,10 +674,11 @@ fn tunnel_that_is_down_is_marked_in_a_trace() {
         let query = TraceQuery {
             from: String::new(),
             to: String::new(),
+            switch: Default::default(),
             result: Ok(trace),
         };
         let page = with_trace(&render(&healthy()), &query);
-        page.matches("class=\"dead\"").count()
+        page.matches("dead\"><dt>").count()
     };
     assert_eq!([PathState::Up, PathState::Down].map(marks), [0, 1]);
 }
