@@ -9,9 +9,9 @@ use crate::root::packets::zones::expect;
 const SERVER: &str = "--host 198.51.100.101";
 
 /// Waits until `doctor --zone` names a fault of az2, and runs the one command that it prints for that zone.
-fn follow_advice(world: &World, words: &str, command: &str) -> Result<()> {
+fn follow_advice(world: &World, key: &str, command: &str) -> Result<()> {
     let doctor = format!("ovn-ic-db doctor {SERVER} {ZONES}");
-    expect(world, &doctor, 1, words)?;
+    expect(world, &doctor, 1, key)?;
     let shown = world.output("az1", &doctor)?.to_string();
     let mut lines = shown
         .lines()
@@ -36,11 +36,7 @@ fn missing_key_is_named(world: &World) -> Result<()> {
         "az2",
         "ovn-appctl -t ovn-ic pause && ovn-nbctl remove Logical_Switch ts other_config requested-tnl-key",
     )?;
-    follow_advice(
-        world,
-        "transit switch ts lacks the tunnel key",
-        "requested-tnl-key",
-    )?;
+    follow_advice(world, "tunnel-key-missing-az2", "requested-tnl-key")?;
     wait_until_sound(world)?;
     world.run("az2", "ovn-appctl -t ovn-ic resume").map(drop)
 }
@@ -50,7 +46,7 @@ fn same_port_name_is_named(world: &World) -> Result<()> {
         "az2",
         "stop ovn-ic && ovn-nbctl lsp-del ts-az1 -- set Logical_Switch_Port ts-az2 name=ts-az1 && start_ic",
     )?;
-    follow_advice(world, "also the name of the port of az1", "name=")?;
+    follow_advice(world, "zone-collision-az2", "name=")?;
     wait_until_sound(world)
 }
 
@@ -59,11 +55,7 @@ fn limit_of_keys_is_named(world: &World) -> Result<()> {
         "az2",
         "ovn-nbctl $(printf -- '-- ls-add net%d ' $(seq 1030))",
     )?;
-    follow_advice(
-        world,
-        "limit of 1,023 switches and routers",
-        "ic-vxlan_mode",
-    )?;
+    follow_advice(world, "zone-out-of-keys-az2", "ic-vxlan_mode")?;
     world.run_until_ok(
         "az2",
         "test $(ovn-sbctl list Datapath_Binding | grep -c ^_uuid) -gt 1030",
