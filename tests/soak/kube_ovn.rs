@@ -96,21 +96,20 @@ fn fail_over(zones: &mut Zones, nodes: u8) -> Result<()> {
     zones.check("db1", "the return of the killed node")
 }
 
-/// A controller's transaction must not remove another zone.
-fn guard(zones: &mut Zones) -> Result<()> {
-    enforce_guard(zones.world)?;
-    let remove = r#"libovsdb remove az2 "$(setting ic-db-host "$(<configmap)")""#;
-    let output = zones.world.output("az3", remove)?;
-    ensure!(output.stderr.contains("permission error"), "{output}");
-    zones.check("db1", "a refused removal")
-}
-
 /// All zones rebuild themselves for a new switch, which the guard must allow.
 fn add_switch(world: &World) -> Result<()> {
     world.run("db1", "add_kube_ovn_switch tsnew 169.254.200.0/24")?;
     wait_for_ports(world, SWITCHES + 1)?;
     at_each_zone(world, "grep 'removing the zone' controller.log")?;
     world.run_until_ok("db1", "ovn-ic-db doctor").map(drop)
+}
+
+/// The guard refuses a controller's transaction for another zone. `doctor` then warns for five minutes.
+fn remove_another_zone(world: &World) -> Result<()> {
+    let remove = r#"libovsdb remove az2 "$(setting ic-db-host "$(<configmap)")""#;
+    let output = world.output("az3", remove)?;
+    ensure!(output.stderr.contains("permission error"), "{output}");
+    Ok(())
 }
 
 fn take_over_from_ovsdb_server(nodes: u8) -> Result<()> {
@@ -125,8 +124,10 @@ fn take_over_from_ovsdb_server(nodes: u8) -> Result<()> {
         let zones = &mut Zones::start(world)?;
         migrate(zones, nodes)?;
         fail_over(zones, nodes)?;
-        guard(zones)?;
-        add_switch(world)
+        enforce_guard(world)?;
+        zones.check("db1", "the guard's enforcement")?;
+        add_switch(world)?;
+        remove_another_zone(world)
     })
 }
 
