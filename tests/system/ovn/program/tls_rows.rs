@@ -191,7 +191,7 @@ fn member_that_alone_allows_plaintext_is_reported_beside_tls_rows() -> Result<()
     let rows = Vec::from_iter(line.split(' '));
     cluster.node_mut(0).ctl("nb", &rows)?;
     let host = cluster.network().address(1);
-    let expected = format!("OVN_IC_DB_PLAINTEXT beside pssl: rows is allow on {host}, unset on");
+    let expected = format!("allow on {host}, unset on");
     eventually(|| {
         // The finding waits for the restarts of a rolling change.
         cluster
@@ -199,7 +199,9 @@ fn member_that_alone_allows_plaintext_is_reported_beside_tls_rows() -> Result<()
             .control("sb", &["ovn-ic-db/skip-time", "1000"])?;
         let (_, said) = cluster.node(0).cli().shell("ovn-ic-db doctor")?;
         let said = Vec::from_iter(said.split_whitespace()).join(" ");
-        ensure!(said.contains(&expected), "{said}");
+        // The severity stands between the two lines of the finding.
+        let has_name = said.contains("OVN_IC_DB_PLAINTEXT beside pssl: rows");
+        ensure!(has_name && said.contains(&expected), "{said}");
         Ok(())
     })
 }
