@@ -56,6 +56,7 @@ fn limit_of_keys_is_named(world: &World) -> Result<()> {
         "ovn-nbctl $(printf -- '-- ls-add net%d ' $(seq 1030))",
     )?;
     follow_advice(world, "zone-out-of-keys-az2", "ic-vxlan_mode")?;
+    world.run("az2", "ovn-appctl -t ovn-northd inc-engine/recompute")?;
     world.run_until_ok(
         "az2",
         "test $(ovn-sbctl list Datapath_Binding | grep -c ^_uuid) -gt 1030",

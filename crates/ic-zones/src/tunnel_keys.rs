@@ -220,7 +220,8 @@ impl Zone {
         }
         text!(
             "From OVN 25.03 to 26.09, any transit switch causes this limit. Remove `other_config:ic-vxlan_mode` from \
-             each transit switch in {:name}, and later from each new one.",
+             each transit switch in {:name}, and later from each new one. Then run \
+             `ovn-appctl -t ovn-northd inc-engine/recompute` there, or restart `ovn-northd`.",
             self.name
         )
     }
