@@ -170,9 +170,10 @@ impl Outline {
         !earlier.switches.is_subset(&self.switches)
     }
 
-    /// Returns whether this database lacks a switch of an earlier one that it has replaced. No client has deleted it then.
-    pub fn has_lost_switch_of(&self, earlier: &Outline) -> bool {
-        self.origin != earlier.origin && self.lacks_switch_of(earlier)
+    /// Returns whether this is another database than the earlier one. Equal switches prove nothing, as a new server
+    /// generates them again, but not the guard's rules.
+    pub fn has_replaced(&self, earlier: &Outline) -> bool {
+        self.origin != earlier.origin
     }
 }
 

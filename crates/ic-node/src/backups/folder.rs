@@ -199,7 +199,7 @@ impl Folder {
             candidates.push(Candidate {
                 time: entry.backup.time,
                 bytes: entry.bytes,
-                precedes_loss: pair.is_some_and(|(next, own)| next.has_lost_switch_of(own)),
+                precedes_loss: pair.is_some_and(|(next, own)| next.has_replaced(own)),
             });
             next = entry.outline.as_ref().or(next);
         }
@@ -287,8 +287,8 @@ mod tests {
         let new = || hold_mark::renewed(&version(Northbound, SchemaPolicy::Newest));
         let (lost, later) = (new()?, new()?);
         let good = add(&mut folder, &lost, "blue")?;
-        for number in 0..30 {
-            add(&mut folder, &later, &format!("ts{number}"))?;
+        for _ in 0..30 {
+            add(&mut folder, &later, "blue")?;
         }
         assert_eq!(folder.own[0].backup.path, good);
         // A midnight during the test adds one.

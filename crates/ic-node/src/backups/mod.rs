@@ -261,8 +261,7 @@ impl Backups {
 /// The mark does not tell, as a sound database can keep it for good. Nor does a held zone alone, which may be a stray one.
 fn is_incomplete([northbound, southbound]: &[Version; 2], last: &Outline, view: &View) -> bool {
     let outline = Outline::of(northbound);
-    let is_empty =
-        !has_data(northbound) && (!has_data(southbound) || outline.has_lost_switch_of(last));
+    let is_empty = !has_data(northbound) && !has_data(southbound);
     let mut findings = view.findings.iter().chain(&view.pending);
     let is_holding = findings.any(|finding| finding.kind == FindingKind::EmptyDatabase);
     is_empty || is_holding && (!view.missing_switches.is_empty() || outline.lacks_switch_of(last))
@@ -293,4 +292,32 @@ fn at_low_priority<T: Send>(mut work: impl FnMut() -> T + Send) -> Option<T> {
         Some(thread.ok()?.join().ok().flatten())
     });
     done.unwrap_or_else(|| panics::catch(work))
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_files::json_record;
+    use ic_rows::testing::databases::version;
+    use ic_schemas::SchemaPolicy;
+    use ovsdb::Uuid;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn backups_resume_when_zones_use_a_new_database_without_a_former_switch() -> Result<()> {
+        let [northbound, southbound] = IcDatabase::BOTH.map(|it| version(it, SchemaPolicy::Newest));
+        let named = |table: &str| json!({table: {Uuid::new_v4().to_string(): {"name": "a"}}});
+        let lost = json_record::apply(hold_mark::renewed(&northbound)?, &named("Transit_Switch"))?;
+        let (last, view) = (Outline::of(&lost), View::default());
+        let northbound = hold_mark::renewed(&northbound)?;
+        let used = json_record::apply(southbound.clone(), &named("Availability_Zone"))?;
+        assert!(is_incomplete(
+            &[northbound.clone(), southbound],
+            &last,
+            &view
+        ));
+        assert!(!is_incomplete(&[northbound, used], &last, &view));
+        Ok(())
+    }
 }

@@ -21,7 +21,7 @@ pub const MAX_BYTES: u64 = 256 << 20;
 pub struct Candidate {
     pub time: Timestamp,
     pub bytes: u64,
-    /// Whether the data after it is that of another database, which lacks some of its switches.
+    /// Whether the data after it is that of another database.
     pub precedes_loss: bool,
 }
 

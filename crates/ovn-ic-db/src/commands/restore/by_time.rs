@@ -22,10 +22,10 @@ pub fn select(at: Since, flags: &RestoreFlags) -> Result<PathBuf> {
         Some(directory) => directory.clone(),
         None => directory_of_node(&flags.servers)?,
     };
-    let backups = find(&directory)?;
+    let (own, set_aside) = (find(&directory)?, local::list_set_aside(&directory));
     let time = at.start(ovsdb_util::date::now());
-    let earlier = backups.iter().filter(|backup| backup.time <= time);
-    if let Some(backup) = earlier.max_by_key(|backup| backup.time) {
+    // Those that were set aside can be newer, but belong to a database that the operator has given up.
+    if let Some(backup) = last_before(&own, time).or_else(|| last_before(&set_aside, time)) {
         program::print(&format!(
             "Using the backup of {}: {}\n",
             date(backup.time),
@@ -33,7 +33,7 @@ pub fn select(at: Since, flags: &RestoreFlags) -> Result<PathBuf> {
         ));
         return Ok(backup.path.clone());
     }
-    let directory = directory.display();
+    let (directory, backups) = (directory.display(), [set_aside, own].concat());
     if backups.is_empty() {
         bail!(
             "{directory} has no automatic backups; nothing was changed. Run this command on a node, or name a copy of \
@@ -50,6 +50,11 @@ pub fn select(at: Since, flags: &RestoreFlags) -> Result<PathBuf> {
         date(time),
         times.join("\n")
     )
+}
+
+fn last_before(backups: &[LocalBackup], time: Timestamp) -> Option<&LocalBackup> {
+    let earlier = backups.iter().filter(|backup| backup.time <= time);
+    earlier.max_by_key(|backup| backup.time)
 }
 
 /// Returns the directory of this machine's databases. A running server is asked first, as its settings may be others
@@ -74,7 +79,7 @@ fn directory_of_node(servers: &ServerFlags) -> Result<PathBuf> {
 
 /// Returns the backups in a directory of backups or of databases, the oldest first.
 fn find(directory: &Path) -> Result<Vec<LocalBackup>> {
-    let mut backups = local::list_set_aside(directory);
+    let mut backups = Vec::new();
     for folder in [directory, &directory.join(FOLDER)] {
         let listed = local::list(folder);
         backups.extend(listed.with_context(|| {
