@@ -101,7 +101,12 @@ impl HeldHosts {
 
 /// Returns the issue about a known loss, and about the hosts that are held. `switches` are those that are known to be
 /// missing.
-pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issue {
+pub fn held(
+    hosts: &HeldHosts,
+    switches: &[String],
+    contents: &Analysis,
+    platform: Platform,
+) -> Issue {
     let cause = if hosts.may_be_stray {
         "A zone has seen data that the northbound database never had"
     } else {
@@ -164,7 +169,7 @@ pub fn held(hosts: &HeldHosts, switches: &[String], contents: &Analysis) -> Issu
         issue.commands.push(restore());
     }
     if !hosts.silent.is_empty() || !hosts.unseen.is_empty() || hosts.may_be_stray {
-        issue.commands.extend(listings());
+        issue.commands.extend(listings_for(platform));
     }
     issue.commands.extend(creations(contents, named));
     issue
@@ -242,18 +247,14 @@ pub fn founding(hosts: &[String], controllers: Vec<String>) -> Issue {
     issue
 }
 
-/// Returns the commands that list a zone's transit switches and routers.
-pub fn listings() -> [Command; 2] {
-    listing_lines("ovn-nbctl").map(|line| Command::new("", line + "  # in each zone"))
-}
-
-/// Returns them in the forms for the zones of a platform.
+/// Returns the commands that list a zone's transit switches and routers, in the forms for the zones of a platform.
 pub fn listings_for(platform: Platform) -> Vec<Command> {
     let commands = |nbctl| listing_lines(nbctl).map(|line| Command::new("each zone", line));
     platform.commands(commands(kube_ovn::NBCTL), commands("ovn-nbctl"))
 }
 
-fn listing_lines(nbctl: &str) -> [String; 2] {
+/// Returns the lines that list a zone's transit switches, and its transit routers.
+pub fn listing_lines(nbctl: &str) -> [String; 2] {
     [
         ("Logical_Switch", "other_config:interconn-ts"),
         ("Logical_Router", "options:interconn-tr"),

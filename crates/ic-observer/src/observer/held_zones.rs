@@ -251,6 +251,10 @@ impl Observer {
         self.hold.waiting = recent_hosts(now, own.chain(others));
     }
 
+    fn common_platform(&self) -> Platform {
+        Platform::common(self.zones.iter().map(|zone| zone.platform))
+    }
+
     /// Returns the issue about a known loss and about the hosts that are held, as of the last [`Observer::tick_hold`].
     pub fn hold_issue(&self) -> Option<Issue> {
         let report = self.hold.own.as_ref()?;
@@ -288,7 +292,8 @@ impl Observer {
             controllers,
             may_be_stray: !report.served_hosts.is_empty(),
         };
-        let mut issue = issue::held(&hosts, &self.missing_switches(), &self.contents);
+        let missing = self.missing_switches();
+        let mut issue = issue::held(&hosts, &missing, &self.contents, self.common_platform());
         // A loss that lasts gets the mark, without which `zone release` does nothing.
         if !report.is_marked() {
             issue.grace = issue::GRACE;
@@ -335,8 +340,7 @@ impl Observer {
             );
             // Without a datapath, no zone has shown which switches it needs.
             if !self.contents.has_datapaths() || self.lacks_switch() {
-                let platform = Platform::common(self.zones.iter().map(|zone| zone.platform));
-                issue.commands = issue::listings_for(platform);
+                issue.commands = issue::listings_for(self.common_platform());
                 issue.commands.extend([issue::restore(), issue::release()]);
             }
         }

@@ -62,8 +62,8 @@ pub fn restarted_ovn_ic_is_held_by_the_leader(options: &Options, leaders: &[usiz
             .select("Logical_Switch_Port", json!([["name", "==", "blue-lr1"]]))?;
         ensure!(ports.len() == 1, "the zone has lost its port");
         // The advice for zones that cannot show their switches.
-        let [listing, _] = ic_observer::hold::issue::listings();
-        let line = listing.line.replace('\'', "");
+        let [listing, _] = ic_observer::hold::issue::listing_lines("ovn-nbctl");
+        let line = listing.replace('\'', "");
         let words = Vec::from_iter(line.split(' ').skip(1).take_while(|it| !it.is_empty()));
         let listed = zone.nbctl.run(&words.join(" "))?;
         ensure!(

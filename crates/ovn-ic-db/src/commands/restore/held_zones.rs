@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use ic_client::view_query::ViewQuery;
 use ic_node::hold::switch_names;
-use ic_observer::hold::issue::listings;
+use ic_observer::hold::issue::listing_lines;
+use ic_view::kube_ovn::NBCTL;
 use ic_view::view::View;
 use ovsdb_engine::Version;
 use tokio::time::{Instant, sleep};
@@ -23,11 +24,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns what follows for a held zone of OVN 26.03 or later, and the way out.
 fn silent_advice() -> String {
-    let [switches, routers] = listings().map(|it| it.line);
+    let [switches, routers] = listing_lines("ovn-nbctl");
     format!(
         "Such a zone keeps its ports, but gets no updates, and does not show its transit switches here. List them with \
-         `{switches}`, and its transit routers with `{routers}`. Add those that are missing with `ts-add` or `tr-add`, \
-         and then run `ovn-ic-db zone release`."
+         `{switches}`, and its transit routers with `{routers}`. With Kube-OVN, begin those commands with `{NBCTL}` \
+         instead. Add those that are missing with `ts-add` or `tr-add`, and then run `ovn-ic-db zone release`."
     )
 }
 
