@@ -289,7 +289,7 @@ mod tests {
                 r#"error: ovn_ic_db.interconnection request params must be [] or [{"zone": NAME}]"#,
             ),
             (TRACE, "[]", "error: ovn_ic_db.trace needs both ends"),
-            (TRACE, r#"[{"from":"az1","to":""}]"#, "{\"time\":"),
+            (TRACE, r#"[{"from":"az1","to":""}]"#, "{\"invalid\":"),
             (EVENTS, "[]", "[]"),
             (EVENTS, r#"[{"after":-1}]"#, "error: ovn_ic_db.events"),
             (EVENTS, r#"[{"after":1},{}]"#, "error: ovn_ic_db.events"),

@@ -29,7 +29,8 @@ impl Observer {
             return Err(text!("{}`--host`.", text));
         }
         // A member that has just started may get its rows only with its quorum.
-        if self.zones.iter().next().is_none() && !self.is_served(now) {
+        let has_ends = !from.trim().is_empty() && !to.trim().is_empty();
+        if has_ends && self.zones.iter().next().is_none() && !self.is_served(now) {
             let mut trace = Trace {
                 time: now,
                 from: from.to_owned(),
