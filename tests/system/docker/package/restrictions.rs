@@ -52,7 +52,7 @@ fn let_the_rows_decide(host: &DebianHost) -> Result<()> {
 
 #[test]
 fn refusal_of_plaintext_outlasts_the_move_to_the_package_and_to_the_rows() -> Result<()> {
-    DebianHost::test("bookworm", |host| {
+    DebianHost::test("bookworm-ovn", |host| {
         serve_as_the_container(host)?;
         host.apt("install /mnt/0.0.1.deb")?;
         host.follow_as("A", "migrate-container.md#move-to-the-debian-package")?;
