@@ -192,7 +192,9 @@ impl<'a> Survey<'a> {
         let with = |has: &dyn Fn(&Listed) -> bool| -> Vec<Listed> {
             paths.iter().copied().filter(has).collect()
         };
-        let loss = with(&|it| it.result.is_lossy || it.result.state == PathState::Loss);
+        let loss = with(&|it| {
+            it.result.state == PathState::Loss || (it.result.is_lossy && !self.has_outage(it))
+        });
         let small = with(&|it| it.result.state == PathState::SmallPackets);
         let mut silent = with(&|it| it.result.state == PathState::Down && !self.is_critical(it));
         let mut down = paths;
@@ -244,6 +246,14 @@ impl<'a> Survey<'a> {
             }
         }
         issues
+    }
+
+    /// Returns whether the zones of a path have had a tunnel down for long enough for a finding. A publisher ends an
+    /// earlier loss only after 20 turns, which take longer with many tenants or on a busy machine.
+    fn has_outage(&self, path: &Listed) -> bool {
+        let pair = self.layout.fault_key(Fault::Down, path.from, path.to);
+        let since = self.former.failing.get(&pair);
+        since.is_some_and(|it| u128::from(self.now.saturating_sub(*it)) >= GRACE.as_millis())
     }
 
     /// Returns whether a path that is down cannot be explained by a policy or by isolation on purpose.

@@ -144,7 +144,7 @@ impl Scene {
             cause,
             has_answered: state.answers() || rule.has("answered"),
             is_host_silent: rule.word(0) == "dead",
-            is_lossy: state == PathState::Loss,
+            is_lossy: state == PathState::Loss || rule.has("lossy"),
             silent_addresses: Vec::from_iter(
                 rule.list("silent")
                     .into_iter()
