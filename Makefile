@@ -174,7 +174,7 @@ endurance: packages release ## an hour of steady load, in which memory, descript
 	$(CARGO) run --release -p ovn-ic-db-bench -- --endurance $(ENDURANCE_SECONDS)
 
 # The commit or tag of the last release.
-EARLIER_RELEASE ?= caf5e97a
+EARLIER_RELEASE ?= 3301060b
 EARLIER ?= $(EARLIER_RELEASE)
 EARLIER_SOURCE = $(TARGET)/earlier/$(EARLIER)/source
 # Its program. Name one that is built already to save the build.
