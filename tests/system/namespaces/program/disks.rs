@@ -224,7 +224,7 @@ fn automatic_backup_leaves_the_free_space_to_the_databases() -> Result<()> {
     })?;
     node.add_switch("blue")?;
     ensure!(names(&disk, &node.path("db/ovn_ic_backups"))?.is_empty());
-    fs::remove_file(disk.path(&node.path("db/other")))?;
+    fs::remove_file(disk.path(node.path("db/other")))?;
     eventually(|| {
         skip_minute()?;
         let backups = names(&disk, &node.path("db/ovn_ic_backups"))?;
