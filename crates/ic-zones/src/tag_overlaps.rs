@@ -1,6 +1,6 @@
 //! Finds the routers that have learned overlapping routes with different tags. The server can only warn of these.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 use ic_view::text::{Text, text};
@@ -9,7 +9,7 @@ use ipnet::IpNet;
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
-use crate::interconnection::Offer;
+use crate::interconnection::{Offer, TransitPort};
 use crate::zone::{Router, Zone};
 
 /// A router that has both a subnet and a route of another tag that takes packets from it.
@@ -94,68 +94,64 @@ impl TagOverlap {
     }
 }
 
-impl Evidence {
-    /// Returns the overlaps at all routers of the zones that were read.
-    pub(crate) fn tag_overlaps(&self) -> Vec<TagOverlap> {
-        let routers = self
-            .zones
-            .iter()
-            .flat_map(|zone| zone.routers.iter().map(move |router| (zone, router)));
-        routers
-            .flat_map(|(zone, router)| self.overlaps_at(zone, router))
-            .collect()
-    }
+/// The transit ports of a zone, by the name of the router port behind each.
+type AttachedPorts<'a> = HashMap<&'a str, &'a TransitPort>;
 
-    /// Returns the fault of a router that has routes of different tags and zones to an address.
-    pub(crate) fn tag_overlap_at(
-        &self,
-        zone: &Zone,
-        router: &Router,
-        address: IpAddr,
-    ) -> Option<Fault> {
-        let mut overlaps = self.overlaps_at(zone, router).into_iter();
-        let overlap = overlaps.find(|overlap| {
-            overlap.is_between_zones() && overlap.inner.prefix.contains(&address)
-        })?;
-        Some(overlap.fault())
-    }
+/// The offered routes, indexed so that a router costs only as much as the routes that it has.
+struct OfferIndex<'a> {
+    all: &'a [Offer],
+    /// The positions of the routes with each switch and next hop.
+    by_entrance: HashMap<(&'a str, IpAddr), Vec<usize>>,
+    /// The prefixes that each zone offers.
+    prefixes: HashSet<(&'a str, IpNet)>,
+}
 
-    /// What a router has learned counts, and not only what its rules admit: other filters can keep tenants apart too.
-    fn overlaps_at(&self, zone: &Zone, router: &Router) -> Vec<TagOverlap> {
-        let all = &self.interconnection.offers;
+impl<'a> OfferIndex<'a> {
+    /// Returns `None` if no route has a tag.
+    fn new(all: &'a [Offer]) -> Option<OfferIndex<'a>> {
         if all.iter().all(|offer| offer.tag.is_empty()) {
-            return Vec::new();
+            return None;
         }
+        let mut by_entrance: HashMap<_, Vec<usize>> = HashMap::new();
+        for (position, offer) in all.iter().enumerate() {
+            let entrance = (&*offer.switch, offer.next_hop);
+            by_entrance.entry(entrance).or_default().push(position);
+        }
+        let prefixes = all.iter().map(|offer| (&*offer.zone, offer.prefix));
+        Some(OfferIndex {
+            all,
+            by_entrance,
+            prefixes: prefixes.collect(),
+        })
+    }
+
+    /// Returns a router's own subnets, and the routes that it has learned. Its rules alone do not tell, as
+    /// other filters can keep tenants apart too.
+    fn routes_of(&self, router: &Router, ports: &AttachedPorts) -> Vec<&'a Offer> {
         let learned = router.routes.iter().filter(|route| route.is_learned);
         let learned: HashSet<(IpNet, IpAddr)> = learned
             .filter_map(|route| Some((route.prefix, route.next_hop?)))
             .collect();
-        let is_own = |name: &str| {
-            let peer = zone
-                .ports
-                .get(name)
-                .and_then(|port| port.router_port.as_ref());
-            peer.is_some_and(|peer| router.ports.iter().any(|port| port.name == *peer))
-        };
-        let ports: Vec<_> = self
-            .interconnection
-            .ports_of(&zone.name)
-            .filter(|port| is_own(&port.name))
-            .collect();
-        let has = |offer: &&Offer| {
-            ports
-                .iter()
-                .filter(|port| port.switch == offer.switch)
-                .any(|port| {
-                    (offer.is_connected() && offer.leads_to(port))
-                        || learned.contains(&(offer.prefix, offer.next_hop))
-                })
-        };
-        let mut routes: Vec<&Offer> = all
-            .iter()
-            .filter(has)
+        let far_hops: HashSet<IpAddr> = learned.iter().map(|(_, hop)| *hop).collect();
+        let mut positions = BTreeSet::new();
+        for port in router.ports.iter().filter_map(|own| ports.get(&*own.name)) {
+            let own_hops = port.networks.iter().map(IpNet::addr);
+            let hops = own_hops.chain(far_hops.iter().copied());
+            let offered = hops.filter_map(|hop| self.by_entrance.get(&(&*port.switch, hop)));
+            positions.extend(offered.flatten().copied().filter(|position| {
+                let offer = &self.all[*position];
+                (offer.is_connected() && offer.leads_to(port))
+                    || learned.contains(&(offer.prefix, offer.next_hop))
+            }));
+        }
+        let routes = positions.into_iter().map(|position| &self.all[position]);
+        routes
             .filter(|offer| offer.prefix.prefix_len() > 0)
-            .collect();
+            .collect()
+    }
+
+    fn overlaps_at(&self, zone: &Zone, router: &Router, ports: &AttachedPorts) -> Vec<TagOverlap> {
+        let mut routes = self.routes_of(router, ports);
         // In this order, each subnet is directly followed by the routes within it.
         routes.sort_by_key(|offer| (offer.prefix, !offer.is_connected()));
         let mut overlaps = Vec::new();
@@ -168,10 +164,7 @@ impl Evidence {
                 .iter()
                 .take_while(|inner| outer.prefix.contains(&inner.prefix));
             let rivals = within.filter(|inner| {
-                let has_same_prefix = || {
-                    all.iter()
-                        .any(|own| own.zone == outer.zone && own.prefix == inner.prefix)
-                };
+                let has_same_prefix = || self.prefixes.contains(&(&*outer.zone, inner.prefix));
                 // A router's ports can have different tags, and its subnet then has one route with each.
                 inner.tag != outer.tag
                     && inner.table == outer.table
@@ -191,6 +184,46 @@ impl Evidence {
             }));
         }
         overlaps
+    }
+}
+
+impl Evidence {
+    /// Returns the overlaps at all routers of the zones that were read.
+    pub(crate) fn tag_overlaps(&self) -> Vec<TagOverlap> {
+        let Some(index) = OfferIndex::new(&self.interconnection.offers) else {
+            return Vec::new();
+        };
+        let mut overlaps = Vec::new();
+        for zone in &self.zones {
+            let ports = self.attached_ports(zone);
+            for router in &zone.routers {
+                overlaps.extend(index.overlaps_at(zone, router, &ports));
+            }
+        }
+        overlaps
+    }
+
+    /// Returns the fault of a router that has routes of different tags and zones to an address.
+    pub(crate) fn tag_overlap_at(
+        &self,
+        zone: &Zone,
+        router: &Router,
+        address: IpAddr,
+    ) -> Option<Fault> {
+        let index = OfferIndex::new(&self.interconnection.offers)?;
+        let ports = self.attached_ports(zone);
+        let mut overlaps = index.overlaps_at(zone, router, &ports).into_iter();
+        let overlap = overlaps.find(|overlap| {
+            overlap.is_between_zones() && overlap.inner.prefix.contains(&address)
+        })?;
+        Some(overlap.fault())
+    }
+
+    fn attached_ports<'a>(&'a self, zone: &'a Zone) -> AttachedPorts<'a> {
+        let ports = self.interconnection.ports_of(&zone.name);
+        let attached = ports
+            .filter_map(|port| Some((zone.ports.get(&port.name)?.router_port.as_deref()?, port)));
+        attached.collect()
     }
 
     /// Returns a zone that was not read, and whose routers are offered the routes of a finding.
