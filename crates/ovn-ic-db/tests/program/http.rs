@@ -80,7 +80,7 @@ fn get_from(address: SocketAddr, host: &str, path: &str) -> Result<Answer> {
 
 #[test]
 fn page_and_api_show_the_interconnection() -> Result<()> {
-    let (_program, address) = started()?;
+    let (mut program, address) = started()?;
     let page = get(address, "/")?;
     assert_eq!(page.status, 200, "{page:?}");
     let head = page.head.to_lowercase();
@@ -113,10 +113,11 @@ fn page_and_api_show_the_interconnection() -> Result<()> {
         get(address, "/api/v1/interconnection?zone=nowhere")?.status,
         404
     );
-    assert_eq!(
-        get(address, "/api/v1/interconnection?switch=nowhere")?.status,
-        404
-    );
+    // A switch is known to be missing only once the view has the rows.
+    program.wait("the view's rows", |_| {
+        let selected = get(address, "/api/v1/interconnection?switch=nowhere")?;
+        Ok((selected.status == 404).then_some(()))
+    })?;
     assert!(get(address, "/?switch=nowhere")?.body.contains("Show all"));
     let post = say(
         address,

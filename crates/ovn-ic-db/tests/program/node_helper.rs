@@ -94,13 +94,16 @@ fn rollback_is_refused_while_a_loss_is_known() -> Result<()> {
         .wait("zone release --yes", 0, "All zones are served")?;
     eventually(|| roll_back(&node, 0, "confirm"))?;
 
-    // With an incomplete last record, or without the file, the next start would hold the zones.
+    // With an incomplete last record, or without the file, the next start would hold the zones. The release has given up
+    // the other switch.
+    node.add_switch("green")?;
+    add_port(&node, "green", 3, true)?;
     node.stop()?;
-    let torn = std::fs::read_to_string(node.file("nb"))? + "OVSDB JS";
-    std::fs::write(node.file("nb"), torn)?;
-    roll_back(&node, 1, "ts-add blue")?;
+    let whole = std::fs::read(node.file("nb"))?;
+    std::fs::write(node.file("nb"), &whole[..whole.len() - 5])?;
+    roll_back(&node, 1, "lacks the transit switch green,")?;
     std::fs::remove_file(node.file("nb"))?;
-    roll_back(&node, 1, "ts-add blue")
+    roll_back(&node, 1, "ts-add green")
 }
 
 #[test]
