@@ -74,7 +74,16 @@ fn transactions_of_closed_connections_do_not_return() {
 #[test]
 fn handed_over_transactions_do_not_return_after_an_outage() {
     let tally = check_range("hand-over", 0..12);
-    check_coverage(&tally, &["handed-over writes that arrive after an outage"]);
+    check_coverage(
+        &tally,
+        &[
+            "handed-over writes that arrive after an outage",
+            "openings with a role request",
+            "openings that leave all requests for later",
+            "openings of a follower of 0.12.0",
+            "openings at a leader of 0.12.0",
+        ],
+    );
 }
 
 #[test]

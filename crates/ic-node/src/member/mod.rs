@@ -38,7 +38,7 @@ use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::tls::Tls;
 use ovsdb_raft::file::{ClusterFile, FileMembership};
 use ovsdb_raft::node::JoinConnections;
-use ovsdb_raft::wire::extension::HAND_OVER;
+use ovsdb_raft::wire::extension::HAND_OVER_FEATURES;
 use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -110,9 +110,11 @@ impl ClusterMember {
         host: Arc<dyn Host>,
     ) -> Self {
         let mut features = crate::guard::announcement();
-        features
-            .features
-            .extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
+        if settings.hand_over {
+            features
+                .features
+                .extend(HAND_OVER_FEATURES.map(str::to_owned));
+        }
         // The real list needs the database. Without any list, a removed node would assume that this member admits
         // every node.
         let features = features.with_fact(LISTED_FACT, "");

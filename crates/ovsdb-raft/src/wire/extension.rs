@@ -22,6 +22,11 @@ pub const PRE_VOTE: &str = "pre-vote";
 pub const GUARD: &str = "guard";
 /// Feature: as a leader, serves the sessions that followers hand over. Also the kind of the message that begins one.
 pub const HAND_OVER: &str = "hand-over";
+/// Feature: also accepts a hand-over that carries the client's request for the server's role. Also the kind of that
+/// message.
+pub const HAND_OVER_WITH_ROLE: &str = "hand-over-with-role";
+/// All features of the hand-over, and so all kinds of messages that begin one.
+pub const HAND_OVER_FEATURES: [&str; 2] = [HAND_OVER, HAND_OVER_WITH_ROLE];
 
 /// Maximum length of an announcement in bytes. A longer comment is not an announcement.
 const MAX_BYTES: usize = 4096;

@@ -40,7 +40,7 @@ use ovsdb_raft::file::ClusterFile;
 use ovsdb_raft::node::{JoinConnections, Node, NodeConfig, StartError};
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::Announcement;
-use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, HAND_OVER, PRE_VOTE};
+use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, HAND_OVER, HAND_OVER_WITH_ROLE, PRE_VOTE};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -180,6 +180,7 @@ impl ClusteredDatabase {
         service.refresh_by(&clustered.name, Arc::new(refresh));
         members.add(&clustered.name, clustered.clone());
         let hands_over = settings.announcement.has_feature(HAND_OVER);
+        let with_role = settings.announcement.has_feature(HAND_OVER_WITH_ROLE);
         let node = Node::start(file, fs, clustered.clone(), settings, connections).await;
         let node = node.inspect_err(|_| members.remove(&clustered.name))?;
         let node = clustered.node.get_or_init(|| Arc::new(node));
@@ -187,7 +188,14 @@ impl ClusteredDatabase {
         if hands_over {
             let (leadership, interruptions) =
                 (clustered.leadership(), clustered.interruptions.clone());
-            HandOver::start(service, node, leadership, interruptions, stop.clone());
+            HandOver::start(
+                service,
+                node,
+                with_role,
+                leadership,
+                interruptions,
+                stop.clone(),
+            );
         }
         let driver = driver::run(Arc::downgrade(&clustered), to_handle, stop);
         *clustered.driver.lock() = Some(tokio::spawn(driver));

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use super::followers::{CHECK_INTERVAL, Contact, Followers};
 use super::moves::{MovableSession, MoveDecision, OtherMembers};
 use super::route::followed_leader;
-use super::{HandOver, VouchedClient};
+use super::{HandOver, Introduction};
 use crate::remote_context::RemoteContext;
 use crate::service::{LEADER_TIMEOUT, Service};
 use crate::session::ClientIdentity;
@@ -25,6 +25,8 @@ use crate::session::ClientIdentity;
 pub(crate) struct FollowerLink {
     node: Weak<Node>,
     follower: Uuid,
+    /// The input that has arrived with the opening, until the session takes it.
+    pub(crate) first_input: Vec<u8>,
 }
 
 impl FollowerLink {
@@ -56,18 +58,16 @@ impl HandOver {
             };
             let Some(request) = request else { return };
             followers.add(request.from, request.member.clone());
-            let admitted = VouchedClient::parse(&request.client)
-                .map_err(|_| "invalid description of the client")
-                .and_then(
-                    |client| match ClientDescriptor::try_reserve(client.address.is_none()) {
-                        Some(descriptor) => Ok((client, descriptor)),
-                        None => Err("limit of clients reached; raise the limit of open files"),
-                    },
-                );
+            let admitted = Introduction::parse(&request.opening).and_then(|introduction| {
+                match ClientDescriptor::try_reserve(introduction.client.address.is_none()) {
+                    Some(descriptor) => Ok((introduction, descriptor)),
+                    None => Err("limit of clients reached; raise the limit of open files"),
+                }
+            });
             match admitted {
-                Ok((client, descriptor)) => {
+                Ok((introduction, descriptor)) => {
                     let (member, service) = (Arc::clone(&self), Arc::clone(&service));
-                    tokio::spawn(member.take_session(service, request, client, descriptor));
+                    tokio::spawn(member.take_session(service, request, introduction, descriptor));
                 }
                 Err(why) if self.failure_log_limit.allow().is_some() => {
                     tracing::warn!(parent: &service.span, "{}: hand-over rejected: {why}", request.member);
@@ -115,7 +115,7 @@ impl HandOver {
         self: Arc<Self>,
         service: Arc<Service>,
         request: HandOverRequest,
-        client: VouchedClient,
+        introduction: Introduction,
         descriptor: ClientDescriptor,
     ) {
         // Followers know a new leader before it has applied the entries of earlier terms.
@@ -125,10 +125,11 @@ impl HandOver {
         if !self.is_leading() {
             return;
         }
-        let member = request.member.clone();
+        let (member, client) = (request.member.clone(), introduction.client);
         let link = FollowerLink {
             node: self.node.clone(),
             follower: request.from,
+            first_input: introduction.role_request,
         };
         let Ok(stream) = request.confirm().await else {
             return;

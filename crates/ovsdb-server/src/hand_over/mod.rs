@@ -5,14 +5,16 @@
 //! rest of the server.
 //!
 //! `opening` recognizes such a session, `route` decides where it is served, `client` is what the leader learns of the
-//! client, `leader` starts its session there, and `followers` says when the leader closes it. `session/handed_over.rs`
-//! carries this out at the follower. `moves` says when the leader sends a client on to its next address.
+//! client, `introduction` is the message that tells it, `leader` starts the session there, and `followers` says when
+//! the leader closes it. `session/handed_over.rs` carries this out at the follower. `moves` says when the leader sends a
+//! client on to its next address.
 
 mod client;
 pub(crate) mod copy;
 pub(crate) mod disconnect_notice;
 mod failures;
 mod followers;
+mod introduction;
 mod leader;
 mod leader_only;
 pub(crate) mod moves;
@@ -29,7 +31,7 @@ use ovsdb::Uuid;
 use ovsdb_net::stream::Stream;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::replica::Leadership;
-use ovsdb_raft::wire::extension::HAND_OVER;
+use ovsdb_raft::wire::extension::{HAND_OVER, HAND_OVER_WITH_ROLE};
 use ovsdb_util::LogRateLimiter;
 use ovsdb_util::descriptors::ClientDescriptor;
 use parking_lot::Mutex;
@@ -39,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::client::VouchedClient;
 use self::failures::Failures;
+pub use self::introduction::Introduction;
 pub(crate) use self::leader::FollowerLink;
 use self::leader_only::LeaderOnlyClients;
 pub use self::moves::MOVE_TIME;
@@ -50,6 +53,8 @@ use crate::service::{LEADER_TIMEOUT, Service};
 /// A member that takes part in the hand-over.
 pub(crate) struct HandOver {
     node: Weak<Node>,
+    /// Whether this member has announced [`HAND_OVER_WITH_ROLE`].
+    sends_role_requests: bool,
     pub(crate) leader_only: Mutex<LeaderOnlyClients>,
     pub(crate) moves: Mutex<Moves>,
     leadership: watch::Receiver<Leadership>,
@@ -64,6 +69,8 @@ pub(crate) struct HandOver {
 pub(crate) struct LeaderConnection {
     pub(crate) stream: Stream,
     pub(crate) leader: Uuid,
+    /// The number of bytes of the client's input that the leader has received with the opening.
+    pub(crate) sent_ahead: usize,
     _descriptor: ClientDescriptor,
 }
 
@@ -73,12 +80,14 @@ impl HandOver {
     pub(crate) fn start(
         service: &Arc<Service>,
         node: &Arc<Node>,
+        sends_role_requests: bool,
         leadership: watch::Receiver<Leadership>,
         interruptions: SharedInterruptions,
         stop: CancellationToken,
     ) {
         let member = Arc::new(HandOver {
             node: Arc::downgrade(node),
+            sends_role_requests,
             leader_only: Mutex::default(),
             moves: Mutex::default(),
             leadership,
@@ -96,12 +105,13 @@ impl HandOver {
         self.leadership.borrow().leading.is_some()
     }
 
-    /// Connects a client to the leader, waiting for an election if necessary. Returns `None` if the client is to be
-    /// served locally.
+    /// Connects a client to the leader, waiting for an election if necessary. `input` has the client's unhandled
+    /// requests. Returns `None` if the client is to be served locally.
     pub(crate) async fn connect(
         &self,
         service: &Service,
         client: &VouchedClient,
+        input: &[u8],
     ) -> Option<LeaderConnection> {
         let (arrival, mut changes) = (Instant::now(), self.leadership.clone());
         let mut clock = WaitClock::new(arrival);
@@ -111,7 +121,7 @@ impl HandOver {
             let start = clock.update(followed_leader(&leadership), Instant::now());
             let node = self.node.upgrade().filter(|_| !self.stop.is_cancelled())?;
             let takes_sessions = |it| {
-                announces_hand_over(&node, it)
+                announces(&node, it, HAND_OVER)
                     && !node.peers().is_one_way(it)
                     && !self.failures.lock().is_paused(it, Instant::now())
             };
@@ -129,7 +139,12 @@ impl HandOver {
                     }
                 }
                 Route::Leader(leader) => {
-                    let opening = timeout_at(start + MAX_OPENING_TIME, open(&node, leader, client));
+                    let takes_role =
+                        self.sends_role_requests && announces(&node, leader, HAND_OVER_WITH_ROLE);
+                    let introduction =
+                        Introduction::new(client, if takes_role { input } else { &[] });
+                    let opening =
+                        timeout_at(start + MAX_OPENING_TIME, open(&node, leader, introduction));
                     let opened = tokio::select! {
                         biased;
                         () = self.leader_lost(leader) => continue,
@@ -182,30 +197,36 @@ impl Service {
         let member = self.hand_over.lock().clone()?;
         let leader = followed_leader(&member.leadership.borrow())?;
         let node = member.node.upgrade()?;
-        if announces_hand_over(&node, leader) && node.peers().is_one_way(leader) {
+        if announces(&node, leader, HAND_OVER) && node.peers().is_one_way(leader) {
             return Some("cannot connect to the leader's Raft port".to_owned());
         }
         member.failures.lock().report(leader, Instant::now())
     }
 }
 
-fn announces_hand_over(node: &Node, member: Uuid) -> bool {
+fn announces(node: &Node, member: Uuid, feature: &str) -> bool {
     let announcement = node.announcement(member);
-    announcement.is_some_and(|it| it.has_feature(HAND_OVER))
+    announcement.is_some_and(|it| it.has_feature(feature))
 }
 
-async fn open(node: &Node, leader: Uuid, client: &VouchedClient) -> io::Result<LeaderConnection> {
-    let descriptor = ClientDescriptor::try_reserve(client.address.is_none());
+async fn open(
+    node: &Node,
+    leader: Uuid,
+    introduction: Introduction,
+) -> io::Result<LeaderConnection> {
+    let descriptor = ClientDescriptor::try_reserve(introduction.client.address.is_none());
     let descriptor = descriptor.ok_or_else(|| {
         io::Error::other("limit of clients reached; raise the limit of open files")
     })?;
-    let stream = node.peers().hand_over(leader, client.to_json()).await?;
+    let opening = introduction.to_message();
+    let stream = node.peers().hand_over(leader, opening).await?;
     // A client that gets no reply retries its write elsewhere, so buffered bytes must not reach the leader after a
     // broken link recovers.
     stream.reset_on_close();
     Ok(LeaderConnection {
         stream,
         leader,
+        sent_ahead: introduction.role_request.len(),
         _descriptor: descriptor,
     })
 }

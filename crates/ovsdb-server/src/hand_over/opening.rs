@@ -17,6 +17,9 @@ use crate::server_database;
 
 /// Maximum size of the requests up to and including the role request, in bytes. No library sends a longer opening.
 const MAX_OPENING: usize = 16 << 10;
+/// Maximum size of a role request that goes to the leader ahead of its confirmation, in bytes. Those of the libraries
+/// have about 200. A longer one could exceed a limit of the Raft port, and so fail the hand-over.
+const MAX_LEADING_REQUEST: usize = 1 << 10;
 /// The columns that libovsdb selects. Early versions lack the last one.
 const LIBOVSDB_COLUMNS: [&str; 4] = ["name", "model", "leader", "sid"];
 
@@ -152,6 +155,21 @@ pub fn continuation(library: Library, input: &[u8]) -> Continuation {
         drop(document);
         messages.consume(length);
     }
+}
+
+/// Returns the input up to the end of its first message, or `None` unless that is a short role request of a library.
+pub(super) fn leading_role_request(input: &[u8]) -> Option<&[u8]> {
+    let mut messages = Framer::default();
+    messages.push(&input[..input.len().min(MAX_LEADING_REQUEST)]);
+    let (document, length) = messages.peek().ok()??;
+    let Ok(Message::Request { method, params, .. }) = Message::parse(document.root()) else {
+        return None;
+    };
+    let libraries = [Library::C, Library::Python(Uuid::nil()), Library::Libovsdb];
+    let reads_role = libraries
+        .iter()
+        .any(|library| library.reads_role(&method, params));
+    reads_role.then(|| &input[..length])
 }
 
 #[cfg(test)]

@@ -47,7 +47,8 @@ impl Session {
         let Some(client) = self.as_vouched() else {
             return Ok(());
         };
-        let Some(leader) = member.connect(&self.service, &client).await else {
+        let input = self.input.unhandled_bytes();
+        let Some(leader) = member.connect(&self.service, &client, input).await else {
             // The client has waited for an election already.
             self.has_read_server = true;
             self.service.refresh_server();
@@ -101,7 +102,7 @@ impl Session {
         client: &VouchedClient,
     ) -> SessionExit {
         let (stream, account) = (Arc::clone(&self.stream), Arc::clone(self.account()));
-        let first = std::mem::take(&mut self.input).unhandled_bytes().to_vec();
+        let first = std::mem::take(&mut self.input).unhandled_bytes()[leader.sent_ahead..].to_vec();
         self.count_input(0);
         let upwards = Pipe::new(&stream, &leader.stream, first, account.reservation());
         let mut replies = Pipe::new(&leader.stream, &stream, Vec::new(), account.reservation());

@@ -197,13 +197,17 @@ struct Session {
 pub(crate) async fn run(
     service: Arc<Service>,
     connection: Connection,
-    identity: ClientIdentity,
+    mut identity: ClientIdentity,
     id: SessionId,
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
 ) {
+    let mut input = Framer::default();
+    if let Some(link) = &mut identity.link {
+        input.push(&std::mem::take(&mut link.first_input));
+    }
     if let Some(query) = SingleQuery::of(&service, id).filter(|_| !remote.is_paused()) {
-        Box::pin(query.serve(&service, &connection.stream)).await;
+        Box::pin(query.serve(&service, &connection.stream, input)).await;
         service.counters.session_ends.count(SessionEnd::Server);
         return service.leave(id);
     }
@@ -244,7 +248,7 @@ pub(crate) async fn run(
         move_state: MoveState::Unrecognized,
         stream,
         peer,
-        input: Framer::default(),
+        input,
         drained_at: Instant::now(),
         sent_after: Instant::now(),
         memory: SessionMemory::new(&mailbox.account),

@@ -36,9 +36,9 @@ impl SingleQuery {
         Some(SingleQuery { peer, params })
     }
 
-    /// Answers the query. The caller then closes the connection.
-    pub(super) async fn serve(self, service: &Service, stream: &Stream) {
-        let answered = tokio::time::timeout(TIMEOUT, self.answer(service, stream)).await;
+    /// Answers the query. `input` has what was received already. The caller then closes the connection.
+    pub(super) async fn serve(self, service: &Service, stream: &Stream, input: Framer) {
+        let answered = tokio::time::timeout(TIMEOUT, self.answer(service, stream, input)).await;
         if !matches!(answered, Ok(Some(())))
             && let Some((policy, now)) = service.policy_and_rules()
         {
@@ -47,8 +47,8 @@ impl SingleQuery {
         }
     }
 
-    async fn answer(&self, service: &Service, stream: &Stream) -> Option<()> {
-        let request = receive(stream).await?;
+    async fn answer(&self, service: &Service, stream: &Stream, input: Framer) -> Option<()> {
+        let request = receive(stream, input).await?;
         if request["method"] != "transact" || request["params"] != self.params {
             return None;
         }
@@ -63,20 +63,22 @@ impl SingleQuery {
 }
 
 /// Returns the first message, or `None` if it is invalid or too long, or if the connection ends.
-async fn receive(stream: &Stream) -> Option<Value> {
-    let (mut input, mut buffer) = (Framer::default(), [0; MAX_REQUEST]);
-    while input.unhandled() < MAX_REQUEST {
-        stream.ready(Interest::READABLE).await.ok()?;
-        match stream.try_read(&mut buffer) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
-            Ok(0) | Err(_) => return None,
-            Ok(count) => input.push(&buffer[..count]),
-        }
+async fn receive(stream: &Stream, mut input: Framer) -> Option<Value> {
+    let mut buffer = [0; MAX_REQUEST];
+    loop {
         if let Some((message, _)) = input.peek().ok()? {
             return serde_json::from_slice(message.root().source()).ok();
         }
+        if input.unhandled() >= MAX_REQUEST {
+            return None;
+        }
+        stream.ready(Interest::READABLE).await.ok()?;
+        match stream.try_read(&mut buffer) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Ok(0) | Err(_) => return None,
+            Ok(count) => input.push(&buffer[..count]),
+        }
     }
-    None
 }
 
 async fn send(stream: &Stream, mut bytes: &[u8]) -> Option<()> {

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use ovsdb_net::peer::{LOCAL_SOCKET, client_host};
 use ovsdb_net::probe::Probe;
 use ovsdb_raft::database_snapshot::apply;
-use ovsdb_raft::wire::extension::HAND_OVER;
+use ovsdb_raft::wire::extension::HAND_OVER_FEATURES;
 use ovsdb_raft::wire::{Address, Announcement, Body, Message};
-use ovsdb_server::hand_over::VouchedClient;
+use ovsdb_server::hand_over::{Introduction, VouchedClient};
 
 use crate::sample_database::version;
 
@@ -36,28 +36,25 @@ pub fn run(data: &[u8]) {
         Body::ExecuteCommandRequest(request) => {
             let _ = apply(Some(&version()), &request.data, request.result);
         }
-        Body::Extension(extension) if extension.kind == HAND_OVER => check_client(&extension.data),
+        Body::Extension(opening) if HAND_OVER_FEATURES.contains(&&*opening.kind) => {
+            if let Ok(introduction) = Introduction::parse(opening) {
+                let again = Introduction::parse(&introduction.to_message());
+                assert_eq!(again.as_ref(), Ok(&introduction));
+                check_client(&introduction.client);
+            }
+        }
         _ => {}
     }
 }
 
-/// Checks that the leader gets the client that a follower describes, and that only one without an address is local.
-fn check_client(json: &[u8]) {
-    if let Ok(client) = VouchedClient::parse(json) {
-        assert_eq!(
-            VouchedClient::parse(&client.to_json()).ok().as_ref(),
-            Some(&client)
-        );
-        assert_eq!(
-            client.peer().is_none(),
-            client_host(&client.name()) == LOCAL_SOCKET
-        );
-        let _ = Probe::new(
-            client.options().probe_interval.unwrap_or_default(),
-            Instant::now(),
-        )
-        .next_deadline();
-    }
+/// Checks that only a client without an address is local.
+fn check_client(client: &VouchedClient) {
+    assert_eq!(
+        client.peer().is_none(),
+        client_host(&client.name()) == LOCAL_SOCKET
+    );
+    let interval = client.options().probe_interval.unwrap_or_default();
+    let _ = Probe::new(interval, Instant::now()).next_deadline();
 }
 
 fn check_address(text: &str) {

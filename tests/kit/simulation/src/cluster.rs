@@ -58,6 +58,8 @@ pub struct Cluster {
     pub(crate) conversions: Conversions,
     pub(crate) zones: GuardedZones,
     has_guard: bool,
+    /// The members with the hand-over of 0.12.0.
+    plain_hand_over: Vec<usize>,
     pub(crate) network: SimulatedNetwork,
     pub(crate) seed: u64,
     pub(crate) election_timer: Duration,
@@ -147,6 +149,7 @@ impl Cluster {
             conversions: Conversions::default(),
             zones: GuardedZones::default(),
             has_guard,
+            plain_hand_over: scenario.plain_hand_over.clone(),
             network,
             seed,
             election_timer,
@@ -271,6 +274,10 @@ impl Cluster {
         self.promises.watch(member.number, disk, path);
         member.start = Some(Instant::now());
         member.has_guard = self.has_guard;
+        if self.plain_hand_over.contains(&member.number) {
+            member.has_plain_hand_over = true;
+            self.promises.expect_plain_hand_over(member.number);
+        }
         let sync = self.slow_syncs.iter().cycle().nth(member.number);
         member.disk_delay.set_slow_sync(sync.copied().unwrap_or(0));
         self.members.push(member);

@@ -13,7 +13,7 @@ use ovsdb_raft::file::{ClusterFile, Identity, NewLogFile};
 use ovsdb_raft::node::NodeConfig;
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::status::{MemberState, MemberStatus};
-use ovsdb_raft::wire::extension::{GUARD, HAND_OVER};
+use ovsdb_raft::wire::extension::{GUARD, HAND_OVER, HAND_OVER_WITH_ROLE};
 use ovsdb_raft::wire::transport;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
@@ -57,6 +57,8 @@ pub struct Member {
     pub removed: bool,
     /// Whether its processes have the guard.
     pub has_guard: bool,
+    /// Whether its processes have the hand-over of 0.12.0.
+    pub has_plain_hand_over: bool,
     /// The number of processes so far.
     starts: u64,
     /// The number of lost disks.
@@ -113,6 +115,7 @@ impl Member {
             start: None,
             removed: false,
             has_guard: false,
+            has_plain_hand_over: false,
             starts: 0,
             wiped: 0,
             crash: None,
@@ -157,6 +160,9 @@ impl Member {
             ClusteredDatabase::announcement()
         };
         announcement.features.insert(HAND_OVER.to_owned());
+        if !self.has_plain_hand_over {
+            announcement.features.insert(HAND_OVER_WITH_ROLE.to_owned());
+        }
         let settings = NodeConfig {
             db: format!("{DATABASE}-{}", self.number),
             listen: vec![std::net::SocketAddr::from(([127, 0, 0, 1], 1)).into()],

@@ -20,6 +20,9 @@ pub struct Scenario {
     /// Members that run `ovsdb-server`. Their numbers follow those of the other initial members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub legacy: Vec<PreVotes>,
+    /// Members whose hand-over neither sends nor accepts a role request with the opening, like that of 0.12.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub plain_hand_over: Vec<usize>,
     /// Which nodes have a `LEADER_IP`, if the nodes decide which one creates the cluster. `None` if the cluster exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<LeaderIp>,
@@ -354,6 +357,9 @@ impl fmt::Display for Scenario {
                 f,
                 "{count} members from {number} on run ovsdb-server, pre-votes: {legacy:?}"
             )?;
+        }
+        if !self.plain_hand_over.is_empty() {
+            writeln!(f, "{:?} have the hand-over of 0.12.0", self.plain_hand_over)?;
         }
         if let Some(leader_ip) = bootstrap {
             writeln!(

@@ -197,13 +197,13 @@ impl ConnectionTask {
                     let method: String = method.chars().take(40).collect();
                     invalid(format!("{}: {error}", method.escape_debug()))
                 })?;
-                let Some(client) = hand_over::client_in(&message) else {
+                let Some(opening) = hand_over::opening_in(&message) else {
                     return self.accept(message, reservation).await;
                 };
                 let is_alone = is_last && !self.identified.load(Ordering::Relaxed);
                 let voucher =
                     self.shared
-                        .check_voucher(&message, client, self.peer.as_ref(), is_alone);
+                        .check_voucher(&message, opening, self.peer.as_ref(), is_alone);
                 let _ = self.voucher.set(voucher.map_err(CloseReason::Refused)?);
                 Err(CloseReason::NotNeeded)
             }

@@ -1,13 +1,13 @@
 //! Connections on which a follower hands a client's session over to the leader.
 //!
-//! The follower opens a dedicated connection to the leader's Raft port, and sends one extension message that describes
-//! the client. The leader confirms it or closes the connection. All further bytes belong to the client's session.
+//! The follower opens a dedicated connection to the leader's Raft port, and sends one extension message, the *opening*,
+//! that describes the client. The leader confirms it or closes the connection. All further bytes belong to the client's
+//! session.
 
 use std::io;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use bytes::Bytes;
 use ovsdb_net::peer::Peer;
 use ovsdb_net::stream::Stream;
 use ovsdb_util::LogRateLimiter;
@@ -21,7 +21,7 @@ use super::identity::{PeerRejection, check_sender};
 use super::peer_connections::{PeerConnections, is_tls};
 use super::shared::Shared;
 use crate::entry::ServerId;
-use crate::wire::extension::HAND_OVER;
+use crate::wire::extension::HAND_OVER_FEATURES;
 use crate::wire::message::{ExtensionMessage, frame};
 use crate::wire::{Address, Body, Head, Message};
 
@@ -60,7 +60,7 @@ impl HandOverState {
 pub(super) struct Voucher {
     from: ServerId,
     member: String,
-    client: Bytes,
+    opening: ExtensionMessage,
 }
 
 /// A member's request to serve a client. Dropping it closes the connection.
@@ -69,8 +69,8 @@ pub struct HandOverRequest {
     pub from: ServerId,
     /// The Raft address of the member.
     pub member: String,
-    /// The member's description of the client, a JSON object or array.
-    pub client: Bytes,
+    /// The member's message, which describes the client.
+    pub opening: ExtensionMessage,
     stream: Stream,
 }
 
@@ -82,10 +82,10 @@ impl HandOverRequest {
     }
 }
 
-/// Returns the client's description if the message is a hand-over request.
-pub(super) fn client_in(message: &Message) -> Option<&Bytes> {
+/// Returns the opening if the message is a hand-over request.
+pub(super) fn opening_in(message: &Message) -> Option<&ExtensionMessage> {
     match &message.body {
-        Body::Extension(extension) if extension.kind == HAND_OVER => Some(&extension.data),
+        Body::Extension(opening) if HAND_OVER_FEATURES.contains(&&*opening.kind) => Some(opening),
         _ => None,
     }
 }
@@ -100,7 +100,7 @@ impl Shared {
     pub(super) fn check_voucher(
         &self,
         message: &Message,
-        client: &Bytes,
+        opening: &ExtensionMessage,
         peer: Option<&Peer>,
         is_alone: bool,
     ) -> Result<Voucher, Box<PeerRejection>> {
@@ -129,7 +129,7 @@ impl Shared {
         Ok(Voucher {
             from: head.from,
             member: member.clone(),
-            client: client.clone(),
+            opening: opening.clone(),
         })
     }
 
@@ -138,7 +138,7 @@ impl Shared {
             let _ = requests.try_send(HandOverRequest {
                 from: voucher.from,
                 member: voucher.member,
-                client: voucher.client,
+                opening: voucher.opening,
                 stream,
             });
         }
@@ -162,14 +162,14 @@ impl PeerConnections {
         requests
     }
 
-    /// Asks a member to serve a client, and returns the connection for the client's session. `client` describes the
-    /// client in JSON. The caller must apply a timeout.
+    /// Asks a member to serve a client, and returns the connection for the client's session. The kind of `opening`
+    /// must be a feature that the member has announced. The caller must apply a timeout.
     ///
     /// # Errors
     /// If the member cannot be reached, or does not confirm the request.
-    pub async fn hand_over(&self, to: ServerId, client: Bytes) -> io::Result<Stream> {
+    pub async fn hand_over(&self, to: ServerId, opening: ExtensionMessage) -> io::Result<Stream> {
         let shared = &self.shared;
-        let _opening = shared.hand_over.openings.acquire().await;
+        let _permit = shared.hand_over.openings.acquire().await;
         let (address, head) = {
             let state = shared.state.lock();
             let address = state.members.get(&to).and_then(|it| it.parse().ok());
@@ -184,10 +184,7 @@ impl PeerConnections {
         let address: Address = address.ok_or_else(|| io::Error::other("address unknown"))?;
         let connection = dial::connect(shared, &address, CONNECT_TIMEOUT).await;
         let mut stream = Stream::from(connection.map_err(|failure| failure.error)?);
-        let request = Body::Extension(ExtensionMessage {
-            kind: HAND_OVER.to_owned(),
-            data: client,
-        });
+        let request = Body::Extension(opening);
         stream.write_all(&frame(&head, &request).to_vec()).await?;
         let mut answer = [0; CONFIRMATION.len()];
         match stream.read_exact(&mut answer).await {

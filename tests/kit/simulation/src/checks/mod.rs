@@ -5,6 +5,7 @@ mod end;
 mod hanging_leader;
 pub mod history;
 mod lasting_partition;
+mod openings;
 pub mod progress;
 pub mod promises;
 mod repeats;

@@ -8,11 +8,13 @@ use std::time::Duration;
 use ovsdb::jsonrpc::Framer;
 use ovsdb_file::testing::SimulatedDisk;
 use ovsdb_raft::entry::{Index, ServerId, Term};
+use ovsdb_raft::wire::extension::HAND_OVER_FEATURES;
 use ovsdb_raft::wire::message::{AppendReply, AppendResult, VoteReply};
 use ovsdb_raft::wire::{Body, Message};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::history::History;
+use super::openings::Openings;
 use super::repeats::SentData;
 use super::synced_log::{RowLocations, SyncedLog, add_row_location, row_of, rows_in};
 use crate::legacy::LegacyRaft;
@@ -45,6 +47,7 @@ struct State {
     votes: BTreeMap<(ServerId, Term), ServerId>,
     /// The data that leaders have sent, or `None` if they may repeat it.
     sent: Option<SentData>,
+    openings: Openings,
 }
 
 impl Promises {
@@ -66,6 +69,11 @@ impl Promises {
     /// Makes it a fault from now on if a leader sends data twice.
     pub fn forbid_repeats(&self) {
         self.state.lock().sent = Some(SentData::default());
+    }
+
+    /// Makes it a fault if a member sends or gets a role request with an opening.
+    pub fn expect_plain_hand_over(&self, member: usize) {
+        self.state.lock().openings.add_plain(member);
     }
 
     /// Adds a member's disk, which replaces an earlier one.
@@ -296,6 +304,11 @@ impl Observer for Promises {
                     self.check_message(&mut state, from, &message);
                     self.record_transactions(from, &message, &readable);
                     self.check_repeats(&mut state, connection, to, &message);
+                    if let Body::Extension(opening) = &message.body
+                        && HAND_OVER_FEATURES.contains(&&*opening.kind)
+                    {
+                        state.openings.check(from, to, opening, &self.trace);
+                    }
                 }
                 // The other messages are inactivity probes, or those of a session that a follower hands over.
                 Err(_) if readable.contains("\"accepted\"") => {

@@ -15,7 +15,7 @@ use crate::draws::draws;
 use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
 use crate::scenario::{Action, Scenario, Step};
-use crate::sessions::ToolOptions;
+use crate::sessions::{LockTime, ToolOptions};
 
 /// Number of clients with monitors and locks in a scenario.
 const SESSION_CLIENTS: usize = 3;
@@ -36,6 +36,8 @@ pub struct Mixture {
     members: &'static [usize],
     /// Additional members that run `ovsdb-server`.
     legacy: &'static [&'static [PreVotes]],
+    /// Members with the hand-over of 0.12.0. The seeds take turns, so that even a few cover each choice.
+    plain_hand_over: &'static [&'static [usize]],
     /// Which nodes have a `LEADER_IP`, if the nodes decide which one creates the cluster. `None` if the cluster exists.
     bootstrap: &'static [Option<LeaderIp>],
     /// Election timers in milliseconds.
@@ -113,6 +115,7 @@ impl Mixture {
         let legacy = self.legacy[random.index(self.legacy.len())];
         let bootstrap = self.bootstrap[random.index(self.bootstrap.len())];
         let bandwidth = self.bandwidths[random.index(self.bandwidths.len())];
+        let turn = usize::try_from(seed).unwrap_or(0) % self.plain_hand_over.len();
         let steps = (0..self.length / self.pause).map(|number| {
             // Each step has its own random numbers, so that a shorter scenario has the same first steps.
             let mut random = draws(seed, &[1, number]);
@@ -125,6 +128,7 @@ impl Mixture {
             seed,
             members,
             legacy: legacy.to_vec(),
+            plain_hand_over: self.plain_hand_over[turn].to_vec(),
             bootstrap,
             whole_nodes: self.plot.is_some(),
             election_timer,
@@ -217,6 +221,12 @@ impl Mixture {
                     reads_ahead: random.below(3) == 0,
                     delay: random.below(300),
                     timeout: 200 + random.below(1_000),
+                    lock: [
+                        None,
+                        None,
+                        Some(LockTime::BeforeRole),
+                        Some(LockTime::BehindRole),
+                    ][random.index(4)],
                 },
             },
             Kind::Rest => Action::Rest,

@@ -9,6 +9,7 @@ const DEFAULTS: Mixture = Mixture {
     name: "",
     members: &[3],
     legacy: &[&[]],
+    plain_hand_over: &[&[]],
     bootstrap: &[None],
     election_timers: &[300, 1000],
     networks: &[500, 2_000, 20_000],
@@ -21,6 +22,9 @@ const DEFAULTS: Mixture = Mixture {
     plot: None,
     is_slow: false,
 };
+
+/// The stages of a rolling upgrade from 0.12.0. The first member creates the cluster, and so leads at first.
+const ROLLING_UPGRADE: &[&[usize]] = &[&[], &[1], &[], &[0]];
 
 /// All mixtures.
 pub const MIXTURES: &[Mixture] = &[
@@ -137,6 +141,7 @@ pub const MIXTURES: &[Mixture] = &[
     // Clients with sessions, at members that are isolated or paused for longer than the clients wait.
     Mixture {
         name: "clients",
+        plain_hand_over: ROLLING_UPGRADE,
         members: &[3, 3, 5],
         election_timers: &[300],
         length: 12_000,
@@ -161,6 +166,7 @@ pub const MIXTURES: &[Mixture] = &[
     // Tools at followers whose links fail, mostly in one direction, and return before the members give each other up.
     Mixture {
         name: "hand-over",
+        plain_hand_over: ROLLING_UPGRADE,
         networks: &[500, 2_000],
         disks: &[1_000],
         length: 5_000,

@@ -13,4 +13,4 @@ pub use client::{SessionClient, serve};
 pub use conversions::Conversions;
 pub use locks::Locks;
 pub use port::ClientPort;
-pub use writers::{Tool, ToolOptions};
+pub use writers::{LockTime, Tool, ToolOptions};

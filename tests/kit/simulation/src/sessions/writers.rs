@@ -19,6 +19,10 @@ const MAX_ATTEMPTS: i64 = 15;
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(50);
 /// Time between two transactions of a pipeline. Each is forwarded in a request of its own.
 const PIPELINE_INTERVAL: Duration = Duration::from_millis(1);
+/// The ID of a tool's request for the member's role.
+const ROLE: &str = "server";
+/// The ID of a tool's lock request.
+const LOCK: &str = "lock";
 
 /// The behavior of a tool. Times are in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +38,17 @@ pub struct ToolOptions {
     pub delay: u64,
     /// The time after which it gives up a member that does not reply.
     pub timeout: u64,
+    /// When it asks for a lock, if it is a library. It does not wait until it owns the lock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock: Option<LockTime>,
+}
+
+/// The place of a lock request among a tool's first requests. It is sent together with the role request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LockTime {
+    BeforeRole,
+    BehindRole,
 }
 
 /// A client like `ovn-ic-nbctl`, which repeats a transaction without a reply at the next member.
@@ -55,6 +70,7 @@ impl Tool {
             reads_ahead: false,
             delay: 0,
             timeout: 5_000,
+            lock: None,
         };
         let ports = Vec::new();
         Tool {
@@ -123,10 +139,19 @@ impl Tool {
             self.reply(&mut connection, "schema").await?;
             params[1] = json!(["monid", "_Server"]);
         }
-        connection.send(request("server", "monitor", &params));
-        let rows = self.reply(&mut connection, "server").await?;
-        if !self.is_usable(&rows) {
-            return None;
+        let role = (ROLE, request(ROLE, "monitor", &params));
+        let lock = (LOCK, request(LOCK, "lock", &json!(["tool"])));
+        let requests = match self.options.lock.filter(|_| self.options.is_library) {
+            None => vec![role],
+            Some(LockTime::BeforeRole) => vec![lock, role],
+            Some(LockTime::BehindRole) => vec![role, lock],
+        };
+        connection.send(requests.iter().map(|(_, text)| text.as_str()).collect());
+        for (id, _) in requests {
+            let result = self.reply(&mut connection, id).await?;
+            if id == ROLE && !self.is_usable(&result) {
+                return None;
+            }
         }
         sleep(Duration::from_millis(self.options.delay)).await;
         Some(connection)
@@ -138,6 +163,12 @@ impl Tool {
             loop {
                 match connection.receive().await? {
                     Incoming::Reply(other, result) if other == id => return result.ok(),
+                    Incoming::Reply(other, _) if other == ROLE || other == LOCK => {
+                        let text = format!(
+                            "a tool's request \"{other}\" is answered twice, or out of turn"
+                        );
+                        self.clients.trace.fault(text);
+                    }
                     Incoming::Rows(rows) if !self.is_usable(&rows) => return None,
                     _ => {}
                 }

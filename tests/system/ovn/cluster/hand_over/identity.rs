@@ -170,6 +170,22 @@ fn only_a_members_host_can_vouch_and_only_to_the_leader() -> Result<()> {
             let text = String::from_utf8_lossy(&bytes);
             ensure!(!is_confirmed(&target, source, &bytes)?, "{source}: {text}");
         }
+        // An opening may be repeated, so it can carry the request for the role, but none that has an effect.
+        for (method, params, is_taken) in [
+            (
+                "monitor",
+                json!(["_Server", ["monid", "_Server"], {}]),
+                true,
+            ),
+            ("lock", json!(["ovn_ic_sb"]), false),
+            ("transact", json!([DATABASE, zone("az1")]), false),
+        ] {
+            let client = json!({"address": null, "tls": false, "read_only": false});
+            let request = json!({"id": 1, "method": method, "params": params});
+            let opening = json!({"kind": "hand-over-with-role", "data": [client, request]});
+            let bytes = target.message("ovn_ic_db", &member, &opening);
+            assert_eq!(is_confirmed(&target, own, &bytes)?, is_taken, "{method}");
+        }
         assert!(!is_confirmed(&of_other, own, &voucher(&of_other, &member))?);
         Ok(())
     })
