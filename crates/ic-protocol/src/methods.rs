@@ -43,16 +43,45 @@ pub const VIEW_STOPPED_PREFIX: &str = "the view stopped";
 /// The words with which a server rejects parameters that it does not know, as 0.12.0 does a switch.
 pub const UNKNOWN_PARAMETERS: &str = "request params must be";
 
-/// The parameter of [`INTERCONNECTION`].
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// The parameter of [`INTERCONNECTION`]. The default is the whole view. 0.12.0 knows only `zone`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ViewPart {
+    /// The zone that is to have all its subnets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The transit switch that the view is limited to. It excludes `zone`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub switch: Option<String>,
+    /// The excerpt to return. `None` if nothing is to be left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub excerpt: Option<ExcerptKind>,
+    /// Whether the result is to be [packed](crate::compression::pack). [`EVENTS`] and [`TRACE`] take this too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub gzip: bool,
+}
+
+/// What a command needs an excerpt of the view for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ViewPart {
-    /// The view with all subnets of a zone.
-    Zone(String),
-    /// The view of one transit switch.
-    Switch(String),
-    /// With `true`, only what tells which server has the best view.
-    Brief(bool),
+pub enum ExcerptKind {
+    /// To tell which server has the best view, or to show the members.
+    Choice,
+    /// To look up the name of a zone or switch.
+    Names,
+    /// The screen of `status`.
+    Status,
+    /// The screen of `doctor`.
+    Doctor,
+}
+
+impl From<ExcerptKind> for ViewPart {
+    fn from(kind: ExcerptKind) -> ViewPart {
+        ViewPart {
+            excerpt: Some(kind),
+            ..ViewPart::default()
+        }
+    }
 }
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.

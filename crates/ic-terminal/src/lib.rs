@@ -7,6 +7,7 @@
 mod acceptances;
 mod doctor;
 mod events;
+pub mod excerpts;
 mod findings;
 mod guard;
 mod members;

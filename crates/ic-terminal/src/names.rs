@@ -1,5 +1,7 @@
 //! Escapes user-supplied names, so that a terminal displays them and never interprets them as control sequences.
 
+use std::collections::{BTreeSet, HashSet};
+
 use ic_view::format::short_name;
 use ic_view::text::{Span, Text};
 use ic_view::view::{Subject, View};
@@ -42,23 +44,21 @@ pub(crate) struct Names(Vec<(String, String)>);
 impl Names {
     /// Returns the names of all zones and gateways. A text about tunnels can have any of them.
     pub fn of(view: &View) -> Names {
-        let mut names = Vec::new();
-        for zone in &view.zones {
-            names.push(&zone.name);
-            names.extend(zone.gateways.iter().map(|it| &it.host));
-        }
-        if let Some(tunnels) = &view.tunnels {
-            names.extend(tunnels.other_gateways().map(|(_, it)| &it.gateway));
-        }
-        Names::new(names)
+        Names::new(names_in(view))
+    }
+
+    /// Returns the names that the verdict can have: also those of the findings' subjects.
+    pub fn of_verdict(view: &View) -> Names {
+        Names::new(names_in(view).chain(verdict_names(view)))
     }
 
     fn new<'a>(names: impl IntoIterator<Item = &'a String>) -> Names {
-        let names = names
-            .into_iter()
-            .map(|whole| (ovsdb_util::text::line(whole).into_owned(), name(whole)))
-            .filter(|(whole, shown)| whole != shown && !whole.is_empty());
-        Names(names.collect())
+        Names(
+            names
+                .into_iter()
+                .filter_map(|name| replacement(name))
+                .collect(),
+        )
     }
 
     /// Like [`sentence`], and also looks for these names.
@@ -67,10 +67,7 @@ impl Names {
         text: &Text,
         subjects: impl IntoIterator<Item = &'a Subject>,
     ) -> String {
-        let subjects = Names::new(subjects.into_iter().map(|subject| match subject {
-            Subject::Zone(name) | Subject::Member(name) | Subject::Switch(name) => name,
-            Subject::Subnet { zone, .. } | Subject::Port { zone, .. } => zone,
-        }));
+        let subjects = Names::new(subjects.into_iter().map(name_of));
         let whole_text = ovsdb_util::text::line(&text.to_string()).into_owned();
         let names = self.0.iter().chain(&subjects.0);
         let names = names.filter(|(whole, _)| whole_text.contains(whole.as_str()));
@@ -87,6 +84,78 @@ impl Names {
         });
         parts.collect()
     }
+}
+
+/// Returns the names of all zones and gateways, or those that an excerpt needs.
+pub(crate) fn names_in(view: &View) -> impl Iterator<Item = &String> {
+    let of_zones = view.zones.iter().flat_map(|zone| {
+        let hosts = zone.gateways.iter().map(|gateway| &gateway.host);
+        hosts.chain([&zone.name])
+    });
+    let others = view
+        .tunnels
+        .iter()
+        .flat_map(|tunnels| tunnels.other_gateways());
+    of_zones
+        .chain(others.map(|(_, other)| &other.gateway))
+        .chain(view.excerpt.iter().flat_map(|excerpt| &excerpt.names))
+}
+
+/// Returns the names of all findings' subjects, or those that an excerpt needs.
+pub(crate) fn verdict_names(view: &View) -> impl Iterator<Item = &String> {
+    let subjects = view.findings.iter().flat_map(|finding| &finding.subjects);
+    let unlisted = view
+        .excerpt
+        .iter()
+        .flat_map(|excerpt| &excerpt.verdict_names);
+    subjects.map(name_of).chain(unlisted)
+}
+
+/// Returns the name that is looked for in the texts about a subject.
+pub(crate) fn name_of(subject: &Subject) -> &String {
+    match subject {
+        Subject::Zone(name) | Subject::Member(name) | Subject::Switch(name) => name,
+        Subject::Subnet { zone, .. } | Subject::Port { zone, .. } => zone,
+    }
+}
+
+/// Returns a name as an escaped text has it, and what is shown in its place. `None` if these are the same.
+fn replacement(whole: &str) -> Option<(String, String)> {
+    let (escaped, shown) = (ovsdb_util::text::line(whole), name(whole));
+    (escaped != shown && !escaped.is_empty()).then(|| (escaped.into_owned(), shown))
+}
+
+/// Returns those of the names that change how one of the texts is shown.
+pub(crate) fn replaced_in<'a, 'b>(
+    names: impl IntoIterator<Item = &'a String>,
+    texts: impl IntoIterator<Item = &'b Text>,
+) -> BTreeSet<String> {
+    let mut candidates = Vec::new();
+    for name in HashSet::<&String>::from_iter(names) {
+        candidates.extend(replacement(name).map(|(escaped, _)| (name, escaped)));
+    }
+    // Searching all texts for each name would take time in the square of the number of zones.
+    let mut absent: HashSet<&[u8]> = candidates
+        .iter()
+        .map(|(_, escaped)| escaped.as_bytes())
+        .collect();
+    let lengths: BTreeSet<usize> = absent.iter().map(|escaped| escaped.len()).collect();
+    for text in texts {
+        if absent.is_empty() {
+            break;
+        }
+        let text = ovsdb_util::text::line(&text.to_string()).into_owned();
+        for part in lengths
+            .iter()
+            .flat_map(|length| text.as_bytes().windows(*length))
+        {
+            absent.remove(part);
+        }
+    }
+    let present = candidates
+        .iter()
+        .filter(|(_, escaped)| !absent.contains(escaped.as_bytes()));
+    present.map(|(name, _)| (*name).clone()).collect()
 }
 
 /// Replaces names by what is shown of them.

@@ -1,7 +1,7 @@
 //! The screen of `status`.
 
 use ic_view::format::{counted, quantity};
-use ic_view::view::{Connection, Database, View};
+use ic_view::view::{Connection, Database, View, Zone};
 use unicode_width::UnicodeWidthStr;
 
 use crate::acceptances::write_acceptances;
@@ -10,20 +10,21 @@ use crate::names::{Names, name};
 use crate::style::{BOLD, DIM, PLAIN};
 use crate::tunnels::write_failing;
 use crate::wrap::{write_item, write_paragraph};
-use crate::zones::{finding_numbers, with_findings_first, write_zones};
+use crate::zones::{FindingNumbers, finding_numbers, with_findings_first, write_zones};
 
 /// Up to this number, all zones are listed. Of more, those with findings are.
 const MAX_ZONES: usize = 8;
 /// Maximum number of listed findings, and of listed zones with findings.
-const MAX_FINDINGS: usize = 20;
+pub const MAX_FINDINGS: usize = 20;
 /// Maximum number of listed findings that are pending.
-const MAX_PENDING: usize = 5;
+pub const MAX_PENDING: usize = 5;
 /// Maximum number of listed findings that are accepted.
-const MAX_ACCEPTED: usize = 5;
+pub const MAX_ACCEPTED: usize = 5;
 
 /// Returns the screen of `status`: the most important sentence, findings, zones, tunnels and databases.
 pub fn status(view: &View) -> String {
     let mut out = String::new();
+    let totals = view.totals();
     write_verdict(&mut out, view);
     if let Some(selection) = &view.selection {
         let text = view
@@ -34,20 +35,20 @@ pub fn status(view: &View) -> String {
     }
     let findings: Vec<_> = view.findings.iter().take(MAX_FINDINGS).collect();
     write_findings(&mut out, &findings, view, false);
-    if let hidden @ 1.. = view.findings.len() - findings.len() {
+    if let hidden @ 1.. = totals.findings.saturating_sub(findings.len()) {
         write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
     }
     let pending: Vec<_> = view.pending.iter().take(MAX_PENDING).collect();
     write_pending(&mut out, &pending, view, false);
-    if let hidden @ 1.. = view.pending.len() - pending.len() {
+    if let hidden @ 1.. = totals.pending.saturating_sub(pending.len()) {
         write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);
     }
     let accepted = view.accepted.iter().filter(|it| it.finding.is_some());
-    write_acceptances(&mut out, view, accepted.clone().take(MAX_ACCEPTED));
-    if let hidden @ 1.. = accepted.count().saturating_sub(MAX_ACCEPTED) {
+    write_acceptances(&mut out, view, accepted.take(MAX_ACCEPTED));
+    if let hidden @ 1.. = totals.accepted.saturating_sub(MAX_ACCEPTED) {
         write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);
     }
-    if !view.zones.is_empty() {
+    if totals.zones > 0 {
         out.push('\n');
         write_some_zones(&mut out, view);
     }
@@ -67,32 +68,37 @@ pub fn status(view: &View) -> String {
 }
 
 pub(super) fn write_verdict(out: &mut String, view: &View) {
-    let subjects = view.findings.iter().flat_map(|finding| &finding.subjects);
-    let verdict = Names::of(view).sentence(&view.verdict.text, subjects);
+    let verdict = Names::of_verdict(view).sentence(&view.verdict.text, &[]);
     write_paragraph(out, &verdict, BOLD);
 }
 
-/// Appends the zones: all of them if they are few, or else those with findings.
-fn write_some_zones(out: &mut String, view: &View) {
-    let numbers = finding_numbers(view);
-    let mut zones = with_findings_first(view, &numbers);
-    let mut others = Vec::new();
-    if zones.len() > MAX_ZONES {
-        let flagged = zones
-            .iter()
-            .take_while(|zone| numbers.contains_key(zone.name.as_str()));
-        others = zones.split_off(flagged.count().min(MAX_FINDINGS));
+/// Returns the zones to list: all of them if they are few, or else the first ones with findings.
+pub fn listed_zones<'a>(view: &'a View, numbers: &FindingNumbers<'_>) -> Vec<&'a Zone> {
+    let mut zones = with_findings_first(view, numbers);
+    if view.totals().zones > MAX_ZONES {
+        zones.retain(|zone| numbers.contains_key(zone.name.as_str()));
+        zones.truncate(MAX_FINDINGS);
     }
+    zones
+}
+
+/// Appends the listed zones, and the number of the others.
+fn write_some_zones(out: &mut String, view: &View) {
+    let (numbers, totals) = (finding_numbers(view), view.totals());
+    let zones = listed_zones(view, &numbers);
     if !zones.is_empty() {
         write_zones(out, &zones, &numbers, view.time);
     }
-    if others.is_empty() {
+    let others = totals.zones.saturating_sub(zones.len());
+    if others == 0 {
         return;
     }
-    let is_connected = |connection: &Connection| matches!(connection, Connection::Connected { .. });
-    let connected = others.iter().all(|zone| is_connected(&zone.connection));
+    let is_connected = |zone: &&&Zone| matches!(zone.connection, Connection::Connected { .. });
+    let connected = totals
+        .connected_zones
+        .saturating_sub(zones.iter().filter(is_connected).count());
     let more = if zones.is_empty() { "" } else { "more " };
-    let text = match (others.len(), connected) {
+    let text = match (others, connected == others) {
         (1, true) => format!("1 {more}zone is connected"),
         (count, true) => format!("{count} {more}zones are connected"),
         (count, false) => counted(count, &format!("{more}zone")),

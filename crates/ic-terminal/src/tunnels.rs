@@ -31,27 +31,27 @@ const FLEXIBLE: [(usize, usize); 8] = [
     (1, 7),
 ];
 
+/// Returns the pairs that `status` lists.
+pub fn failing_pairs(tunnels: &Tunnels) -> Vec<PathPair<'_>> {
+    let mut pairs = tunnels.pairs();
+    pairs.retain(|pair| pair.first.assumed_state().is_failing());
+    pairs.truncate(MAX_FAILING);
+    pairs
+}
+
 /// Appends the sentence, the failing pairs, the other gateways, and the publishers that went silent.
 pub fn write_failing(out: &mut String, view: &View, tunnels: &Tunnels) {
     let names = Names::of(view);
     write_paragraph(out, &names.sentence(&tunnels.text, &[]), PLAIN);
-    let mut pairs = tunnels.pairs();
-    pairs.retain(|pair| pair.first.assumed_state().is_failing());
-    pairs.truncate(MAX_FAILING);
+    let pairs = failing_pairs(tunnels);
     write_pairs(out, &pairs, &names, view.time);
     let mut failing = PathCounts::default();
     for state in PathState::ALL.into_iter().filter(|it| it.is_failing()) {
         failing.add(state, tunnels.counts.of(state));
     }
     let left_out = tunnel_wording::left_out(failing, pairs.iter().flat_map(directions));
-    let silent = tunnel_wording::silent_publishers(&tunnels.zones);
-    let others = tunnel_wording::other_gateways(tunnels);
-    for text in left_out
-        .map(Text::from)
-        .into_iter()
-        .chain(others)
-        .chain(silent)
-    {
+    let gateways = tunnel_wording::gateways(tunnels, view.totals());
+    for text in left_out.map(Text::from).into_iter().chain(gateways) {
         write_paragraph(out, &sentence(&text, &[]), PLAIN);
     }
 }

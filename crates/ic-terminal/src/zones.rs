@@ -39,6 +39,12 @@ pub fn zone_list(view: &View) -> String {
 
 /// Returns the numbers of the findings about each zone.
 pub fn finding_numbers(view: &View) -> FindingNumbers<'_> {
+    if let Some(excerpt) = &view.excerpt {
+        let zones = excerpt.finding_numbers.iter();
+        return zones
+            .map(|(zone, numbers)| (zone.as_str(), numbers.clone()))
+            .collect();
+    }
     let mut numbers = FindingNumbers::new();
     for finding in &view.findings {
         for zone in finding.subjects.iter().filter_map(Subject::zone) {

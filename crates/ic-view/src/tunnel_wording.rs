@@ -1,10 +1,10 @@
 //! What the page and the terminal both say about the tunnels.
 
-use crate::format::{count, counted, quantity, sentence_list};
+use crate::format::{count, counted, more, quantity, sentence_list};
 use crate::short_list::{Remainder, short_list};
 use crate::text::{Text, text};
 use crate::view::{
-    PathCounts, PathPair, PathState, Reach, Timestamp, TunnelPath, Tunnels, ZoneTunnels,
+    PathCounts, PathPair, PathState, Reach, Timestamp, Totals, TunnelPath, Tunnels, ZoneTunnels,
 };
 
 /// What an answer does not prove.
@@ -12,7 +12,9 @@ pub const ECHO: &str = "An echo ends at the far router, so the way on to the pod
 /// What the other gateways are, and what their state does not prove.
 pub const OTHER_GATEWAYS: &str = "No path measures some of their tunnels, which a failover or a transit router may need. Whether OVN would choose them is not known.";
 /// Maximum number of names in a sentence about publishers. The others are counted.
-const MAX_NAMES: usize = 12;
+pub const MAX_NAMES: usize = 12;
+/// The label of the gateways that have stopped publishing.
+const SILENT: &str = "Stopped publishing";
 
 /// Returns the listed directions of a pair.
 pub fn directions<'a>(pair: &PathPair<'a>) -> impl Iterator<Item = &'a TunnelPath> + use<'a> {
@@ -83,35 +85,35 @@ pub fn left_out<'a>(
     (rest.total() > 0).then(|| format!("{paths} not shown: {}.", states(rest)))
 }
 
-/// Returns the sentence about the gateways that have stopped publishing. `None` if there are none.
-pub fn silent_publishers(zones: &[ZoneTunnels]) -> Option<Text> {
-    names(
-        "Stopped publishing",
-        hosts(zones, |it| &it.silent_publishers),
-    )
-}
-
 /// Returns the sentences that say whose publisher went silent, which zones have none, and who publishes.
 pub fn publishers(zones: &[ZoneTunnels]) -> impl Iterator<Item = Text> + use<> {
     let lacks = |it: &&ZoneTunnels| it.publishers.is_empty() && it.silent_publishers.is_empty();
     let lacking = zones.iter().filter(lacks);
     let sentences = [
-        silent_publishers(zones),
-        names("No publisher", lacking.map(|it| text!("{:name}", it.zone))),
-        names("Publishing", hosts(zones, |it| &it.publishers)),
+        names(SILENT, hosts(zones, |it| &it.silent_publishers), 0),
+        names(
+            "No publisher",
+            lacking.map(|it| text!("{:name}", it.zone)),
+            0,
+        ),
+        names("Publishing", hosts(zones, |it| &it.publishers), 0),
     ];
     sentences.into_iter().flatten()
 }
 
-/// Returns a sentence for each state that other gateways have, the worst first.
-pub fn other_gateways(tunnels: &Tunnels) -> impl Iterator<Item = Text> {
-    Reach::ALL.into_iter().filter_map(|state| {
+/// Returns a sentence for each state that other gateways have, the worst first, and one about the gateways that have
+/// stopped publishing.
+pub fn gateways(tunnels: &Tunnels, totals: Totals) -> impl Iterator<Item = Text> {
+    let others = Reach::ALL.into_iter().filter_map(move |state| {
         let gateways = tunnels.other_gateways().filter(|(_, it)| it.state == state);
         names(
             &format!("Other gateways, {}", state.words()),
             gateways.map(|(zone, it)| text!("{:name} in {:name}", it.gateway, zone)),
+            totals.other_gateways.of(state),
         )
-    })
+    });
+    let silent = hosts(&tunnels.zones, |it| &it.silent_publishers);
+    others.chain(names(SILENT, silent, totals.silent_publishers))
 }
 
 /// Returns the sentence that counts the other gateways that are not shown. `None` if there are none.
@@ -139,7 +141,10 @@ fn hosts(
     })
 }
 
-fn names(label: &str, names: impl Iterator<Item = Text>) -> Option<Text> {
-    let list = short_list(names, MAX_NAMES, Remainder::Plus);
-    (!list.is_empty()).then(|| text!("{}: {}.", label, list))
+/// Returns a sentence with the first names. `total` counts if it is above their number, as in an excerpt.
+fn names(label: &str, mut names: impl Iterator<Item = Text>, total: usize) -> Option<Text> {
+    let first = Vec::from_iter(names.by_ref().take(MAX_NAMES));
+    let hidden = names.count().max(total.saturating_sub(first.len()));
+    let list = short_list(first.into_iter(), MAX_NAMES, Remainder::Plus);
+    (!list.is_empty()).then(|| text!("{}: {}{}.", label, list, more(hidden)))
 }

@@ -132,6 +132,9 @@ pub fn local_zone_check(zone: &str, platform: Platform, command: &[&str]) -> Che
 /// Returns the checks for `doctor`. Empty unless two zones have ports with gateways. Tunnels that a publisher tests
 /// need none.
 pub fn checks(view: &View) -> Vec<Check> {
+    if let Some(excerpt) = &view.excerpt {
+        return excerpt.checks.clone();
+    }
     let zones = view
         .zones
         .iter()

@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use ic_view::view::{Connection, Finding, FindingKind, Subject, View, is_starting};
+use ic_view::view::{Finding, FindingKind, Subject, View, is_starting};
 
 /// Returns the best view with its server: of a member before a standalone server, of a server that takes part in its
 /// cluster before one that does not, of a server that has leaders before one that has none, then the one with the newest
@@ -25,15 +25,14 @@ fn rank(view: &View) -> (bool, bool, usize, Reverse<u64>, bool, usize) {
         .iter()
         .find(|member| member.host == view.server);
     let lag = member.and_then(|member| member.lag).unwrap_or(0);
+    let totals = view.totals();
     (
         is_clustered(view),
         !is_outside(view),
         served.count(),
         Reverse(lag),
-        view.zones
-            .iter()
-            .any(|it| it.connection != Connection::Unknown),
-        view.events.len(),
+        totals.connected_zones > 0 || totals.gone_zones > 0,
+        totals.events,
     )
 }
 
@@ -99,7 +98,7 @@ mod tests {
     use std::sync::Arc;
 
     use ic_view::text::Text;
-    use ic_view::view::{Database, Member, Severity, Zone};
+    use ic_view::view::{Connection, Database, Event, Member, Severity, Zone};
 
     use super::*;
 
@@ -148,8 +147,32 @@ mod tests {
             })],
             ..view([true; 2], None)
         });
-        let found = best(views.into_iter().enumerate().collect());
-        assert_eq!(found.map(|(number, _)| number), Some(1));
+        assert_second_wins(&views);
+    }
+
+    #[test]
+    fn server_with_more_events_wins_over_an_equal_one() {
+        let event = Event {
+            number: 1,
+            time: 1,
+            subject: String::new(),
+            what: Text::new(),
+            author: Default::default(),
+        };
+        assert_second_wins(&[1, 2].map(|count| View {
+            events: vec![event.clone(); count],
+            ..view([true; 2], None)
+        }));
+    }
+
+    /// Checks that for whole views, for excerpts, and for both together, as during an upgrade.
+    fn assert_second_wins([first, second]: &[View; 2]) {
+        for first in [first.clone(), first.brief()] {
+            for second in [second.clone(), second.brief()] {
+                let found = best(vec![(0, first.clone()), (1, second)]);
+                assert_eq!(found.map(|(number, _)| number), Some(1));
+            }
+        }
     }
 
     /// Returns the view of a member of a cluster whose only listed member is `a`. `own` is a finding about its server.
@@ -191,6 +214,7 @@ mod tests {
             member("b", true, Some(DecisionNeeded)),
         ] {
             assert!(!can_replace(&other, &cut_off), "{other:?}");
+            assert!(!can_replace(&other.brief(), &cut_off.brief()), "{other:?}");
         }
         for local in [
             member("c", false, None),
@@ -199,6 +223,7 @@ mod tests {
             member("a", true, Some(DiskFull)),
         ] {
             assert!(!can_replace(&healthy, &local), "{local:?}");
+            assert!(!can_replace(&healthy.brief(), &local.brief()), "{local:?}");
         }
         let waiting = member("b", false, Some(MemberJoining));
         let chosen = best(vec![("waiting", waiting), ("survivor", cut_off)]);

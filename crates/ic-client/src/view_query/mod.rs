@@ -1,6 +1,7 @@
 //! Queries servers for the view of the interconnection, and selects the best reply.
 
 mod choice;
+mod connection;
 mod failure;
 mod reports;
 pub mod rows;
@@ -8,14 +9,14 @@ mod selection;
 mod trace;
 
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use ic_observer::reports::backups::RestoredPort;
 use ic_protocol::methods::{
-    INTERCONNECTION, MAX_TEXT, PORT_MTUS, RECORD, RESTORED_PORTS, UNKNOWN_PARAMETERS,
-    VIEW_STOPPED_PREFIX, ViewPart,
+    ExcerptKind, MAX_TEXT, PORT_MTUS, RECORD, RESTORED_PORTS, VIEW_STOPPED_PREFIX, ViewPart,
 };
 use ic_schemas::IcDatabase;
 use ic_settings::Environment;
@@ -31,6 +32,7 @@ use crate::flags::{OutputFormat, QueryFlags};
 use crate::target::name_other_node;
 use crate::{LeaderRequirement, ServerAddresses, ServerConnection, exit, within};
 
+pub use connection::ViewConnection;
 pub use failure::{NoReply, ServerFailure};
 
 /// Time to wait until a server has added an event. Servers without a reply are ignored, as the change is already made.
@@ -74,14 +76,6 @@ impl ViewReply {
             ic_terminal::paragraph(&ovsdb_util::text::line(&text))
         })
     }
-}
-
-/// What a server has replied.
-enum ServerReply {
-    View(Box<View>),
-    /// The server does not have the method.
-    Unsupported,
-    Failure(String),
 }
 
 impl ViewQuery {
@@ -128,30 +122,81 @@ impl ViewQuery {
     /// # Errors
     /// If no server replies.
     pub async fn view(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
-        let servers = self.servers.of(IcDatabase::Southbound);
-        let part = zone.map(|zone| ViewPart::Zone(zone.to_owned()));
-        if let Some(reply) = self.server_view(servers, part.as_ref()).await? {
-            return Ok(reply);
+        let Some((mut reply, mut connection)) = self.choose(&ViewPart::default()).await? else {
+            return self.view_from_rows(zone).await;
+        };
+        // Only the chosen server is asked for a zone, and only if its view may lack some of the subnets or paths.
+        let is_shortened = reply.view.zones.iter().any(|other| {
+            zone == Some(other.name.as_str())
+                && (other.subnets.len() < other.subnet_count || reply.view.tunnels.is_some())
+        });
+        let part = ViewPart {
+            zone: zone.map(str::to_owned),
+            ..ViewPart::default()
+        };
+        if is_shortened && let Ok(Ok(view)) = within(self.limit, connection.view(&part)).await {
+            reply.view = view;
         }
+        Ok(reply)
+    }
+
+    /// Returns an excerpt of the best view, or the whole view if its server makes no excerpts.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn excerpt(&self, kind: ExcerptKind) -> Result<ViewReply, NoReply> {
+        let part = ViewPart::from(kind);
+        // The excerpt of `doctor` grows with the findings, so it is worth a round trip to fetch it only once.
+        if kind == ExcerptKind::Doctor && self.servers.of(IcDatabase::Southbound).len() > 1 {
+            let Some((reply, mut connection)) = self.choose(&ExcerptKind::Choice.into()).await?
+            else {
+                return self.view_from_rows(None).await;
+            };
+            if reply.view.excerpt.is_none() {
+                return Ok(reply);
+            }
+            // If the server has failed just now, another one is chosen below.
+            if let Ok(Ok(view)) = within(self.limit, connection.view(&part)).await {
+                return Ok(ViewReply { view, ..reply });
+            }
+        }
+        match self.choose(&part).await? {
+            Some((reply, _)) => Ok(reply),
+            None => self.view_from_rows(None).await,
+        }
+    }
+
+    async fn view_from_rows(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
         let view = rows::read_view(&self.servers, zone, self.limit).await;
-        let view = view.map_err(NoReply::Rows)?;
         Ok(ViewReply {
-            view,
+            view: view.map_err(NoReply::Rows)?,
             server: None,
             local_state: None,
         })
     }
 
-    /// Returns the best view that one of `servers` has made itself. `None` if only servers without a view reply.
-    /// A server of 0.12.0 gives its whole view in the place of a switch's or a brief one.
+    /// Like [`ViewQuery::choose_among`], for all servers.
     ///
     /// # Errors
     /// If no server replies.
-    pub async fn server_view(
+    pub async fn choose(
+        &self,
+        part: &ViewPart,
+    ) -> Result<Option<(ViewReply, ViewConnection)>, NoReply> {
+        self.choose_among(self.servers.of(IcDatabase::Southbound), part)
+            .await
+    }
+
+    /// Asks each of `servers` for a part of its view, as [`ViewConnection::view`] does. Returns the best one, and the
+    /// connection to its server. `None` if only servers without a view reply.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn choose_among(
         &self,
         servers: &[Address],
-        part: Option<&ViewPart>,
-    ) -> Result<Option<ViewReply>, NoReply> {
+        part: &ViewPart,
+    ) -> Result<Option<(ViewReply, ViewConnection)>, NoReply> {
         let started = Instant::now();
         loop {
             let mut reply = self.current_view(servers, part).await;
@@ -164,7 +209,7 @@ impl ViewQuery {
                 sleep(VIEW_DELAY).await;
                 reply = self.current_view(servers, part).await;
             }
-            let Some(reply) = reply? else {
+            let Some((reply, connection)) = reply? else {
                 return Ok(None);
             };
             // The databases are served a moment before the view shows it.
@@ -174,7 +219,7 @@ impl ViewQuery {
                 VIEW_DELAY
             };
             if reply.view.is_served() || started.elapsed() >= patience {
-                return Ok(Some(reply));
+                return Ok(Some((reply, connection)));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -220,14 +265,8 @@ impl ViewQuery {
     async fn current_view(
         &self,
         servers: &[Address],
-        part: Option<&ViewPart>,
-    ) -> Result<Option<ViewReply>, NoReply> {
-        // Only the chosen server is asked for a zone.
-        let (params, zone) = match part {
-            Some(ViewPart::Zone(zone)) => (json!([]), Some(zone.as_str())),
-            Some(part) => (json!([part]), None),
-            None => (json!([]), None),
-        };
+        part: &ViewPart,
+    ) -> Result<Option<(ViewReply, ViewConnection)>, NoReply> {
         let silent = |server: &Address| ServerFailure {
             server: server.clone(),
             why: "timed out".to_owned(),
@@ -235,21 +274,43 @@ impl ViewQuery {
         let mut failures: Vec<_> = servers.iter().map(silent).collect();
         let mut views = Vec::new();
         let mut has_other_servers = false;
-        let calls = call_all(servers, INTERCONNECTION, &params, self.limit);
-        let calls = calls.into_iter().enumerate();
-        let mut replies: FuturesUnordered<_> = calls
-            .map(|(position, (server, call))| async move { (position, server, read(call).await) })
-            .collect();
+        // Whether each server has rejected the request, and has yet to send its whole view.
+        let fallbacks = &Vec::from_iter(servers.iter().map(|_| AtomicBool::new(false)));
+        let ask = |position: usize| async move {
+            let note = |is_due| fallbacks[position].store(is_due, Ordering::Relaxed);
+            let view = async {
+                let mut connection = ViewConnection::open(&servers[position]).await?;
+                let view = connection.view_noting_fallback(part, || note(true)).await?;
+                Ok((connection, view))
+            };
+            let reply = reply_within(self.limit, view).await;
+            note(false);
+            (position, reply)
+        };
+        let mut replies: FuturesUnordered<_> = (0..servers.len()).map(ask).collect();
         let local = servers.iter().position(|it| matches!(it, Address::Unix(_)));
         let (mut awaits_local, mut has_local_failed) = (local.is_some(), false);
         // Each call has its own timeout.
         let mut end = Instant::now() + self.limit + OTHERS_TIMEOUT;
-        while let Ok(Some((position, server, reply))) = timeout_at(end, replies.next()).await {
+        loop {
+            let (position, reply) = match timeout_at(end, replies.next()).await {
+                Ok(Some(reply)) => reply,
+                // A server of 0.12.0 has answered in time, and may have the best view. Its fallback must not exclude it.
+                Err(_)
+                    if fallbacks
+                        .iter()
+                        .any(|is_due| is_due.load(Ordering::Relaxed)) =>
+                {
+                    end = Instant::now() + POLL_INTERVAL;
+                    continue;
+                }
+                Ok(None) | Err(_) => break,
+            };
             let is_local = local == Some(position);
             match reply {
-                ServerReply::View(view) => views.push((position, server, *view)),
-                ServerReply::Unsupported => has_other_servers = true,
-                ServerReply::Failure(why) => {
+                Ok(Some((connection, view))) => views.push((position, connection, view)),
+                Ok(None) => has_other_servers = true,
+                Err(why) => {
                     failures[position].why = why;
                     has_local_failed |= is_local;
                 }
@@ -268,7 +329,7 @@ impl ViewQuery {
                 .filter(|_| has_local_failed)
                 .map(|it| failures[it].as_local_state()),
         };
-        let is_eligible = |(position, _, view): &(usize, Address, View)| {
+        let is_eligible = |(position, _, view): &(usize, ViewConnection, View)| {
             local == Some(*position)
                 || (self.servers.prefers_other_nodes && view.is_served())
                 || own.is_none_or(|(_, _, own)| choice::can_replace(view, own))
@@ -278,13 +339,16 @@ impl ViewQuery {
             .into_iter()
             .zip(eligible)
             .filter(|(_, is_eligible)| *is_eligible);
-        let views = views.map(|((_, server, view), _)| (server, view));
-        if let Some((server, view)) = choice::best(views.collect()) {
-            return Ok(Some(ViewReply {
-                view: self.with_whole_zone(&server, view, zone).await,
+        let views = views.map(|((_, connection, view), _)| (connection, view));
+        if let Some((mut connection, view)) = choice::best(views.collect()) {
+            connection.has_waited = true;
+            let server = connection.server.clone();
+            let reply = ViewReply {
+                view,
                 local_state: local_state.filter(|_| !matches!(server, Address::Unix(_))),
                 server: Some(server),
-            }));
+            };
+            return Ok(Some((reply, connection)));
         }
         if has_other_servers {
             return Ok(None);
@@ -294,40 +358,47 @@ impl ViewQuery {
 
     /// Waits until the view contains a change that was made, so that the next command shows it.
     pub async fn wait(&self, contains_change: impl Fn(&View) -> bool) {
-        let wait = async {
-            while let Ok(reply) = self.view(None).await
-                && !contains_change(&reply.view)
-            {
+        // The change is made in any case.
+        self.poll(contains_change).await;
+    }
+
+    /// Returns the whole view as soon as it contains a change, or after a few seconds as it is.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn view_when(
+        &self,
+        contains_change: impl Fn(&View) -> bool,
+    ) -> Result<View, NoReply> {
+        match self.poll(contains_change).await {
+            Some(view) => Ok(view),
+            None => Ok(self.view(None).await?.view),
+        }
+    }
+
+    /// Returns the first view that contains a change, or `None` if none arrives in time.
+    async fn poll(&self, contains_change: impl Fn(&View) -> bool) -> Option<View> {
+        let poll = async {
+            loop {
+                let view = self.view(None).await.ok()?.view;
+                if contains_change(&view) {
+                    return Some(view);
+                }
                 sleep(POLL_INTERVAL).await;
             }
         };
-        // The change is made in any case.
-        let _ = timeout(CHANGE_TIMEOUT, wait).await;
-    }
-
-    /// Queries the server again if its view has only the first subnets of `zone`, or may lack some of its paths.
-    async fn with_whole_zone(&self, server: &Address, view: View, zone: Option<&str>) -> View {
-        let mut zones = view.zones.iter();
-        let shortened = zones.find(|other| {
-            zone == Some(other.name.as_str())
-                && (other.subnets.len() < other.subnet_count || view.tunnels.is_some())
-        });
-        let Some(shortened) = shortened else {
-            return view;
-        };
-        let params = json!([ViewPart::Zone(shortened.name.clone())]);
-        let servers = std::slice::from_ref(server);
-        for (_, call) in call_all(servers, INTERCONNECTION, &params, self.limit) {
-            if let ServerReply::View(whole) = read(call).await {
-                return *whole;
-            }
-        }
-        view
+        timeout(CHANGE_TIMEOUT, poll).await.ok()?
     }
 
     /// Queries all servers on this thread. If none replies, prints that and returns the exit status.
     pub fn run(&self, zone: Option<&str>) -> Result<ViewReply, ExitCode> {
         let reply = program::block_on(self.view(zone)).map_err(exit::failure)?;
+        reply.map_err(|failure| failure.print())
+    }
+
+    /// Like [`ViewQuery::run`], for an [excerpt](ViewQuery::excerpt).
+    pub fn run_for(&self, kind: ExcerptKind) -> Result<ViewReply, ExitCode> {
+        let reply = program::block_on(self.excerpt(kind)).map_err(exit::failure)?;
         reply.map_err(|failure| failure.print())
     }
 
@@ -384,40 +455,21 @@ fn call_all(
 ) -> Vec<(Address, JoinHandle<CallReply>)> {
     let start = |server: &Address| {
         let (to, params) = (server.clone(), params.to_string());
-        let call = async move {
-            let mut client = Client::connect(&to).await?;
-            match client.call(method, &params).await {
-                Err(error)
-                    if method == INTERCONNECTION
-                        && error.to_string().contains(UNKNOWN_PARAMETERS) =>
-                {
-                    client.call(method, "[]").await
-                }
-                reply => reply,
-            }
-        };
-        let task = tokio::spawn(async move {
-            match within(limit, call).await {
-                Ok(Ok(reply)) => Ok(Some(reply)),
-                Ok(Err(CallError::UnknownMethod)) => Ok(None),
-                Ok(Err(error)) => Err(error.to_string()),
-                Err(late) => Err(late.reason()),
-            }
-        });
-        (server.clone(), task)
+        let call = async move { Client::connect(&to).await?.call(method, &params).await };
+        (server.clone(), tokio::spawn(reply_within(limit, call)))
     };
     servers.iter().map(start).collect()
 }
 
-/// Waits for a reply and reads the view in it.
-async fn read(call: JoinHandle<CallReply>) -> ServerReply {
-    match call.await.unwrap_or_else(|error| Err(error.to_string())) {
-        Ok(None) => ServerReply::Unsupported,
-        Ok(Some(json)) => match serde_json::from_slice(&json) {
-            Ok(view) => ServerReply::View(view),
-            // Another version of ovn-ic-db may have another format.
-            Err(_) => ServerReply::Unsupported,
-        },
-        Err(why) => ServerReply::Failure(why),
+/// Returns the result of a call, `None` if the server does not have the method, or why there is no reply.
+async fn reply_within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, CallError>>,
+) -> Result<Option<T>, String> {
+    match within(limit, call).await {
+        Ok(Ok(reply)) => Ok(Some(reply)),
+        Ok(Err(CallError::UnknownMethod)) => Ok(None),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(late) => Err(late.reason()),
     }
 }

@@ -1,13 +1,12 @@
 //! Requests a trace from the server with the best view, or computes the trace from the rows.
 
 use ic_paths::TraceRequest;
-use ic_protocol::methods::{TRACE, TraceReply, UNKNOWN_PARAMETERS, ViewPart};
-use ic_schemas::IcDatabase;
+use ic_protocol::methods::{ExcerptKind, TRACE, TraceReply, UNKNOWN_PARAMETERS};
 use ic_view::view::{Answer, Finding};
 use serde_json::{Value, json};
 
 use super::failure::ServerFailure;
-use super::{NoReply, ViewQuery, call_all, rows};
+use super::{NoReply, ViewQuery, reply_within, rows};
 use crate::server_status::query;
 
 impl ViewQuery {
@@ -21,20 +20,21 @@ impl ViewQuery {
         to: &str,
         switch: Option<&str>,
     ) -> Result<TraceReply, NoReply> {
-        let servers = self.servers.of(IcDatabase::Southbound);
-        let best = self
-            .server_view(servers, Some(&ViewPart::Brief(true)))
-            .await?;
-        best.iter().for_each(|reply| self.name_server(reply));
-        let (server, findings) = best.map(|it| (it.server, it.view.findings)).unzip();
-        let has_view = findings.is_some();
-        let params = match switch {
-            Some(switch) => json!([{"from": from, "to": to, "switch": switch}]),
-            None => json!([{"from": from, "to": to}]),
+        let best = self.choose(&ExcerptKind::Choice.into()).await?;
+        let has_view = best.is_some();
+        let parameter = match switch {
+            Some(switch) => json!({"from": from, "to": to, "switch": switch}),
+            None => json!({"from": from, "to": to}),
         };
-        let mut earlier = None;
-        for (server, call) in call_all(server.flatten().as_slice(), TRACE, &params, self.limit) {
-            let reply = call.await.unwrap_or_else(|error| Err(error.to_string()));
+        let (mut findings, mut earlier) = (None, None);
+        if let Some((best, mut connection)) = best {
+            self.name_server(&best);
+            // An excerpt lacks the findings about paths.
+            if best.view.excerpt.is_none() {
+                findings = Some(best.view.findings);
+            }
+            let reply = reply_within(self.limit, connection.call(TRACE, parameter)).await;
+            let server = connection.server;
             let reply = match reply {
                 Err(why) if why.contains(UNKNOWN_PARAMETERS) => None,
                 reply => {

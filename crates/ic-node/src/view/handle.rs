@@ -14,6 +14,7 @@ use ovsdb_util::{blocking, panics};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
+use super::methods::packed;
 use super::publishers::Publishers;
 use super::timestamp;
 use crate::hold::take_shared_ids;
@@ -44,9 +45,21 @@ struct Current {
     made: Instant,
     /// Whether a later pass has panicked.
     has_failed: bool,
-    /// The view as JSON text, for all clients that ask for it.
-    json: Arc<OnceLock<Result<Bytes, String>>>,
+    json: Arc<ViewJson>,
     report: MemberReport,
+}
+
+/// A view as JSON text, for all clients that ask for it.
+#[derive(Default)]
+struct ViewJson {
+    plain: OnceLock<Result<Bytes, String>>,
+    packed: OnceLock<Result<Bytes, String>>,
+}
+
+impl ViewJson {
+    fn plain(&self, view: &View) -> Result<Bytes, String> {
+        self.plain.get_or_init(|| super::json(view)).clone()
+    }
 }
 
 impl InterconnectionHandle {
@@ -152,11 +165,21 @@ impl InterconnectionHandle {
 
     /// Returns the view as JSON text. The text is made once for all clients.
     pub fn json(&self) -> Result<Bytes, String> {
-        let (view, json) = {
-            let current = self.0.current.lock();
-            (Arc::clone(&current.view), Arc::clone(&current.json))
-        };
-        json.get_or_init(|| super::json(&*view)).clone()
+        let (view, json) = self.view_with_json();
+        json.plain(&view)
+    }
+
+    /// Returns that text compressed, which is also done once.
+    pub(super) fn packed_json(&self) -> Result<Bytes, String> {
+        let (view, json) = self.view_with_json();
+        json.packed
+            .get_or_init(|| packed(&json.plain(&view)?))
+            .clone()
+    }
+
+    fn view_with_json(&self) -> (Arc<View>, Arc<ViewJson>) {
+        let current = self.0.current.lock();
+        (Arc::clone(&current.view), Arc::clone(&current.json))
     }
 
     /// Returns this server's report, with what the observer knows now.

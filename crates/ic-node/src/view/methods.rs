@@ -8,12 +8,14 @@ use ic_observer::observer::{Observer, TunnelMemory};
 use ic_observer::reports::clients::ClientReport;
 use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::MemberReport;
+use ic_protocol::compression;
 use ic_protocol::methods::{
-    ACCESS, EVENTS, EXPECTED, GUARD, INTERCONNECTION, MAX_TEXT, PORT_MTUS, PUBLICATIONS, PUBLISH,
-    RECORD, REPORT, RESTORED_PORTS, SETTINGS, TRACE, TUNNEL_MEMORY, TraceReply, UNKNOWN_PARAMETERS,
-    ViewPart,
+    ACCESS, EVENTS, EXPECTED, ExcerptKind, GUARD, INTERCONNECTION, MAX_TEXT, PORT_MTUS,
+    PUBLICATIONS, PUBLISH, RECORD, REPORT, RESTORED_PORTS, SETTINGS, TRACE, TUNNEL_MEMORY,
+    TraceReply, UNKNOWN_PARAMETERS, ViewPart,
 };
 use ic_settings::startup::StartupSettings;
+use ic_terminal::excerpts;
 use ic_tunnels::publication::{Batch, Publication, Receipt};
 use ic_view::text::Text;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult, WOULD_BLOCK};
@@ -54,12 +56,22 @@ struct AfterParameter {
     after: u64,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct EventsParameter {
+    after: u64,
+    #[serde(default)]
+    gzip: bool,
+}
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TraceParameter {
     from: String,
     to: String,
     switch: Option<String>,
+    #[serde(default)]
+    gzip: bool,
 }
 
 /// Returns the function that answers the methods.
@@ -80,27 +92,20 @@ fn answer(
         return Err("not allowed: the client may only read".to_owned());
     }
     match &*call.method {
-        INTERCONNECTION => match parameter(call, r#"{"zone": NAME}] or [{"switch": NAME}"#)? {
-            None | Some(ViewPart::Brief(false)) => interconnection.json(),
-            Some(ViewPart::Brief(true)) => json(&interconnection.view().brief()),
-            Some(ViewPart::Switch(name)) => json(&interconnection.switch(&name)),
-            Some(ViewPart::Zone(zone)) => match interconnection.zone(&zone) {
-                Some(view) => json(&view),
-                None => Err(format!("no zone {zone}")),
-            },
-        },
+        INTERCONNECTION => {
+            let part = parameter(call, r#"{"zone": NAME}] or [{"switch": NAME}"#)?;
+            view_part(interconnection, &part.unwrap_or_default())
+        }
         TRACE => {
             let ends = parameter::<TraceParameter>(call, r#"{"from": END, "to": END}"#)?;
             let ends = ends.ok_or_else(|| format!("{TRACE} needs both ends"))?;
-            json(&TraceReply::from(interconnection.trace(
-                &ends.from,
-                &ends.to,
-                ends.switch.as_deref(),
-            )))
+            let trace = interconnection.trace(&ends.from, &ends.to, ends.switch.as_deref());
+            encoded(&TraceReply::from(trace), ends.gzip)
         }
         EVENTS => {
-            let after = parameter::<AfterParameter>(call, r#"{"after": NUMBER}"#)?;
-            json(&interconnection.events_after(after.map_or(0, |parameter| parameter.after)))
+            let EventsParameter { after, gzip } =
+                parameter(call, r#"{"after": NUMBER}"#)?.unwrap_or_default();
+            encoded(&interconnection.events_after(after), gzip)
         }
         REPORT => {
             if parameter::<serde::de::IgnoredAny>(call, "")?.is_some() {
@@ -151,6 +156,32 @@ fn answer(
         }
         other => Err(format!("unknown method {other}")),
     }
+}
+
+/// Answers [`INTERCONNECTION`].
+fn view_part(interconnection: &InterconnectionHandle, part: &ViewPart) -> MethodResult {
+    let view = match (&part.zone, &part.switch, part.excerpt) {
+        (None, None, None) if part.gzip => return interconnection.packed_json(),
+        (None, None, None) => return interconnection.json(),
+        (None, None, Some(_)) => interconnection.view(),
+        (None, Some(switch), _) => Arc::new(interconnection.switch(switch)),
+        (Some(zone), None, _) => {
+            let view = interconnection.zone(zone);
+            Arc::new(view.ok_or_else(|| format!("no zone {zone}"))?)
+        }
+        (Some(_), Some(_), _) => {
+            return Err(format!(
+                "{INTERCONNECTION} takes a zone or a switch, not both"
+            ));
+        }
+    };
+    let excerpt = part.excerpt.map(|kind| match kind {
+        ExcerptKind::Choice => view.brief(),
+        ExcerptKind::Names => view.names(),
+        ExcerptKind::Status => excerpts::for_status(&view),
+        ExcerptKind::Doctor => excerpts::for_doctor(&view),
+    });
+    encoded(excerpt.as_ref().unwrap_or(&*view), part.gzip)
 }
 
 /// Returns the function that takes a publication if it need not wait for the observer, and can simply accept it.
@@ -229,6 +260,17 @@ pub fn json(value: &impl Serialize) -> MethodResult {
     Ok(text.into())
 }
 
+/// Returns a JSON text as a caller with `"gzip": true` gets it.
+pub(super) fn packed(json: &[u8]) -> MethodResult {
+    let packed = compression::pack(json).map_err(|error| error.to_string())?;
+    Ok(packed.into())
+}
+
+fn encoded(value: &impl Serialize, gzip: bool) -> MethodResult {
+    let text = json(value)?;
+    if gzip { packed(&text) } else { Ok(text) }
+}
+
 /// Returns a handler that answers [`SETTINGS`], and passes other calls on.
 pub fn with_settings(settings: StartupSettings, others: MethodHandler) -> MethodHandler {
     Arc::new(move |call| {
@@ -288,6 +330,29 @@ mod tests {
                 "[7]",
                 r#"error: ovn_ic_db.interconnection request params must be [] or [{"zone": NAME}]"#,
             ),
+            (
+                INTERCONNECTION,
+                r#"[{"excerpt":"status"}]"#,
+                "{\"server\":\"10.0.0.1\"",
+            ),
+            (
+                INTERCONNECTION,
+                r#"[{"excerpt":"later"}]"#,
+                "error: ovn_ic_db.interconnection request params must be",
+            ),
+            (
+                INTERCONNECTION,
+                r#"[{"zone":"a","switch":"b"}]"#,
+                "error: ovn_ic_db.interconnection takes a zone or",
+            ),
+            (INTERCONNECTION, r#"[{"gzip":true}]"#, "\"H4sI"),
+            (
+                INTERCONNECTION,
+                r#"[{"excerpt":"doctor","gzip":true}]"#,
+                "\"H4sI",
+            ),
+            (EVENTS, r#"[{"after":0,"gzip":true}]"#, "\"H4sI"),
+            (TRACE, r#"[{"from":"a","to":"b","gzip":true}]"#, "\"H4sI"),
             (TRACE, "[]", "error: ovn_ic_db.trace needs both ends"),
             (TRACE, r#"[{"from":"az1","to":""}]"#, "{\"invalid\":"),
             (EVENTS, "[]", "[]"),

@@ -420,6 +420,7 @@ impl Observer {
     pub fn view(&self, now: Timestamp) -> View {
         let mut view = self.step.applied(View {
             selection: None,
+            excerpt: None,
             server: self.host.clone(),
             time: now,
             verdict: Verdict::default(),

@@ -161,6 +161,12 @@ impl Finding {
             .iter()
             .any(|subject| subject.zone() == Some(zone))
     }
+
+    /// Returns whether the finding is about a server.
+    pub fn is_about_member(&self) -> bool {
+        let mut subjects = self.subjects.iter();
+        subjects.any(|subject| matches!(subject, Subject::Member(_)))
+    }
 }
 
 /// Declares [`FindingKind`] and [`FindingKind::ALL`] from one list.

@@ -4,6 +4,7 @@
 //! every field has a default.
 
 mod evidence;
+mod excerpt;
 mod findings;
 mod guard;
 mod impairment;
@@ -24,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::sentence_list;
 use crate::text::{Text, text};
 pub use evidence::Evidence;
+pub use excerpt::{Excerpt, Totals};
 pub use findings::{Acceptance, Command, Ending, Finding, FindingKind, Subject};
 pub use findings::{IC_NBCTL, IC_SBCTL};
 pub use guard::{
@@ -103,6 +105,9 @@ pub struct View {
     /// The transit switch that the view is limited to. `None` if it shows all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selection: Option<Selection>,
+    /// What is known of the rest, if the view has only what one command needs. `None` if it is whole.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub excerpt: Option<Excerpt>,
 }
 
 impl View {
@@ -110,7 +115,7 @@ impl View {
     /// step would cost the former zones their ports.
     pub fn first_step(&self) -> Option<Text> {
         let is_served = !self.databases.is_empty() && self.databases.iter().all(|it| it.served);
-        let has_no_zone = self.zones.is_empty() && self.selection.is_none();
+        let has_no_zone = self.totals().zones == 0 && self.selection.is_none();
         (is_served && has_no_zone && !self.misses_zones()).then(|| {
             text!(
                 "Next, give each zone a name and the addresses of all nodes; a zone without a name connects, but \
@@ -124,6 +129,9 @@ impl View {
     /// Returns whether zones are held back, or stay away from a database that lacks their data. Stale data without a
     /// hold shows only in the findings.
     fn misses_zones(&self) -> bool {
+        if let Some(excerpt) = &self.excerpt {
+            return excerpt.misses_zones;
+        }
         let findings = self.findings.iter().chain(&self.pending);
         let mut kinds = findings.chain(self.accepted_findings()).map(|it| it.kind);
         self.awaits_zones

@@ -1,10 +1,8 @@
 //! Views that show only a part of the interconnection.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
-use super::{View, Zone};
+use super::View;
 use crate::text::{Text, text};
 
 /// The transit switch that a view is limited to.
@@ -36,27 +34,5 @@ impl View {
     pub fn selection_error(&self) -> Option<&Text> {
         let unknown = self.selection.as_ref()?.unknown.as_ref();
         unknown.filter(|_| self.is_served())
-    }
-
-    /// Returns what a command needs to choose among the servers. Its size does not depend on the number of switches.
-    #[must_use]
-    pub fn brief(&self) -> View {
-        let zones = self.zones.iter().map(|zone| Zone {
-            name: zone.name.clone(),
-            connection: zone.connection,
-            ..Zone::default()
-        });
-        View {
-            server: self.server.clone(),
-            time: self.time,
-            verdict: self.verdict.clone(),
-            databases: self.databases.clone(),
-            members: self.members.clone(),
-            zones: zones.map(Arc::new).collect(),
-            findings: self.findings.clone(),
-            pending: self.pending.clone(),
-            accepted: self.accepted.clone(),
-            ..View::default()
-        }
     }
 }

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::ViewQuery;
+use ic_protocol::methods::ExcerptKind;
 use ic_view::view::{Finding, Severity};
 use serde_json::json;
 
@@ -34,13 +35,18 @@ pub fn main(flags: &DoctorFlags) -> Result<ExitCode, ExitCode> {
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
 fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(&flags.query)?;
-    let (reply, is_complete, mut further) = zones::view(&query, &flags.zones)?;
+    let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
+    let (reply, is_complete, mut further) = if has_zones || flags.query.format == OutputFormat::Json
+    {
+        zones::view(&query, &flags.zones)?
+    } else {
+        (query.run_for(ExcerptKind::Doctor)?, true, Vec::new())
+    };
     let (preface, view) = (reply.preface(), reply.view);
     match flags.query.format {
         OutputFormat::Text => {
             let answers = roll_call.map(RollCall::text).unwrap_or_default();
             further.extend(ic_view::unseen::checks(&view));
-            let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
             further.retain(|it| !(has_zones && it.is_about_zones()));
             ic_view::unseen::add_key_flags(&mut further, view.guard.as_ref(), &view.zones);
             flags.query.servers.fill_in(&mut further, &view.members);

@@ -1,10 +1,10 @@
 //! Fetches new events. Stays with one server for as long as it replies, and then fails over to the next one.
 
-use ic_client::view_query::{NoReply, ViewQuery};
+use ic_client::view_query::{NoReply, ViewConnection, ViewQuery};
 use ic_client::within;
-use ic_protocol::methods::EVENTS;
-use ic_view::view::Event;
-use ovsdb_net::client::{CallError, Client};
+use ic_protocol::methods::{EVENTS, ExcerptKind};
+use ic_view::view::{Event, View};
+use ovsdb_net::client::CallError;
 use serde_json::json;
 
 use crate::command_line::Since;
@@ -16,7 +16,7 @@ pub struct EventFeed {
     since: Option<Since>,
     /// The name that events must have. `None` for all.
     name: Option<String>,
-    client: Option<Client>,
+    connection: Option<ViewConnection>,
     /// The number of the last event that was returned. It is the time at which the server noticed the event, so that
     /// another server can go on from it.
     last_number: u64,
@@ -29,7 +29,7 @@ impl EventFeed {
             query,
             since,
             name,
-            client: None,
+            connection: None,
             last_number: 0,
         }
     }
@@ -39,27 +39,22 @@ impl EventFeed {
     /// # Errors
     /// If no server replies.
     pub async fn next(&mut self) -> Result<Vec<Event>, NoReply> {
-        if let Some(mut client) = self.client.take()
-            && let Ok(events) = self.fetch(&mut client).await
+        if let Some(mut connection) = self.connection.take()
+            && let Ok(events) = self.fetch(&mut connection).await
         {
-            self.client = Some(client);
+            self.connection = Some(connection);
             return Ok(events);
         }
-        let reply = self.query.view(None).await?;
-        self.query.name_server(&reply);
         let no_events = |why: String| NoReply::Rows(format!("events: {why}"));
-        let Some(server) = reply.server else {
+        let Some((reply, mut connection)) = self.query.choose(&ExcerptKind::Choice.into()).await?
+        else {
             let why = "only ovn-ic-db servers have them, from this version on";
             return Err(no_events(why.to_owned()));
         };
-        let failure = |error: CallError| no_events(error.to_string());
-        let connecting = within(self.query.limit, Client::connect(&server)).await;
-        let connecting = connecting.map_err(CallError::from);
-        let mut client = connecting
-            .and_then(|client| client.map_err(CallError::from))
-            .map_err(failure)?;
-        let mut events = self.fetch(&mut client).await.map_err(failure)?;
-        self.client = Some(client);
+        self.query.name_server(&reply);
+        let events = self.fetch(&mut connection).await;
+        let mut events = events.map_err(|error| no_events(error.to_string()))?;
+        self.connection = Some(connection);
         // The limit applies to what happened before the command.
         if let Some(since) = self.since.take() {
             let oldest = since.start(reply.view.time);
@@ -68,9 +63,19 @@ impl EventFeed {
         Ok(events)
     }
 
-    async fn fetch(&mut self, client: &mut Client) -> Result<Vec<Event>, CallError> {
-        let params = json!([{"after": self.last_number}]).to_string();
-        let reply = within(self.query.limit, client.call(EVENTS, &params)).await??;
+    /// Returns a view of the events' server that has the names of all members, zones and switches. `None` if that
+    /// server does not reply.
+    pub async fn names(&mut self) -> Option<View> {
+        let (connection, part) = (self.connection.as_mut()?, ExcerptKind::Names.into());
+        within(self.query.limit, connection.view(&part))
+            .await
+            .ok()?
+            .ok()
+    }
+
+    async fn fetch(&mut self, connection: &mut ViewConnection) -> Result<Vec<Event>, CallError> {
+        let call = connection.call(EVENTS, json!({"after": self.last_number}));
+        let reply = within(self.query.limit, call).await??;
         let mut events: Vec<Event> = serde_json::from_slice(&reply)
             .map_err(|error| CallError::Protocol(error.to_string()))?;
         // The end of a connection is reported late, with the time at which it happened.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ic_client::exit;
 use ic_client::flags::OutputFormat;
-use ic_client::view_query::{ViewQuery, ViewReply};
+use ic_client::view_query::ViewQuery;
 use ic_terminal::{EventLog, plain};
 use ic_view::view::Event;
 use ovsdb_daemon::program;
@@ -31,10 +31,10 @@ pub fn main(flags: &EventsFlags) -> Result<ExitCode, ExitCode> {
 }
 
 async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
-    let mut feed = EventFeed::new(query.clone(), flags.since, flags.name.clone());
+    let mut feed = EventFeed::new(query, flags.since, flags.name.clone());
     let events = feed.next().await.map_err(|failure| failure.print())?;
     if let (Some(name), []) = (&flags.name, events.as_slice()) {
-        warn_if_unknown(&query, name).await;
+        warn_if_unknown(&mut feed, name).await;
     }
     if !flags.follow {
         match flags.query.format {
@@ -72,8 +72,8 @@ async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
 }
 
 /// Warns of a name that may be misspelled. It is not an error, as a zone of that name may connect later.
-async fn warn_if_unknown(query: &ViewQuery, name: &str) {
-    if let Ok(ViewReply { view, .. }) = query.view(None).await
+async fn warn_if_unknown(feed: &mut EventFeed, name: &str) {
+    if let Some(view) = feed.names().await
         && !view.members.iter().any(|it| it.host == name)
         && !view.switches.iter().any(|it| it.name == name)
         && let Err(error) = find_zone(&view, name)

@@ -75,8 +75,12 @@ impl FullStatus {
 
         let [_, southbound] = &replies;
         let replied = by_usefulness(southbound, servers.of(IcDatabase::Southbound));
-        let part = switch.map(|name| ViewPart::Switch(name.to_owned()));
-        let server_view = query.server_view(&replied, part.as_ref()).await;
+        let part = ViewPart {
+            switch: switch.map(str::to_owned),
+            ..ViewPart::default()
+        };
+        let chosen = query.choose_among(&replied, &part).await;
+        let server_view = chosen.map(|chosen| chosen.map(|(reply, _)| reply));
 
         let mut rows = rows::read_both(servers, &replies, *limit).await;
         if matches!(server_view, Ok(None)) {

@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
+use ic_protocol::methods::ExcerptKind;
 use ic_view::view::View;
 use ovsdb_daemon::program;
 
@@ -44,16 +45,29 @@ fn check_selection(view: &View) -> Result<(), ExitCode> {
 
 fn show_view(flags: &QueryFlags, switch: Option<&str>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(flags)?;
-    let reply = program::block_on(query.view_of_switch(switch))
-        .map_err(exit::failure)?
-        .map_err(|failure| failure.print())?;
+    program::block_on(show(&query, switch)).map_err(exit::failure)?
+}
+
+async fn show(query: &ViewQuery, switch: Option<&str>) -> Result<ExitCode, ExitCode> {
+    let early_check = tokio::spawn({
+        let query = query.clone();
+        async move { query.check_northbound().await }
+    });
+    let reply = query
+        .view_of_switch(switch, Some(ExcerptKind::Status))
+        .await;
+    let reply = reply.map_err(|failure| failure.print())?;
     check_selection(&reply.view)?;
     print_screen(&(reply.preface() + &ic_terminal::status(&reply.view)));
     if !reply.view.is_served() {
         return Ok(ExitCode::FAILURE);
     }
-    program::block_on(query.check_northbound())
-        .map_err(exit::failure)?
-        .map_err(|failure| failure.print())?;
+    let has_ended = early_check.is_finished();
+    let mut check = early_check.await.map_err(exit::failure)?;
+    // The server may still have been starting when the check failed.
+    if has_ended && check.is_err() {
+        check = query.check_northbound().await;
+    }
+    check.map_err(|failure| failure.print())?;
     Ok(ExitCode::SUCCESS)
 }

@@ -8,6 +8,7 @@ use console::Term;
 use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
+use ic_protocol::methods::ExcerptKind;
 use ic_terminal::plain;
 use ovsdb_daemon::program;
 use tokio::signal::unix::{SignalKind, signal};
@@ -50,7 +51,8 @@ fn write_now(text: &str) -> io::Result<()> {
 pub fn main(flags: &QueryFlags, switch: Option<&str>) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(flags)?;
     if switch.is_some()
-        && let Ok(Ok(first)) = program::block_on(query.view_of_switch(switch))
+        && let Ok(Ok(first)) =
+            program::block_on(query.view_of_switch(switch, Some(ExcerptKind::Choice)))
     {
         super::check_selection(&first.view)?;
     }
@@ -68,10 +70,15 @@ pub fn main(flags: &QueryFlags, switch: Option<&str>) -> Result<ExitCode, ExitCo
 /// no server replies.
 async fn append(query: &ViewQuery, switch: Option<&str>, format: OutputFormat) -> io::Result<()> {
     let mut signals = StopSignals::catch()?;
+    let kind = match format {
+        OutputFormat::Text => Some(ExcerptKind::Status),
+        OutputFormat::Json => None,
+    };
     let print = async {
         let mut last = String::new();
         loop {
-            let view = query.view_of_switch(switch).await.map(|reply| reply.view);
+            let reply = query.view_of_switch(switch, kind).await;
+            let view = reply.map(|reply| reply.view);
             let text = match (format, view) {
                 (OutputFormat::Json, view) => {
                     ovsdb_util::text::json(serde_json::to_string(&view.ok())?)
@@ -101,7 +108,9 @@ async fn watch(query: &ViewQuery, switch: Option<&str>) -> io::Result<String> {
     let mut resized = signal(SignalKind::window_change())?;
     let next_reply = async |pause| {
         sleep(pause).await;
-        query.view_of_switch(switch).await
+        query
+            .view_of_switch(switch, Some(ExcerptKind::Status))
+            .await
     };
     // A change of the size is shown at once, and does not interrupt the query.
     let mut next = Box::pin(next_reply(Duration::ZERO));
