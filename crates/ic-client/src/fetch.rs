@@ -7,10 +7,10 @@ use ovsdb::json::{Document, Json, write};
 use ovsdb::{Schema, TableSchema, Uuid, atom};
 use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
-use ovsdb_net::client::{Client, quoted};
+use ovsdb_net::client::{CallError, CallResult, quoted};
 use serde_json::json;
 
-use crate::leader::{LeaderAccess, ServerConnection, forwarding_operation, schema_of, server_row};
+use crate::leader::{ServerConnection, forwarding_operation, leads, row_in, row_params, schema_of};
 
 /// Maximum length of the reply with all rows, in bytes.
 const MAX_REPLY: usize = 1 << 30;
@@ -30,6 +30,15 @@ pub struct Fetched {
     pub row_versions: Vec<Vec<(Uuid, Uuid)>>,
 }
 
+/// The rows, and the replies to the requests that were sent along with that for them.
+pub(super) struct Replies {
+    pub(super) before: Vec<CallResult>,
+    pub(super) fetched: Fetched,
+    /// Whether the server was the leader, or standalone, after it had read the rows.
+    pub(super) leads: bool,
+    pub(super) after: Vec<CallResult>,
+}
+
 /// Fetches all rows in one transaction. Calls `on_progress` with the number of bytes received so far.
 ///
 /// # Errors
@@ -38,69 +47,67 @@ pub async fn fetch(
     leader: &mut ServerConnection,
     on_progress: impl Fn(usize) + Send + 'static,
 ) -> anyhow::Result<Fetched> {
-    leader.client.set_max_message(MAX_REPLY);
-    leader.client.on_progress(on_progress);
+    Ok(fetch_between(leader, &[], &[], on_progress).await?.fetched)
+}
+
+/// Fetches all rows like [`fetch`], in one round trip with other methods and their parameters. The server handles them
+/// in this order.
+pub(super) async fn fetch_between(
+    server: &mut ServerConnection,
+    before: &[(&str, String)],
+    after: &[(&str, String)],
+    on_progress: impl Fn(usize) + Send + 'static,
+) -> anyhow::Result<Replies> {
+    server.client.set_max_message(MAX_REPLY);
+    server.client.on_progress(on_progress);
+    let remote = || server.remote.to_string();
     for _ in 0..MAX_ATTEMPTS {
-        let schema = Arc::clone(&leader.schema);
-        let text = select_all(&mut leader.client, &schema).await;
+        let schema = Arc::clone(&server.schema);
+        let own =
+            [rows_params(&schema), row_params(&schema.name)].map(|params| ("transact", params));
+        let calls = before.iter().chain(&own).chain(after);
+        let calls = Vec::from_iter(calls.map(|(method, params)| (*method, params.as_str())));
+        let results = server.client.call_together(&calls).await;
+        let mut results = results.with_context(remote)?.into_iter();
+        let before = results.by_ref().take(before.len()).collect();
+        let [text, row] = [(); 2].map(|()| results.next().unwrap_or(Err(CallError::Closed)));
         // The rows have this schema only if it is the same before and after the transaction.
-        let row = server_row(&mut leader.client, &schema.name).await?;
+        let row = row_in(&row?, &schema.name)?;
         let now = schema_of(&row)?;
         if now != *schema {
-            leader.schema = Arc::new(now);
+            server.schema = Arc::new(now);
             continue;
         }
-        return read(text?, &schema)
-            .with_context(|| format!("{}: the rows cannot be read", leader.remote));
+        let fetched = read(text?, &schema);
+        return Ok(Replies {
+            before,
+            fetched: fetched.with_context(|| format!("{}: the rows cannot be read", remote()))?,
+            leads: leads(&row),
+            after: results.collect(),
+        });
     }
     bail!(
         "{}: the schema changed during each of {MAX_ATTEMPTS} attempts",
-        leader.remote
+        remote()
     )
 }
 
-/// Fetches all rows like [`fetch`], with versions that are valid in a transaction that writes.
-///
-/// A follower forwards such a transaction, so the versions must be its leader's. They are fetched before the rows: if
-/// they are still the same when the transaction is executed, no row has changed while the follower's were read.
-///
-/// # Errors
-/// As [`fetch`].
-pub async fn fetch_for_update(
-    server: &mut ServerConnection,
-    on_progress: impl Fn(usize) + Send + 'static,
-) -> anyhow::Result<Fetched> {
-    if server.access != LeaderAccess::Forwarded {
-        return fetch(server, on_progress).await;
-    }
-    server.client.set_max_message(MAX_REPLY);
-    let schema = Arc::clone(&server.schema);
-    let row_versions = versions_at_leader(&mut server.client, &schema).await;
-    let row_versions = row_versions.with_context(|| server.remote.to_string())?;
-    let Fetched { version, .. } = fetch(server, on_progress).await?;
-    if *version.schema() != schema {
-        bail!(
-            "{}: the schema was converted meanwhile; try again",
-            server.remote
-        );
-    }
-    Ok(Fetched {
-        version,
-        row_versions,
-    })
-}
-
-async fn versions_at_leader(
-    client: &mut Client,
-    schema: &Schema,
-) -> anyhow::Result<Vec<Vec<(Uuid, Uuid)>>> {
+/// Returns the parameters of a transaction that a follower forwards, and that selects the versions of all rows.
+pub(super) fn versions_params(schema: &Schema) -> String {
     let mut params = vec![json!(&*schema.name)];
     params.extend(schema.tables.iter().map(|table| {
         json!({"op": "select", "table": &*table.name, "where": [], "columns": ["_uuid", "_version"]})
     }));
     params.push(forwarding_operation(schema));
-    let reply = client.call("transact", &json!(params).to_string()).await?;
-    let reply = Document::parse(reply)?;
+    json!(params).to_string()
+}
+
+/// Returns the versions in the reply to [`versions_params`], in the form of [`Fetched::row_versions`].
+pub(super) fn versions_in(
+    reply: CallResult,
+    schema: &Schema,
+) -> anyhow::Result<Vec<Vec<(Uuid, Uuid)>>> {
+    let reply = Document::parse(reply?)?;
     let of_table = |(position, table): (usize, &TableSchema)| {
         let rows = rows_of(reply.root(), position, table)?.elements();
         rows.map(|row| Ok((id(row, "_uuid")?, id(row, "_version")?)))
@@ -124,14 +131,15 @@ fn rows_of<'a>(
         })
 }
 
-async fn select_all(client: &mut Client, schema: &Schema) -> anyhow::Result<Vec<u8>> {
+/// Returns the parameters of the transaction that selects all rows.
+fn rows_params(schema: &Schema) -> String {
     let mut params = format!("[{}", quoted(&schema.name));
     for table in &schema.tables {
         let name = quoted(&table.name);
         params.push_str(&format!(r#",{{"op":"select","table":{name},"where":[]}}"#));
     }
     params.push(']');
-    Ok(client.call("transact", &params).await?)
+    params
 }
 
 /// Converts the results of the `select` operations to records of a database file and replays them. So the rows are

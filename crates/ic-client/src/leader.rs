@@ -139,9 +139,21 @@ impl ServerConnection {
         requirement: LeaderRequirement,
         limit: Duration,
     ) -> anyhow::Result<ServerConnection> {
+        let queries = query_all(remotes, database, limit);
+        Self::find_from(queries, remotes, database, requirement, limit).await
+    }
+
+    /// Like [`ServerConnection::find`], with the queries of the first round under way already.
+    pub(super) async fn find_from(
+        queries: Queries,
+        remotes: &[Address],
+        database: &'static str,
+        requirement: LeaderRequirement,
+        limit: Duration,
+    ) -> anyhow::Result<ServerConnection> {
         let silent = remotes.iter().map(|it| format!("\n  {it}: no answer yet"));
         let replies = watch::Sender::new(silent.collect::<String>());
-        let search = Self::search(remotes, database, requirement, limit, &replies);
+        let search = Self::search(queries, remotes, database, requirement, limit, &replies);
         let what = || format!("a leader of {database}{}", *replies.borrow());
         let found = announced(search, what).await?;
         name_other_node(remotes, &found.remote);
@@ -150,6 +162,7 @@ impl ServerConnection {
 
     /// Does the work of [`ServerConnection::find`], and keeps the outcome of the last round in `replies`.
     async fn search(
+        mut queries: Queries,
         remotes: &[Address],
         database: &'static str,
         requirement: LeaderRequirement,
@@ -166,7 +179,7 @@ impl ServerConnection {
                 .all(|remote| matches!(remote, Address::Unix(_)));
             let mut all_closed = !remotes.is_empty();
             let mut others: Vec<(Candidate, Address)> = Vec::new();
-            for (remote, query) in query_all(remotes, database, reply_limit) {
+            for (remote, query) in queries.0 {
                 let is_local = matches!(remote, Address::Unix(_));
                 let outcome = query.await;
                 all_closed &= !is_local && matches!(&outcome, Ok(Err(error)) if is_closed(error));
@@ -221,6 +234,7 @@ impl ServerConnection {
             if Instant::now() + RETRY_INTERVAL < deadline {
                 replies.send_replace(failures);
                 sleep(RETRY_INTERVAL).await;
+                queries = query_all(remotes, database, limit);
                 continue;
             }
             return match best {
@@ -267,7 +281,8 @@ impl Candidate {
     }
 }
 
-type Query = JoinHandle<Result<Candidate, CallError>>;
+/// One round of queries, which run whether or not anything waits for them.
+pub(super) struct Queries(Vec<(Address, JoinHandle<Result<Candidate, CallError>>)>);
 
 /// Whether a socket does not exist, has no listener, or must not be used by this user.
 fn is_unreachable(error: &CallError) -> bool {
@@ -282,7 +297,7 @@ fn is_unreachable(error: &CallError) -> bool {
 }
 
 /// Whether a server has accepted the connection and closed it without a reply.
-fn is_closed(error: &CallError) -> bool {
+pub(super) fn is_closed(error: &CallError) -> bool {
     use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     match error {
         CallError::Io(error) => {
@@ -293,11 +308,8 @@ fn is_closed(error: &CallError) -> bool {
 }
 
 /// Queries all servers in parallel.
-fn query_all(
-    remotes: &[Address],
-    database: &'static str,
-    limit: Duration,
-) -> Vec<(Address, Query)> {
+pub(super) fn query_all(remotes: &[Address], database: &'static str, limit: Duration) -> Queries {
+    let limit = limit.min(REPLY_TIMEOUT);
     let start = |remote: &Address| {
         let address = remote.clone();
         let task = tokio::spawn(async move {
@@ -307,30 +319,40 @@ fn query_all(
         });
         (remote.clone(), task)
     };
-    remotes.iter().map(start).collect()
+    Queries(remotes.iter().map(start).collect())
 }
 
 async fn query(remote: &Address, database: &str) -> Result<Candidate, CallError> {
     let mut client = Client::connect(remote).await?;
-    let row = server_row(&mut client, database).await?;
+    let reply = client.call("transact", &row_params(database)).await?;
+    let row = row_in(&reply, database)?;
     let schema = schema_of(&row)?;
-    let flag = |column: &str| row[column].as_bool().unwrap_or(false);
     Ok(Candidate {
         client,
-        leads: flag("leader") && flag("connected"),
-        is_connected_member: row["model"] == "clustered" && flag("connected"),
+        leads: leads(&row),
+        is_connected_member: row["model"] == "clustered" && row["connected"] == true,
         index: row["index"].as_u64().unwrap_or(0),
         schema,
     })
 }
 
-/// Returns a database's row in `_Server`.
-pub(super) async fn server_row(client: &mut Client, database: &str) -> Result<Value, CallError> {
+/// Returns the parameters of the transaction that reads a database's row in `_Server`.
+pub(super) fn row_params(database: &str) -> String {
     let columns = ["model", "connected", "leader", "schema", "index"];
-    match membership_query::server_row(client, database, &columns).await? {
+    membership_query::select(database, &columns).to_string()
+}
+
+/// Returns the row in the reply to [`row_params`].
+pub(super) fn row_in(reply: &[u8], database: &str) -> Result<Value, CallError> {
+    match membership_query::selected_row(reply)? {
         Value::Null => Err(CallError::Rejected(format!("does not serve {database}"))),
         row => Ok(row),
     }
+}
+
+/// Returns whether a row of `_Server` is that of a leader with a quorum, or of a standalone server.
+pub(super) fn leads(row: &Value) -> bool {
+    row["leader"] == true && row["connected"] == true
 }
 
 /// Returns the schema in a row of `_Server`.

@@ -2,7 +2,9 @@
 
 mod access;
 mod call;
+mod early_search;
 pub mod exit;
+mod export;
 mod fetch;
 pub mod flags;
 mod global_external_ids;
@@ -20,7 +22,9 @@ pub mod waiting;
 pub mod zones;
 
 pub use call::{call_once, database_status};
-pub use fetch::{Fetched, fetch, fetch_for_update};
+pub use early_search::EarlySearch;
+pub use export::{Export, Purpose};
+pub use fetch::{Fetched, fetch};
 pub use global_external_ids::GlobalExternalIds;
 pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};
 pub use port_monitor::PortMonitor;

@@ -48,7 +48,8 @@ pub fn membership_params(database: &str) -> Value {
     select(database, &COLUMNS)
 }
 
-fn select(database: &str, columns: &[&str]) -> Value {
+/// Returns the `params` of a transaction that reads columns of a database's row in `_Server`.
+pub fn select(database: &str, columns: &[&str]) -> Value {
     json!(["_Server", {
         "op": "select", "table": "Database", "where": [["name", "==", database]], "columns": columns
     }])
@@ -64,9 +65,16 @@ pub async fn server_row(
     columns: &[&str],
 ) -> Result<Value, CallError> {
     let params = select(database, columns).to_string();
-    let reply = client.call("transact", &params).await?;
+    selected_row(&client.call("transact", &params).await?)
+}
+
+/// Returns the row in the reply to [`select`], or null if there is none.
+///
+/// # Errors
+/// If the reply is not JSON.
+pub fn selected_row(reply: &[u8]) -> Result<Value, CallError> {
     let reply: Value =
-        serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
+        serde_json::from_slice(reply).map_err(|error| CallError::Protocol(error.to_string()))?;
     Ok(reply[0]["rows"][0].clone())
 }
 

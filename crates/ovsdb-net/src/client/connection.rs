@@ -1,5 +1,6 @@
-//! A client connection that sends one request at a time.
+//! A client connection that sends one request at a time, or a few together.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -64,6 +65,9 @@ pub enum CallError {
     Rejected(String),
 }
 
+/// The result of a call as JSON text, or the server's error.
+pub type CallResult = Result<Vec<u8>, CallError>;
+
 impl Client {
     /// Connects to a server. Resolves its name if necessary.
     ///
@@ -108,19 +112,31 @@ impl Client {
     ///
     /// # Errors
     /// If the server replies with an error, or if the connection fails.
-    pub async fn call(&mut self, method: &str, params: &str) -> Result<Vec<u8>, CallError> {
-        self.last_id += 1;
-        let id = self.last_id;
-        let mut request = Vec::new();
-        envelope::request(
-            &mut request,
-            id.to_string().as_bytes(),
-            method,
-            params.as_bytes(),
-        );
-        self.stream.write_all(&request).await?;
+    pub async fn call(&mut self, method: &str, params: &str) -> CallResult {
+        let mut results = self.call_together(&[(method, params)]).await?;
+        results.pop().unwrap_or(Err(CallError::Closed))
+    }
+
+    /// Calls several methods with their parameters in one round trip, and returns a result for each, in their order.
+    /// Nothing is read until all are sent, so only the first request may be long.
+    ///
+    /// # Errors
+    /// If the connection fails before the last reply.
+    pub async fn call_together(
+        &mut self,
+        calls: &[(&str, &str)],
+    ) -> Result<Vec<CallResult>, CallError> {
+        let first_id = self.last_id + 1;
+        let mut requests = Vec::new();
+        for (method, params) in calls {
+            self.last_id += 1;
+            let id = self.last_id.to_string();
+            envelope::request(&mut requests, id.as_bytes(), method, params.as_bytes());
+        }
+        self.stream.write_all(&requests).await?;
+        let mut results = BTreeMap::new();
         let mut kept = 0;
-        loop {
+        while results.len() < calls.len() {
             let document = self.receive().await?;
             let message = Message::parse(document.root()).map_err(CallError::Protocol)?;
             match message {
@@ -129,16 +145,16 @@ impl Client {
                     envelope::reply(&mut reply, id.source(), |out| out.put(params.source()));
                     self.stream.write_all(&reply).await?;
                 }
-                Message::Reply {
-                    id: reply_id,
-                    result,
-                    error,
-                } if reply_id.integer() == Some(id) => {
-                    return match (result, error) {
+                Message::Reply { id, result, error }
+                    if let Some(id) = id.integer()
+                        && (first_id..=self.last_id).contains(&id) =>
+                {
+                    let result = match (result, error) {
                         (Some(result), None) => Ok(result.source().to_vec()),
                         (_, Some(error)) => Err(error_of(error)),
                         (None, None) => Ok(b"null".to_vec()),
                     };
+                    results.insert(id, result);
                 }
                 Message::Notification { .. } => {
                     if let Some(notifications) = &mut self.notifications {
@@ -154,6 +170,7 @@ impl Client {
                 _ => {}
             }
         }
+        Ok(results.into_values().collect())
     }
 
     async fn receive(&mut self) -> Result<Document<Bytes>, CallError> {
@@ -259,6 +276,30 @@ mod tests {
             let returned = call(reply.as_bytes()).await.expect_err(error);
             assert_eq!(returned.to_string(), words);
         }
+    }
+
+    #[tokio::test]
+    async fn calls_are_sent_before_any_reply_and_keep_their_order() {
+        let (near, mut far) = tokio::net::UnixStream::pair().expect("sockets");
+        let mut client = Client::on(Stream::Unix(near));
+        let server = async {
+            let expected = r#"{"id":1,"method":"a","params":[]}{"id":2,"method":"b","params":[7]}"#;
+            let mut requests = vec![0; expected.len()];
+            far.read_exact(&mut requests).await.expect("both requests");
+            assert_eq!(requests, expected.as_bytes());
+            let replies = concat!(
+                r#"{"id":2,"result":[8],"error":null}{"id":3,"result":[],"error":null}"#,
+                r#"{"id":1,"result":null,"error":"unknown method"}"#
+            );
+            far.write_all(replies.as_bytes()).await.expect("sent");
+        };
+        let (results, ()) =
+            tokio::join!(client.call_together(&[("a", "[]"), ("b", "[7]")]), server);
+        let results = results.expect("both replies");
+        assert!(
+            matches!(&results[..], [Err(CallError::UnknownMethod), Ok(second)] if second == b"[8]"),
+            "{results:?}"
+        );
     }
 
     #[tokio::test]

@@ -5,4 +5,4 @@ mod connection;
 pub mod keys;
 pub mod source;
 
-pub use connection::{CallError, Client, quoted};
+pub use connection::{CallError, CallResult, Client, quoted};

@@ -1,7 +1,7 @@
 //! `ovn-ic-db backup`: saves the databases of running servers to standalone files.
 
 mod container;
-mod last_transaction;
+mod download;
 mod old_backup;
 mod write;
 
@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use ic_client::{
-    LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, exit, fetch, within,
+    EarlySearch, Export, LeaderAccess, LeaderRequirement, Purpose, ServerAddresses,
+    ServerConnection, exit,
 };
 use ic_files::backup::write::OverwritePolicy;
 use ic_files::hold_mark;
@@ -23,7 +24,7 @@ use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
 
 use crate::command_line::{BackupFlags, DatabaseFilter};
-use crate::progress::Progress;
+pub use download::download;
 pub use write::write_for_user;
 
 /// The data of one database, and the server that it was fetched from.
@@ -33,8 +34,22 @@ struct DatabaseExport {
     /// Whether the server is standalone or has a leader.
     is_current: bool,
     version: Version,
-    /// See [`last_transaction::query`].
+    /// See [`Export::last_transaction`].
     transaction: Option<Uuid>,
+}
+
+impl DatabaseExport {
+    /// Keeps the data of an export, and closes its connection. Fails if rows may be missing.
+    fn new(database: IcDatabase, export: Export) -> anyhow::Result<DatabaseExport> {
+        export.check_unfiltered().context("nothing was written")?;
+        Ok(DatabaseExport {
+            database,
+            remote: export.server.remote,
+            is_current: export.server.access != LeaderAccess::None,
+            version: export.fetched.version,
+            transaction: export.last_transaction,
+        })
+    }
 }
 
 /// Runs the command. Returns exit status 0 if all backups are on disk.
@@ -70,13 +85,7 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
         LeaderRequirement::Leader
     };
     let limit = Duration::from_secs(flags.timeout);
-    let exports = program::block_on(async move {
-        let mut exports = Vec::new();
-        for database in databases {
-            exports.push(export(database, &remotes, requirement, limit).await?);
-        }
-        anyhow::Ok(exports)
-    })??;
+    let exports = program::block_on(export_all(&databases, &remotes, requirement, limit))??;
     if policy == OverwritePolicy::Replace {
         keep_old_backup(&flags.directory, &exports).context("nothing was written")?;
     }
@@ -164,41 +173,27 @@ impl WrittenFiles {
     }
 }
 
-/// Fetches a database from a server that meets the requirement.
-async fn export(
-    database: IcDatabase,
+/// Fetches one database after the other, each from a server that meets the requirement.
+async fn export_all(
+    databases: &[IcDatabase],
     remotes: &ServerAddresses,
     requirement: LeaderRequirement,
     limit: Duration,
-) -> anyhow::Result<DatabaseExport> {
-    let name = database.database();
-    let mut leader = ServerConnection::find(remotes.of(database), name, requirement, limit).await?;
-    let progress = Progress::stream(name);
-    let shown = progress.clone();
-    let fetched = async {
-        // An ID from after the rows could stand for a switch that they lack.
-        let transaction = match database {
-            IcDatabase::Northbound => last_transaction::query(&mut leader).await?,
-            IcDatabase::Southbound => None,
-        };
-        let fetched = fetch(&mut leader, move |bytes| shown.set_bytes(bytes as u64)).await?;
-        anyhow::Ok((fetched, transaction))
+) -> anyhow::Result<Vec<DatabaseExport>> {
+    let Some(&first) = databases.first() else {
+        return Ok(Vec::new());
     };
-    let fetched = within(limit, fetched).await;
-    progress.clear();
-    let (fetched, transaction) = fetched.map_err(|late| anyhow!("{}: {late}", leader.remote))??;
-    // Asked after the fetch, as the guard may have begun to enforce during it.
-    leader
-        .check_unfiltered(limit)
-        .await
-        .context("nothing was written")?;
-    Ok(DatabaseExport {
-        database,
-        remote: leader.remote,
-        is_current: leader.access != LeaderAccess::None,
-        version: fetched.version,
-        transaction,
-    })
+    let second = databases.get(1);
+    let second = second.map(|&database| (database, EarlySearch::start(remotes, database, limit)));
+    let read = async |server| download(server, Purpose::Backup, limit).await;
+    let server =
+        ServerConnection::find(remotes.of(first), first.database(), requirement, limit).await?;
+    let mut exports = vec![DatabaseExport::new(first, read(server).await?)?];
+    if let Some((database, search)) = second {
+        let export = search.read(requirement, read).await??;
+        exports.push(DatabaseExport::new(database, export)?);
+    }
+    Ok(exports)
 }
 
 /// Creates a directory for database files, and its parents. Existing ones are left as they are.

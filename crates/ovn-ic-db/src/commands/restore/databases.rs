@@ -1,8 +1,8 @@
 //! Restores one or both databases to running servers, in the order that the zones need.
 
 use anyhow::Context;
-use ic_client::LeaderRequirement;
 use ic_client::view_query::{ViewQuery, report_restored_ports};
+use ic_client::{Export, LeaderRequirement, Purpose};
 use ic_files::hold_mark;
 use ic_guard::rules::Mode;
 use ic_node::backups::restored_ports;
@@ -12,11 +12,13 @@ use ovsdb_engine::Version;
 
 use super::backup_file::{BackupFile, southbound_beside};
 use super::held_zones::{self, HeldZones};
-use super::into_server::{LiveDatabase, RestoreTarget, find_leader, other_rows, restore_one};
+use super::interruption::NoLeader;
+use super::into_server::{RestoreTarget, other_rows, restore_one, search_other};
 use super::live_rules::{RulesSource, rules_of};
 use super::plan::Policy;
 use super::situation::{Rows, Situation};
 use super::unbound_ports;
+use crate::commands::backup::download;
 use crate::commands::preview::{Preview, caller_of};
 
 /// Where the restored rows are from.
@@ -55,31 +57,11 @@ impl Databases {
             ([only], Source::Backups(_)) if only.database == Northbound => southbound_beside(only),
             _ => None,
         };
-        let (mut fetched, mut versions) = (Vec::new(), Vec::new());
-        for backup in backups {
-            let leader = if fetched.is_empty() {
-                query
-                    .connect(backup.database, LeaderRequirement::Leader)
-                    .await?
-            } else {
-                find_leader(query, backup.database).await?
-            };
-            let mut live = LiveDatabase::fetch(leader, query, backup.database).await?;
-            if source != Source::OtherCluster {
-                let checked = live.leader.check_unfiltered(query.limit).await;
-                checked.context("nothing was changed")?;
-            }
-            versions.push((
-                backup.database,
-                live.present.version.clone(),
-                backup.version.clone(),
-            ));
-            fetched.push((backup, live));
-        }
-        let other = match &versions[..] {
-            [(only, ..)] => other_rows(query, *only).await,
-            _ => None,
-        };
+        let (fetched, other) = fetch_all(backups, source, query).await?;
+        let versions = Vec::from_iter(fetched.iter().map(|(backup, live)| {
+            let present = live.fetched.version.clone();
+            (backup.database, present, backup.version.clone())
+        }));
         let [northbound, southbound] = IcDatabase::BOTH.map(|database| {
             let own = versions.iter().find(|it| it.0 == database);
             Rows {
@@ -103,8 +85,7 @@ impl Databases {
             Source::OtherCluster => RulesSource::Stricter,
         };
         // Rules in one database also guard the other, so they must come last if they shut this command out.
-        let are_rules_last =
-            situation.has_never_had_rules() && shut_out_caller(&mut fetched, query).await?;
+        let are_rules_last = situation.has_never_had_rules() && shut_out_caller(&fetched);
         let counter = situation.counter(are_zones_held || source == Source::OtherCluster);
         let mut targets: Vec<RestoreTarget> = Vec::new();
         for (backup, live) in fetched {
@@ -250,22 +231,42 @@ impl Databases {
     }
 }
 
-/// Returns whether both databases are restored, and the rules of the backup would keep this command from writing.
-async fn shut_out_caller(
-    fetched: &mut [(BackupFile, LiveDatabase)],
+/// Fetches the database of each backup, in their order. With a single backup, also returns the rows of the other
+/// database, if it answers.
+async fn fetch_all(
+    backups: Vec<BackupFile>,
+    source: Source,
     query: &ViewQuery,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<(Vec<(BackupFile, Export)>, Option<Version>)> {
+    let mut backups = backups.into_iter();
+    let Some(first) = backups.next() else {
+        return Ok((Vec::new(), None));
+    };
+    let read = async |server| download(server, Purpose::Update, query.limit).await;
+    let checked = |export: Export| {
+        if source != Source::OtherCluster {
+            export.check_unfiltered().context("nothing was changed")?;
+        }
+        anyhow::Ok(export)
+    };
+    let search = search_other(query, first.database);
+    let leader = query.connect(first.database, LeaderRequirement::Leader);
+    let live = checked(read(leader.await?).await?)?;
+    let mut fetched = vec![(first, live)];
+    let Some(second) = backups.next() else {
+        return Ok((fetched, other_rows(search, query.limit).await));
+    };
+    let found = search.read(LeaderRequirement::Leader, read).await;
+    fetched.push((second, checked(found.context(NoLeader)??)?));
+    Ok((fetched, None))
+}
+
+/// Returns whether both databases are restored, and the rules of the backup would keep this command from writing.
+fn shut_out_caller(fetched: &[(BackupFile, Export)]) -> bool {
     let [_, (southbound, _)] = fetched else {
-        return Ok(false);
+        return false;
     };
     let rules = rules_of(&southbound.version);
-    if rules.mode() == Mode::Enforce {
-        for (_, live) in fetched {
-            let access = live.leader.guard_access(query.limit).await?;
-            if access.is_some_and(|it| !caller_of(it).is_operator(&rules)) {
-                return Ok(true);
-            }
-        }
-    }
-    Ok(false)
+    let mut reports = fetched.iter().filter_map(|(_, live)| live.access.clone());
+    rules.mode() == Mode::Enforce && reports.any(|access| !caller_of(access).is_operator(&rules))
 }

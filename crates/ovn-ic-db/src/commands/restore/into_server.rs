@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use ic_client::view_query::ViewQuery;
 use ic_client::{
-    Fetched, LeaderRequirement, ServerConnection, TransactionOutcome, fetch_for_update,
+    EarlySearch, Export, Fetched, LeaderRequirement, Purpose, ServerConnection, TransactionOutcome,
     read_results, within,
 };
 use ic_files::hold_mark;
+use ic_protocol::methods::AccessReport;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_net::client::CallError;
@@ -24,7 +25,8 @@ use super::live_values::{NB_GLOBAL, PORTS};
 use super::plan::{Plan, Policy};
 use super::transaction::params;
 use super::{changed_zones, live_remotes, live_rules, size, tunnel_keys};
-use crate::commands::preview::{Preview, present_rows};
+use crate::commands::backup::download;
+use crate::commands::preview::Preview;
 use crate::progress::Progress;
 
 /// Maximum number of attempts. An attempt fails if other clients write to the database between the fetch and the
@@ -37,29 +39,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time to find the server of a database that is only read. A restore must also work while that one is down.
 const OTHER_DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The rows of a database, and the server that they were fetched from.
-pub struct LiveDatabase {
-    pub leader: ServerConnection,
-    pub present: Fetched,
-}
-
-impl LiveDatabase {
-    /// Fetches the data of a database from its leader.
-    pub async fn fetch(
-        mut leader: ServerConnection,
-        query: &ViewQuery,
-        database: IcDatabase,
-    ) -> anyhow::Result<LiveDatabase> {
-        let progress = Progress::stream(database.database());
-        let shown = progress.clone();
-        let present = fetch_for_update(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
-        let present = within(query.limit, present).await;
-        progress.clear();
-        let present = present.map_err(|late| anyhow!("{}: {late}", leader.remote))??;
-        Ok(LiveDatabase { leader, present })
-    }
-}
-
 /// Finds the leader of a database, after a server has answered this command before.
 pub async fn find_leader(
     query: &ViewQuery,
@@ -69,12 +48,21 @@ pub async fn find_leader(
     leader.context(NoLeader)
 }
 
-/// Returns the rows of the other database than `restored`, or `None` if it does not answer.
-pub async fn other_rows(query: &ViewQuery, restored: IcDatabase) -> Option<Version> {
-    let other = IcDatabase::BOTH.into_iter().find(|it| *it != restored)?;
-    present_rows(query, &mut other_leader(query, other).await?)
-        .await
-        .ok()
+/// Begins to look for a server of the other database than `restored`.
+pub fn search_other(query: &ViewQuery, restored: IcDatabase) -> EarlySearch {
+    let other = match restored {
+        IcDatabase::Northbound => IcDatabase::Southbound,
+        IcDatabase::Southbound => IcDatabase::Northbound,
+    };
+    EarlySearch::start(&query.servers, other, query.limit)
+}
+
+/// Returns the rows of a database that is not restored, or `None` if it does not answer.
+pub async fn other_rows(search: EarlySearch, limit: Duration) -> Option<Version> {
+    let read = async |server| download(server, Purpose::Reading, limit).await;
+    let search = search.with_cutoff(OTHER_DATABASE_TIMEOUT);
+    let export = search.read(LeaderRequirement::Leader, read).await.ok()?;
+    Some(export.ok()?.fetched.version)
 }
 
 async fn other_leader(query: &ViewQuery, database: IcDatabase) -> Option<ServerConnection> {
@@ -104,6 +92,8 @@ pub struct RestoreTarget {
     /// Whether the other database has answered.
     knows_other: bool,
     leader: ServerConnection,
+    /// What the guard makes of that connection. `None` if the server has no guard.
+    access: Option<AccessReport>,
     present: Fetched,
     plan: Plan,
     /// The warning that the rows of the backup close the client port. Empty if they do not.
@@ -124,14 +114,12 @@ impl RestoreTarget {
     /// As [`Plan::new`], and if the transaction is too long for the server.
     pub(super) async fn prepare(
         backup: BackupFile,
-        LiveDatabase {
-            mut leader,
-            present,
-        }: LiveDatabase,
+        live: Export,
         other: Option<&Version>,
         policy: Policy,
         limit: Duration,
     ) -> anyhow::Result<RestoreTarget> {
+        let (mut leader, present, access) = (live.server, live.fetched, live.access);
         let unchanged = || format!("{}: nothing was changed", backup.path.display());
         // The transaction fails if a live value changes meanwhile, and all of this is done again.
         let live = &present.version;
@@ -160,6 +148,7 @@ impl RestoreTarget {
             policy,
             knows_other: other.is_some(),
             leader,
+            access,
             present,
             plan,
             difference,
@@ -173,12 +162,12 @@ impl RestoreTarget {
     async fn refresh(&mut self, query: &ViewQuery) -> anyhow::Result<()> {
         let backup = self.backup.clone();
         let other = if self.knows_other {
-            other_rows(query, backup.database).await
+            other_rows(search_other(query, backup.database), query.limit).await
         } else {
             None
         };
         let leader = find_leader(query, backup.database).await?;
-        let live = LiveDatabase::fetch(leader, query, backup.database).await?;
+        let live = download(leader, Purpose::Update, query.limit).await?;
         let fresh =
             RestoreTarget::prepare(backup, live, other.as_ref(), self.policy, query.limit).await?;
         let northbound = std::mem::take(&mut self.northbound);
@@ -245,7 +234,8 @@ impl RestoreTarget {
             return Ok(None);
         }
         let [old, new] = [versions.0, versions.1].map(live_rules::rules_of);
-        let preview = Preview::of_rows(query, &mut self.leader, versions, None).await;
+        let access = self.access.clone();
+        let preview = Preview::with_access(query, &mut self.leader, access, versions, None).await;
         let mut preview =
             preview.unwrap_or_else(|error| Preview::of_rules(&old, &new).or_unknown(&error));
         // Only the first warnings are listed. The zones follow those about the rules, and precede the many lost routes.

@@ -38,7 +38,6 @@ pub use backup_file::BackupFile;
 pub use databases::{Databases, Source};
 use into_files::restore_to_files;
 use live_rules::RulesSource;
-pub use live_values::NB_GLOBAL;
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
 pub fn main(flags: &RestoreFlags) -> Result<ExitCode, ExitCode> {
