@@ -112,6 +112,20 @@ fn follower_that_falls_behind_counts_nowhere_but_passes_liveness_probes() -> Res
     })
 }
 
+/// Without their replies, the command would have to watch the other members for 12.5 s.
+#[test]
+fn far_follower_asks_the_others_whether_it_may_stop() -> Result<()> {
+    with_slow_links(|cluster| {
+        let [_, far, _] = roles(cluster)?;
+        cluster.network().links()?.slow_down(Pace {
+            delay: Duration::from_millis(150),
+            ..Pace::default()
+        })?;
+        let line = "cluster ok-to-stop --timeout=8";
+        cluster.wait(far, line, 0, "OK to stop").map(drop)
+    })
+}
+
 /// Simulates a long distance: a delay of at least 10 ms each way, and 1 % of the packets lost. There are few writers,
 /// because writers at a follower that runs `ovsdb-server` starve while others write.
 #[test]

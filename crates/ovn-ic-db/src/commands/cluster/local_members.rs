@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use futures_util::future::join_all;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use ic_addresses::unquoted;
 use ic_client::flags::ServerFlags;
 use ic_client::view_query::{ViewQuery, record};
@@ -25,14 +26,17 @@ use ovsdb_net::names;
 use ovsdb_net::peer::client_host;
 use ovsdb_raft::status::{MemberState, MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseStatus};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::command_line::{DatabaseFilter, LocalMemberFlags};
 
 /// Pause between two looks at a member's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Time to wait for the status of another node. A slower one is left out.
+/// Time to wait for the status of any other node. One that is down delays a command no longer.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time to wait for the status of a node that a command depends on. With TLS, a reply takes up to four round trips, and
+/// the default election timer is meant for round trips of up to 500 ms.
+const NEEDED_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// The error for a database that is not clustered.
 #[derive(Debug, thiserror::Error)]
@@ -151,17 +155,35 @@ impl LocalMembers {
         Some(databases.find(|it| it.name == database.database())?.tls)
     }
 
-    /// Returns the status of the members on other nodes, as far as their addresses are known and they reply.
-    pub async fn others(&self, database: IcDatabase) -> Vec<MemberStatus> {
+    /// Returns the status of the members on other nodes, as far as their addresses are known and they reply. Waits
+    /// for slow ones only until the replies are enough for the caller.
+    pub async fn others(
+        &self,
+        database: IcDatabase,
+        are_enough: impl Fn(&[MemberStatus]) -> bool,
+    ) -> Vec<MemberStatus> {
         let servers = self
             .view
             .servers
             .of(database)
             .iter()
             .filter(|it| it.host().is_some());
-        let replies =
-            join_all(servers.map(|it| database_status(it, database, OTHERS_TIMEOUT))).await;
-        replies.into_iter().filter_map(|it| it?.member).collect()
+        let limit = self.limit.min(NEEDED_TIMEOUT);
+        let calls = servers.map(|server| database_status(server, database, limit));
+        let mut replies = FuturesUnordered::from_iter(calls);
+        let mut statuses = Vec::new();
+        let start = Instant::now();
+        loop {
+            let patience = if are_enough(&statuses) {
+                OTHERS_TIMEOUT
+            } else {
+                NEEDED_TIMEOUT
+            };
+            match timeout_at(start + patience, replies.next()).await {
+                Ok(Some(reply)) => statuses.extend(reply.and_then(|status| status.member)),
+                Ok(None) | Err(_) => return statuses,
+            }
+        }
     }
 
     /// Returns the time that each step may take.

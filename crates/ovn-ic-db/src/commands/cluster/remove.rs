@@ -140,7 +140,12 @@ async fn has_left(local: &LocalMembers, removal: &Removal) -> bool {
     let statuses = if removal.is_local {
         Vec::from_iter(local.status(removal.database).await)
     } else {
-        local.others(removal.database).await
+        let has_replied = |statuses: &[MemberStatus]| {
+            statuses
+                .iter()
+                .any(|status| status.address == removal.address)
+        };
+        local.others(removal.database, has_replied).await
     };
     // A node that was restarted meanwhile has a new ID.
     statuses.iter().any(|it| {
@@ -250,8 +255,11 @@ async fn confirm_absence(
             own.state == MemberState::Left && canonical(&client_host(&own.address)) == host;
         let mut leader = None;
         if has_removed_itself {
-            let mut others = local.others(*database).await.into_iter();
-            leader = others.find(|it| it.role == Role::Leader && it.cluster_id == own.cluster_id);
+            let leads = |status: &MemberStatus| {
+                status.role == Role::Leader && status.cluster_id == own.cluster_id
+            };
+            let others = local.others(*database, |statuses| statuses.iter().any(leads));
+            leader = others.await.into_iter().find(leads);
         }
         let status = match leader {
             Some(leader) => leader,

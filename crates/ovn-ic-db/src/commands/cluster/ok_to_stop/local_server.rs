@@ -4,6 +4,7 @@
 use ic_schemas::IcDatabase;
 use ic_settings::Environment;
 use ovsdb_net::peer::client_host;
+use ovsdb_raft::status::MemberStatus;
 use serde::Serialize;
 
 use crate::commands::cluster::local_members::{LocalMembers, NoServer, Standalone, canonical};
@@ -42,9 +43,11 @@ async fn is_connected_to_others(local: &LocalMembers, database: IcDatabase) -> b
         return false;
     };
     let own = canonical(&own.to_string_lossy());
-    local.others(database).await.iter().any(|status| {
+    let sees_this_node = |status: &MemberStatus| {
         let mut servers = status.servers.iter();
         servers
             .any(|it| canonical(&client_host(&it.address)) == own && has_connected(status, it.id))
-    })
+    };
+    let is_seen = |statuses: &[MemberStatus]| statuses.iter().any(sees_this_node);
+    is_seen(&local.others(database, is_seen).await)
 }

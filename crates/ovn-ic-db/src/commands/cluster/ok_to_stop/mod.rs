@@ -7,7 +7,9 @@ mod verdict;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use ic_client::flags::OutputFormat;
+use ic_protocol::methods::ExcerptKind;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Finding, FindingKind, Severity, View};
 use ovsdb_daemon::program;
@@ -16,6 +18,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::local_members::{LocalMembers, Standalone};
+use super::quorum::is_answering;
 use super::zone_ports;
 use crate::command_line::{DatabaseFilter, LocalMemberFlags};
 use crate::screen_output::print_json;
@@ -64,7 +67,7 @@ pub fn main(flags: &LocalMemberFlags) -> Result<ExitCode, ExitCode> {
 async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Vec<Verdict> {
     let start = Instant::now();
     loop {
-        let reply = timeout(VIEW_TIMEOUT, local.query().view(None)).await;
+        let reply = timeout(VIEW_TIMEOUT, local.query().excerpt(ExcerptKind::Choice)).await;
         let view = reply.ok().and_then(Result::ok).map(|it| it.view);
         let view = view.unwrap_or_default();
         let has_invalid_certificate = local.query().servers.has_invalid_certificate
@@ -72,10 +75,16 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
                 it.kind == FindingKind::CertificateEnds && it.severity == Severity::Critical
             });
         let has_failed_link = has_finding(&view, |it| it.key.starts_with(UNREACHABLE_KEY));
+        // Taken before the others are asked, because the view is no newer than this.
+        let waited = start.elapsed();
+        let all_others = join_all(
+            databases
+                .iter()
+                .map(|&database| ask_others(local, database)),
+        )
+        .await;
         let mut verdicts = Vec::new();
-        for &database in databases {
-            let others = local.others(database).await;
-            let waited = start.elapsed();
+        for (&database, others) in databases.iter().zip(all_others) {
             verdicts.push(match local.status(database).await {
                 Ok(own) => {
                     let evidence = Evidence {
@@ -99,6 +108,23 @@ async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Ve
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns the status of the other members. Waits long only for those that this one hears, as no other can count.
+async fn ask_others(local: &LocalMembers, database: IcDatabase) -> Vec<MemberStatus> {
+    let Ok(own) = local.status(database).await else {
+        return Vec::new();
+    };
+    let others = own
+        .servers
+        .iter()
+        .filter(|server| server.id != own.server_id);
+    let awaited = Vec::from_iter(others.filter(|server| is_answering(&own, &[], server)));
+    let have_all_replied = |statuses: &[MemberStatus]| {
+        let has_replied = |id| statuses.iter().any(|status| status.server_id == id);
+        awaited.iter().all(|server| has_replied(server.id))
+    };
+    local.others(database, have_all_replied).await
 }
 
 /// Turns a verdict that the quorum stays into an objection if this is the last member to which zones can connect.

@@ -83,7 +83,7 @@ pub struct Evidence<'a> {
     pub has_invalid_certificate: bool,
     /// Whether the view shows that one member cannot connect to another.
     pub has_failed_link: bool,
-    /// The time from the start of the command until `own` was requested.
+    /// The time from the start of the command until `reports` had arrived. `own` and `others` are newer.
     pub waited: Duration,
 }
 
