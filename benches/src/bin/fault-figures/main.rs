@@ -6,8 +6,10 @@
 //! that one is measured. `OVSDB_SERVER_BIN` selects an `ovsdb-server` other than Debian's. The run fails if one of
 //! ovn-ic-db's medians exceeds its limit.
 
+mod command_figures;
 mod figures;
 mod rounds;
+mod site_commands;
 mod site_figures;
 mod sites;
 mod slow_disks;
@@ -16,8 +18,10 @@ mod slow_figures;
 use anyhow::{Context, Result, bail};
 use test_harness::cluster::Kind;
 
+use crate::command_figures::{CommandFigures, commands_table};
 use crate::figures::{Figures, beyond_limits, table};
 use crate::rounds::{measure, measure_far, measure_large};
+use crate::site_commands::measure_commands;
 use crate::site_figures::{SiteFigures, sites_table};
 use crate::sites::measure_sites;
 use crate::slow_disks::measure_slow_disks;
@@ -80,7 +84,29 @@ fn compare_sites(rounds: u32, second: (Kind, &str)) -> Result<Vec<String>> {
     println!("{}", sites_table(&figures, second.1));
     let has_failed = figures[1..].iter().any(|it| it.failures > 0);
     let failure = has_failed.then(|| "a cluster at different sites has failed".to_owned());
-    Ok(Vec::from_iter(failure))
+    Ok(failure
+        .into_iter()
+        .chain(compare_commands(rounds, second))
+        .collect())
+}
+
+/// Prints the table of an operator's commands, and returns the failures of the second kind.
+fn compare_commands(rounds: u32, second: (Kind, &str)) -> Vec<String> {
+    let (mut figures, mut failures) = (<[CommandFigures; 2]>::default(), Vec::new());
+    // The counts hardly vary, and each round has to register its zones.
+    let rounds = rounds.min(3);
+    for round in 1..=rounds {
+        eprintln!("commands between sites: round {round} of {rounds}");
+        if let Err(error) = measure_commands(Kind::OvsdbServer, &mut figures[0]) {
+            eprintln!("ovsdb-server: {error:#}");
+        }
+        if let Err(error) = measure_commands(second.0, &mut figures[1]) {
+            eprintln!("{}: {error:#}", second.1);
+            failures.push("a command between sites has failed".to_owned());
+        }
+    }
+    println!("{}", commands_table(&figures, second.1));
+    failures
 }
 
 /// Does the same for the other faults.

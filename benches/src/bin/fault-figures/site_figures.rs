@@ -13,6 +13,15 @@ pub enum Links {
 impl Links {
     pub const ALL: [Links; 2] = [Links::Distant, Links::Lossy];
 
+    /// Returns the loads that are measured, in the order of the table. Lossy links get fewer commands, whose
+    /// times vary too much there to tell the others apart.
+    pub fn loads(self) -> &'static [(Load, &'static str)] {
+        match self {
+            Links::Distant => &ROWS,
+            Links::Lossy => &ROWS[..4],
+        }
+    }
+
     fn name(self) -> &'static str {
         match self {
             Links::Distant => "80 ms",
@@ -26,16 +35,29 @@ impl Links {
 pub enum Load {
     OneWriter,
     EightWriters,
-    CommandAtLeader,
-    CommandAtFollower,
+    Set(Site),
+    List(Site),
+}
+
+/// Where a command runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Site {
+    Leader,
+    Follower,
+    /// A site without a member.
+    Fourth,
 }
 
 /// The loads with their names, in the order of the table.
-const ROWS: [(Load, &str); 4] = [
+const ROWS: [(Load, &str); 8] = [
     (Load::OneWriter, "commit, one writer"),
     (Load::EightWriters, "commit, eight writers"),
-    (Load::CommandAtLeader, "command at the leader's site"),
-    (Load::CommandAtFollower, "command at a follower's site"),
+    (Load::Set(Site::Leader), "`set` at the leader's site"),
+    (Load::Set(Site::Follower), "`set` at a follower's site"),
+    (Load::Set(Site::Fourth), "`set` at a fourth site"),
+    (Load::List(Site::Leader), "`ts-list` at the leader's site"),
+    (Load::List(Site::Follower), "`ts-list` at a follower's site"),
+    (Load::List(Site::Fourth), "`ts-list` at a fourth site"),
 ];
 
 /// The time of each request, or `None` for one that has failed.
@@ -83,7 +105,7 @@ pub fn sites_table(columns: &[SiteFigures; 3], name: &str) -> String {
         "| Links | Median / mean, ms | `ovsdb-server` | {name} | without the hand-over |\n|---|---|--:|--:|--:|\n"
     );
     for links in Links::ALL {
-        for (load, row) in ROWS {
+        for &(load, row) in links.loads() {
             let cells = columns.each_ref().map(|it| it.cell(links, load));
             text += &format!("| {} | {row} | {} |\n", links.name(), cells.join(" | "));
         }

@@ -12,11 +12,13 @@ use test_harness::cluster::{Cluster, Kind, Options, Variables, Wiring, run};
 use test_harness::packets::in_parallel;
 use test_harness::world::interconnect::Side;
 
-use crate::site_figures::{Links, Load, SiteFigures, Times};
+use crate::site_figures::{Links, Load, Site, SiteFigures, Times};
 
 const SIDE: Side = Side::Northbound;
 const DATABASE: &str = "OVN_IC_Northbound";
 
+/// The number of the node that stands for a site without a member. It never runs a server.
+pub const FOURTH_SITE: usize = 3;
 /// The election timer of Kube-OVN, and the default of ovn-ic-db, in milliseconds.
 const TIMER: u32 = 5000;
 /// Number of writers in [`Load::EightWriters`]. Each has a transit switch of its own.
@@ -55,9 +57,11 @@ pub fn measure_sites(second: Kind, figures: &mut [SiteFigures; 3]) -> Result<()>
     Ok(())
 }
 
-fn options(kind: Kind, hands_over: bool) -> Options {
+/// Returns the options of a cluster of three, in a network with a fourth site.
+pub fn options(kind: Kind, hands_over: bool) -> Options {
     Options {
         election_timer: Some(TIMER),
+        spare: 1,
         variables: Variables::new(move |_, _| {
             vec![("OVN_IC_DB_HAND_OVER".to_owned(), hands_over.to_string())]
         }),
@@ -78,7 +82,7 @@ fn pace(links: Links) -> Pace {
     }
 }
 
-fn measure(cluster: &Cluster, links: Links) -> Result<[(Load, Times); 4]> {
+fn measure(cluster: &Cluster, links: Links) -> Result<Vec<(Load, Times)>> {
     let leader = cluster.wait_for_leader(SIDE, |_| true)?;
     let follower = (leader + 1) % cluster.size();
     let switches = (0..WRITERS).map(|writer| json!({"name": format!("s{writer}")}));
@@ -89,12 +93,23 @@ fn measure(cluster: &Cluster, links: Links) -> Result<[(Load, Times); 4]> {
     network.slow_down(pace(links))?;
     commits(cluster, leader, WRITERS, WARM_UP_TIME)?;
     let writes = |writers| commits(cluster, leader, writers, WRITING_TIME);
-    let measurements = [
-        (Load::OneWriter, writes(1)?),
-        (Load::EightWriters, writes(WRITERS)?),
-        (Load::CommandAtLeader, commands(cluster, leader)?),
-        (Load::CommandAtFollower, commands(cluster, follower)?),
-    ];
+    let node_at = |site| match site {
+        Site::Leader => leader,
+        Site::Follower => follower,
+        Site::Fourth => FOURTH_SITE,
+    };
+    let mut measurements = Vec::new();
+    for &(load, _) in links.loads() {
+        let times = match load {
+            Load::OneWriter => writes(1),
+            Load::EightWriters => writes(WRITERS),
+            Load::Set(site) => commands(cluster, node_at(site), |number| {
+                format!("set Transit_Switch s0 external_ids:{site:?}={number}")
+            }),
+            Load::List(site) => commands(cluster, node_at(site), |_| "ts-list".to_owned()),
+        };
+        measurements.push((load, times?));
+    }
     ensure!(
         cluster.status(leader, SIDE)?.term == term,
         "an election has spoiled the measurement"
@@ -118,14 +133,20 @@ fn commits(cluster: &Cluster, node: usize, writers: u64, duration: Duration) -> 
     Ok(times.concat())
 }
 
-/// Measures commands that have all addresses and run at a node's site.
-fn commands(cluster: &Cluster, node: usize) -> Result<Times> {
+/// Returns the addresses of all members, without the fourth site's.
+pub fn member_remotes(cluster: &Cluster, side: Side) -> String {
+    let remotes = cluster.remotes(side);
+    Vec::from_iter(remotes.split(',').take(cluster.size())).join(",")
+}
+
+/// Measures commands that have all addresses and run at a node's site. `words` returns those of the numbered command.
+fn commands(cluster: &Cluster, node: usize, words: impl Fn(u64) -> String) -> Result<Times> {
     let site = cluster.network().links()?.node(node);
-    let remotes = format!("--db={}", cluster.remotes(SIDE));
+    let remotes = format!("--db={}", member_remotes(cluster, SIDE));
     repeat(0, COMMAND_TIME, |number| {
         let mut command = site.command("ovn-ic-nbctl");
-        command.args(["--timeout=20", &remotes, "set", "Transit_Switch", "s0"]);
-        command.arg(format!("external_ids:n={number}"));
+        command.args(["--timeout=20", &remotes]);
+        command.args(words(number).split(' '));
         Ok(command.output()?.status.success())
     })
 }
