@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use ic_view::view::View;
 use ovsdb_util::ThreadLimit;
 use ovsdb_util::panics::catch_blocking;
 use tokio::sync::Mutex;
 
+use super::encoding::Encoding;
 use crate::view::{InterconnectionHandle, json};
 
 /// Maximum age of the cached page. Ages and measurements on the page change even without an update.
@@ -16,32 +18,57 @@ const MAX_PAGE_AGE: Duration = Duration::from_secs(1);
 /// The threads for traces and API requests. Most of these lock the observer, so further threads would only wait.
 static THREADS: ThreadLimit = ThreadLimit::new(2);
 
-/// The last rendered page, with its update number and time. The first reader renders it, and the others get the same
-/// bytes.
+/// The last rendered page. The first reader renders it, the first one that accepts gzip compresses it, and the others
+/// get the same bytes.
 #[derive(Debug, Default)]
-pub struct CachedPage(Arc<Mutex<Option<(u64, Instant, Bytes)>>>);
+pub struct CachedPage(Arc<Mutex<Option<Rendering>>>);
+
+#[derive(Debug)]
+struct Rendering {
+    update: u64,
+    time: Instant,
+    html: Bytes,
+    gzip: Option<Bytes>,
+}
 
 impl CachedPage {
-    /// Returns the page for an update number, from the cache if possible.
+    /// Returns the page for an update number, from the cache if possible. `view` returns the current view.
     ///
     /// # Errors
     /// If it cannot be made.
-    pub async fn get(&self, update: u64, handle: &InterconnectionHandle) -> Result<Bytes, String> {
+    pub async fn get(
+        &self,
+        update: u64,
+        view: impl FnOnce() -> Arc<View>,
+        encoding: Encoding,
+    ) -> Result<Bytes, String> {
         // The thread keeps the lock, so a reader that disconnects does not cause a second rendering.
         let mut cached = Arc::clone(&self.0).lock_owned().await;
-        if let Some((number, time, page)) = &*cached
-            && *number >= update
-            && time.elapsed() < MAX_PAGE_AGE
-        {
-            return Ok(page.clone());
-        }
-        let view = handle.view();
-        let made = catch_blocking(move || {
-            let page = Bytes::from(ic_page::render(&view));
-            *cached = Some((update, Instant::now(), page.clone()));
-            page
+        cached.take_if(|page| page.update < update || page.time.elapsed() >= MAX_PAGE_AGE);
+        let ready = cached.as_ref().and_then(|page| match encoding {
+            Encoding::Identity => Some(page.html.clone()),
+            Encoding::Gzip => page.gzip.clone(),
         });
-        made.await
+        if let Some(body) = ready {
+            return Ok(body);
+        }
+        let view = view();
+        let made = catch_blocking(move || {
+            let page = cached.get_or_insert_with(|| Rendering {
+                update,
+                time: Instant::now(),
+                html: ic_page::render(&view).into(),
+                gzip: None,
+            });
+            let body = encoding.encode(page.html.clone())?;
+            if encoding == Encoding::Gzip {
+                page.gzip = Some(body.clone());
+            }
+            // The age counts from here, so that the readers who have waited get these bytes, however long they took.
+            page.time = Instant::now();
+            Ok(body)
+        });
+        made.await?
     }
 }
 
@@ -72,6 +99,7 @@ impl TraceRequest {
         self,
         html: Bytes,
         handle: &InterconnectionHandle,
+        encoding: Encoding,
     ) -> Result<Bytes, String> {
         let (TraceRequest { from, to, switch }, handle) = (self, handle.clone());
         let made = THREADS.catch_blocking(move || {
@@ -82,9 +110,9 @@ impl TraceRequest {
                 switch,
                 result,
             };
-            ic_page::with_trace(&String::from_utf8_lossy(&html), &query).into()
+            encoding.encode(ic_page::with_trace(&String::from_utf8_lossy(&html), &query).into())
         });
-        made.await
+        made.await?
     }
 }
 
@@ -97,11 +125,15 @@ pub fn selected_switch(query: &str) -> Option<String> {
 ///
 /// # Errors
 /// If it cannot be made.
-pub async fn page_of_switch(name: String, handle: &InterconnectionHandle) -> Result<Bytes, String> {
+pub async fn page_of_switch(
+    name: String,
+    handle: &InterconnectionHandle,
+    encoding: Encoding,
+) -> Result<Bytes, String> {
     let handle = handle.clone();
     THREADS
-        .catch_blocking(move || ic_page::render(&handle.switch(&name)).into())
-        .await
+        .catch_blocking(move || encoding.encode(ic_page::render(&handle.switch(&name)).into()))
+        .await?
 }
 
 fn parameter(query: &str, wanted: &str) -> Option<String> {
@@ -196,6 +228,28 @@ impl ApiRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn page_is_compressed_once_for_each_rendering() {
+        let cache = CachedPage::default();
+        let get = async |update, encoding| {
+            if let Some(page) = cache.0.lock().await.as_mut() {
+                // A stalled test must not let the page expire.
+                page.time = Instant::now() + Duration::from_secs(3600);
+            }
+            cache
+                .get(update, Arc::default, encoding)
+                .await
+                .expect("a page")
+        };
+        let first = get(1, Encoding::Gzip).await;
+        let html = get(1, Encoding::Identity).await;
+        assert!(html.starts_with(b"<!DOCTYPE html>"));
+        assert_eq!(Encoding::Gzip.encode(html).as_ref(), Ok(&first));
+        assert_eq!(get(1, Encoding::Gzip).await.as_ptr(), first.as_ptr());
+        get(2, Encoding::Identity).await;
+        assert_ne!(get(2, Encoding::Gzip).await.as_ptr(), first.as_ptr());
+    }
 
     #[test]
     fn paths_and_queries_are_read() {

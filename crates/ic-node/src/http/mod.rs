@@ -9,6 +9,7 @@
 mod allowed_hosts;
 mod client;
 mod documents;
+mod encoding;
 mod metrics;
 mod readiness;
 mod response;

@@ -8,8 +8,8 @@ use futures_util::Stream;
 use http_body_util::{Either, Full, StreamBody};
 use hyper::body::Frame;
 use hyper::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName, HeaderValue,
-    REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST,
+    HeaderName, HeaderValue, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
@@ -17,6 +17,7 @@ use prometheus::TEXT_FORMAT;
 
 use super::client::Client;
 use super::documents::{ApiAnswer, ApiRequest, TraceRequest, page_of_switch, selected_switch};
+use super::encoding::Encoding;
 use super::{HttpState, metrics, readiness};
 use crate::view::InterconnectionHandle;
 
@@ -91,14 +92,13 @@ async fn respond_to_reader(
             }
             response
         }
-        None => match page(query, state, handle).await {
-            Ok(html) => {
-                let response = text_response(StatusCode::OK, HTML, html);
-                let response = with_header(response, REFERRER_POLICY, "no-referrer");
-                with_header(response, CONTENT_SECURITY_POLICY, ic_page::content_policy())
+        None => {
+            let encoding = Encoding::accepted_by(&request.headers);
+            match page(query, state, handle, encoding).await {
+                Ok(body) => page_response(body, encoding),
+                Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error),
             }
-            Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error),
-        },
+        }
     }
 }
 
@@ -120,14 +120,36 @@ async fn page(
     query: &str,
     state: &HttpState,
     handle: &InterconnectionHandle,
+    encoding: Encoding,
 ) -> Result<Bytes, String> {
-    let html = match selected_switch(query) {
-        Some(name) => page_of_switch(name, handle).await?,
-        None => state.page.get(state.updates.current(), handle).await?,
+    let without_trace = |encoding| async move {
+        match selected_switch(query) {
+            Some(name) => page_of_switch(name, handle, encoding).await,
+            None => {
+                state
+                    .page
+                    .get(state.updates.current(), || handle.view(), encoding)
+                    .await
+            }
+        }
     };
     match TraceRequest::parse(query) {
-        Some(trace) => trace.add_to(html, handle).await,
-        None => Ok(html),
+        Some(trace) => {
+            let html = without_trace(Encoding::Identity).await?;
+            trace.add_to(html, handle, encoding).await
+        }
+        None => without_trace(encoding).await,
+    }
+}
+
+fn page_response(body: Bytes, encoding: Encoding) -> Response<Body> {
+    let response = text_response(StatusCode::OK, HTML, body);
+    let response = with_header(response, REFERRER_POLICY, "no-referrer");
+    let response = with_header(response, CONTENT_SECURITY_POLICY, ic_page::content_policy());
+    let response = with_header(response, VARY, "Accept-Encoding");
+    match encoding {
+        Encoding::Identity => response,
+        Encoding::Gzip => with_header(response, CONTENT_ENCODING, "gzip"),
     }
 }
 

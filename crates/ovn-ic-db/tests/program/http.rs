@@ -113,10 +113,10 @@ fn page_and_api_show_the_interconnection() -> Result<()> {
         get(address, "/api/v1/interconnection?zone=nowhere")?.status,
         404
     );
-    // A switch is known to be missing only once the view has the rows.
-    program.wait("the view's rows", |_| {
-        let selected = get(address, "/api/v1/interconnection?switch=nowhere")?;
-        Ok((selected.status == 404).then_some(()))
+    // The view shows a moment later that the databases are served, and only then can a switch be missing.
+    program.wait("the unknown switch", |_| {
+        let reply = get(address, "/api/v1/interconnection?switch=nowhere")?;
+        Ok((reply.status == 404).then_some(()))
     })?;
     assert!(get(address, "/?switch=nowhere")?.body.contains("Show all"));
     let post = say(
@@ -124,6 +124,42 @@ fn page_and_api_show_the_interconnection() -> Result<()> {
         "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n",
     )?;
     assert_eq!(post.status, 405);
+    Ok(())
+}
+
+#[test]
+fn page_is_compressed_for_clients_that_accept_it() -> Result<()> {
+    let (_program, address) = started()?;
+    for path in ["/", "/?switch=ts", "/?from=a&to=b"] {
+        for (accepted, is_compressed) in [("br, gzip", true), ("gzip;q=0", false)] {
+            let mut stream = TcpStream::connect(address)?;
+            stream.set_read_timeout(Some(DEADLINE))?;
+            write!(
+                stream,
+                "GET {path} HTTP/1.0\r\nAccept-Encoding: {accepted}\r\n\r\n"
+            )?;
+            let mut reply = Vec::new();
+            stream.read_to_end(&mut reply)?;
+            let end = reply.windows(4).position(|bytes| bytes == b"\r\n\r\n");
+            let (head, body) = reply.split_at(end.context("a body")? + 4);
+            let head = String::from_utf8_lossy(head).to_lowercase();
+            assert!(head.contains("vary: accept-encoding\r\n"), "{head}");
+            assert_eq!(
+                head.contains("content-encoding: gzip\r\n"),
+                is_compressed,
+                "{head}"
+            );
+            let html = if is_compressed {
+                std::io::read_to_string(flate2::read::GzDecoder::new(body))?
+            } else {
+                String::from_utf8(body.to_vec())?
+            };
+            assert!(
+                html.starts_with("<!DOCTYPE html>") && html.ends_with("</html>"),
+                "{path}"
+            );
+        }
+    }
     Ok(())
 }
 
