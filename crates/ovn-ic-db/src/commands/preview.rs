@@ -125,7 +125,19 @@ impl Preview {
         (before, after): (&Version, &Version),
         rules: Option<&Rules>,
     ) -> anyhow::Result<Preview> {
-        let Some(access) = server.guard_access(query.limit).await? else {
+        let access = server.guard_access(query.limit).await?;
+        Preview::with_access(query, server, access, (before, after), rules).await
+    }
+
+    /// Like [`Preview::of_rows`], for a caller that has the server's [access report](ServerConnection::guard_access).
+    pub async fn with_access(
+        query: &ViewQuery,
+        server: &mut ServerConnection,
+        access: Option<AccessReport>,
+        (before, after): (&Version, &Version),
+        rules: Option<&Rules>,
+    ) -> anyhow::Result<Preview> {
+        let Some(access) = access else {
             // A server without the guard publishes all routes.
             let [before, after] =
                 [before, after].map(|it| rows(it, &all_marks(it, it, &Rules::default())));
@@ -139,12 +151,16 @@ impl Preview {
         let new = rules.unwrap_or(&stored);
         let mut preview = Preview::of_rules(&old, new);
         if new.mode() == Mode::Enforce && *old != *new {
+            let revision = revision(&old);
+            let (connected, view) = tokio::try_join!(
+                connected_clients(&mut server.client, query.limit),
+                view_with(query, &revision)
+            )?;
             let GuardClients {
                 clients,
                 publishers,
                 ..
-            } = connected_clients(&mut server.client, query.limit).await?;
-            let view = view_with(query, &revision(&old)).await?;
+            } = connected;
             let caller = caller_of(access);
             let zones: Vec<_> = registered_zones(before)
                 .into_iter()

@@ -18,6 +18,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 const COUNTER: &str = "nb_ic_cfg";
+/// The table of the zones' counters, and the column that names a row.
+const ZONES: (&str, &str) = ("Availability_Zone", "name");
 
 /// Pause between two readings of the zones' counters.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -90,31 +92,43 @@ impl Writer {
         Ok(self.server.transact(operations, self.limit).await?)
     }
 
-    /// Returns a column and the counter of each row of a table.
-    async fn counters(&mut self, table: &str, column: &str) -> anyhow::Result<Vec<(String, i64)>> {
-        let select =
-            json!({"op": "select", "table": table, "where": [], "columns": [column, COUNTER]});
-        let results = self.transact(vec![select]).await?;
-        let rows = results.first().and_then(|result| result["rows"].as_array());
-        let rows = rows.with_context(|| format!("cannot read {table}"))?.iter();
-        let read = |row: &Value| {
-            let name = row[column].as_str().unwrap_or_default().to_owned();
-            (name, row[COUNTER].as_i64().unwrap_or(0))
-        };
-        Ok(rows.map(read).collect())
+    /// Returns a column and the counter of each row, for each pair of a table and a column.
+    async fn counters<const N: usize>(
+        &mut self,
+        tables: [(&str, &str); N],
+    ) -> anyhow::Result<[Vec<(String, i64)>; N]> {
+        let selects = tables.map(|(table, column)| {
+            json!({"op": "select", "table": table, "where": [], "columns": [column, COUNTER]})
+        });
+        let results = Value::Array(self.transact(selects.into()).await?);
+        let mut counters = [const { Vec::new() }; N];
+        for (position, (table, column)) in tables.into_iter().enumerate() {
+            let rows = results[position]["rows"].as_array();
+            for row in rows.with_context(|| format!("cannot read {table}"))? {
+                let name = row[column].as_str().unwrap_or_default().to_owned();
+                counters[position].push((name, row[COUNTER].as_i64().unwrap_or(0)));
+            }
+        }
+        Ok(counters)
     }
 }
 
 /// Calls the roll. `patience` is the time that zones get to answer, beside that for their writes.
 async fn call(query: &ViewQuery, patience: Duration) -> anyhow::Result<RollCall> {
-    let mut northbound = Writer::connect(query, IcDatabase::Northbound).await?;
-    let mut southbound = Writer::connect(query, IcDatabase::Southbound).await?;
+    // If both fail, the error is always that of the northbound database.
+    let (mut northbound, southbound) =
+        tokio::try_join!(Writer::connect(query, IcDatabase::Northbound), async {
+            Ok(Writer::connect(query, IcDatabase::Southbound).await)
+        })?;
+    let mut southbound = southbound?;
     let select = json!({"op": "select", "table": "IC_NB_Global", "where": []});
     let results = northbound.transact(vec![select]).await?;
     let global = results.first().map_or(&Value::Null, |it| &it["rows"][0]);
     let requested = global[COUNTER].as_i64();
-    let reached = southbound.counters("IC_SB_Global", "_uuid").await?.pop();
-    let zones = southbound.counters("Availability_Zone", "name").await?;
+    let [mut reached, zones] = southbound
+        .counters([("IC_SB_Global", "_uuid"), ZONES])
+        .await?;
+    let reached = reached.pop();
     if zones.is_empty() {
         return Ok(RollCall::default());
     }
@@ -134,31 +148,18 @@ async fn call(query: &ViewQuery, patience: Duration) -> anyhow::Result<RollCall>
         &northbound.transact(raise(requested, target, mark)).await?,
         1,
     ) {
-        TransactionOutcome::Done => record(&query.servers, "called the roll").await,
+        TransactionOutcome::Done => {}
         TransactionOutcome::Changed => bail!("another client has changed {COUNTER}: try again"),
         TransactionOutcome::Rejected(why) => bail!("{}: {why}", northbound.server.remote),
     }
 
     // An answer is a write like the one above, and may have to wait for another zone's.
     let deadline = Instant::now() + patience + began.elapsed() * 2;
-    let roll_call = loop {
-        let mut now = southbound.counters("Availability_Zone", "name").await?;
-        now.sort();
-        let mut roll_call = RollCall::default();
-        for (name, counter) in now {
-            // A zone that is far behind counts up one by one, and its first step is an answer.
-            let has_answered = counter >= target || !zones.contains(&(name.clone(), counter));
-            if has_answered {
-                roll_call.answered.push(name)
-            } else {
-                roll_call.silent.push(name)
-            }
-        }
-        if roll_call.silent.is_empty() || Instant::now() >= deadline {
-            break roll_call;
-        }
-        sleep(POLL_INTERVAL).await;
-    };
+    let (roll_call, ()) = tokio::join!(
+        answers(&mut southbound, &zones, target, deadline),
+        record(&query.servers, "called the roll")
+    );
+    let roll_call = roll_call?;
     let shows_answers = |view: &View| {
         let zones = view.zones.iter();
         let mut zones = zones.filter(|zone| roll_call.answered.binary_search(&zone.name).is_ok());
@@ -166,6 +167,33 @@ async fn call(query: &ViewQuery, patience: Duration) -> anyhow::Result<RollCall>
     };
     query.wait(shows_answers).await;
     Ok(roll_call)
+}
+
+/// Reads the zones' counters until all have left their values in `before`, or until the deadline.
+async fn answers(
+    southbound: &mut Writer,
+    before: &[(String, i64)],
+    target: i64,
+    deadline: Instant,
+) -> anyhow::Result<RollCall> {
+    loop {
+        let [mut now] = southbound.counters([ZONES]).await?;
+        now.sort();
+        let mut roll_call = RollCall::default();
+        for (name, counter) in now {
+            // A zone that is far behind counts up one by one, and its first step is an answer.
+            let has_answered = counter >= target || !before.contains(&(name.clone(), counter));
+            if has_answered {
+                roll_call.answered.push(name)
+            } else {
+                roll_call.silent.push(name)
+            }
+        }
+        if roll_call.silent.is_empty() || Instant::now() >= deadline {
+            return Ok(roll_call);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Returns the counter to ask for. It is above those of all zones, as a zone that is past it would count up for ever.

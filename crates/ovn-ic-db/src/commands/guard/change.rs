@@ -140,7 +140,7 @@ impl<'a> Change<'a> {
     ) -> anyhow::Result<ExitCode> {
         let (query, old) = (self.query, southbound.rules.clone());
         let new = old.reparse(edit(&southbound).map_err(|it| it.context("not changed"))?);
-        let preview = self.preview(&mut southbound, &new).await?;
+        let preview = self.preview(&mut southbound, &northbound, &new).await?;
         if self.flags.dry_run {
             let change = StoredChange {
                 old,
@@ -156,7 +156,7 @@ impl<'a> Change<'a> {
             southbound = RulesCopy::read(query, IcDatabase::Southbound).await?;
         }
         southbound.renamed_row.clone_from(&self.renamed_row);
-        let change = store::change(query, &mut southbound, |copy| {
+        let change = store::change(query, &mut southbound, northbound, |copy| {
             ensure!(
                 !has_asked || copy.rules == old,
                 "another client has changed the rules; repeat the command"
@@ -165,29 +165,35 @@ impl<'a> Change<'a> {
         })
         .await?;
         let mode = change.new.mode();
-        if change.old.mode() != mode {
-            record(&query.servers, &format!("ran guard {mode}")).await;
-        }
-        let mut summary = None;
-        if self.is_of_mode || mode == Mode::Enforce {
+        let event = async {
+            if change.old.mode() != mode {
+                record(&query.servers, &format!("ran guard {mode}")).await;
+            }
+        };
+        let summary = async {
+            if !self.is_of_mode && mode != Mode::Enforce {
+                return None;
+            }
             // The next command then shows the change, which may have cut off this one.
-            let guard = view_with(query, &revision(&change.new))
-                .await
-                .ok()
-                .and_then(|view| view.guard);
-            let guard =
-                guard.filter(|guard| self.is_of_mode && guard.mode == GuardMode::from(mode));
-            summary = guard.map(|guard| ic_terminal::guard_summary(&guard));
-        }
+            let guard = view_with(query, &revision(&change.new)).await.ok()?.guard?;
+            (self.is_of_mode && guard.mode == GuardMode::from(mode))
+                .then(|| ic_terminal::guard_summary(&guard))
+        };
+        let ((), summary) = tokio::join!(event, summary);
         Ok(self.print(&change, &preview, summary))
     }
 
     /// Returns what the new rules do. Fails if they begin an enforcement that cuts off the caller or a zone.
-    async fn preview(&self, southbound: &mut RulesCopy, new: &Rules) -> anyhow::Result<Preview> {
+    async fn preview(
+        &self,
+        southbound: &mut RulesCopy,
+        northbound: &RulesCopy,
+        new: &Rules,
+    ) -> anyhow::Result<Preview> {
         let (query, old) = (self.query, southbound.rules.clone());
         let begins = new.mode() == Mode::Enforce && old.mode() != Mode::Enforce;
         if begins {
-            check_members(query, &old, self.force).await?;
+            check_members(query, [northbound, &*southbound], self.force).await?;
         }
         let mut preview = Preview::of_rules(&old, new);
         if old != *new && old.mode().max(new.mode()) == Mode::Enforce {
@@ -281,14 +287,21 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Checks that all members of both clusters will enforce the rules, and will still reach each other.
-async fn check_members(query: &ViewQuery, rules: &Rules, force: bool) -> anyhow::Result<()> {
+/// Checks that all members of both clusters will enforce the rules, and will still reach each other. The northbound
+/// copy comes first.
+async fn check_members(
+    query: &ViewQuery,
+    copies: [&RulesCopy; 2],
+    force: bool,
+) -> anyhow::Result<()> {
     let deadline = Instant::now() + ANNOUNCEMENT_TIMEOUT;
-    for database in IcDatabase::BOTH {
-        let mut access = RulesCopy::read_like(query, database, rules).await?.access;
+    for (database, copy) in IcDatabase::BOTH.into_iter().zip(copies) {
+        let mut access = copy.access.clone();
         while !access.members_without_guard.is_empty() && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
-            access = RulesCopy::read_like(query, database, rules).await?.access;
+            access = RulesCopy::read_like(query, database, &copy.rules)
+                .await?
+                .access;
         }
         let members = access.members_without_guard.iter();
         let members: Vec<String> = members.map(|address| client_host(address)).collect();

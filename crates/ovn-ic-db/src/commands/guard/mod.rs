@@ -133,8 +133,7 @@ fn has_revision(view: &View, revision: &str) -> bool {
 
 /// Returns the view as soon as it has a revision of the rules, or after a few seconds as it is.
 pub(super) async fn view_with(query: &ViewQuery, revision: &str) -> anyhow::Result<View> {
-    query.wait(|view| has_revision(view, revision)).await;
-    Ok(query.view(None).await?.view)
+    Ok(query.view_when(|view| has_revision(view, revision)).await?)
 }
 
 /// Asks a server for the clients of all members.

@@ -2,6 +2,7 @@
 //! updated to match it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ic_client::GlobalExternalIds;
@@ -13,8 +14,12 @@ use ic_observer::reports::guard::GuardClient;
 use ic_protocol::methods::AccessReport;
 use ic_schemas::IcDatabase;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 const ZONES: &str = "Availability_Zone";
+
+/// Time to wait for the server that the northbound copy was read from. After it, all servers are asked again.
+const REUSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The stored keys and values of the rules.
 pub type StoredRules = BTreeMap<String, String>;
@@ -42,6 +47,17 @@ impl RulesCopy {
         database: IcDatabase,
         known: &Rules,
     ) -> anyhow::Result<RulesCopy> {
+        Ok(RulesCopy::read_unparsed(query, database)
+            .await?
+            .parsed_like(known))
+    }
+
+    fn parsed_like(mut self, known: &Rules) -> RulesCopy {
+        self.rules = known.reparse(self.ids.pairs());
+        self
+    }
+
+    async fn read_unparsed(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<RulesCopy> {
         let mut ids =
             GlobalExternalIds::read(query.servers.of(database), database, query.limit).await?;
         let server = &mut ids.server;
@@ -57,7 +73,7 @@ impl RulesCopy {
             zones.sort();
         }
         Ok(RulesCopy {
-            rules: known.reparse(ids.pairs()),
+            rules: Rules::default(),
             ids,
             access,
             zones,
@@ -68,9 +84,12 @@ impl RulesCopy {
     /// Reads the southbound and the northbound copy. A southbound database that has never had rules is lost or new, and
     /// gets the northbound ones first, so that no command replaces the only copy.
     pub async fn read_both(query: &ViewQuery) -> anyhow::Result<(RulesCopy, RulesCopy)> {
-        let mut southbound = RulesCopy::read(query, IcDatabase::Southbound).await?;
-        let northbound =
-            RulesCopy::read_like(query, IcDatabase::Northbound, &southbound.rules).await?;
+        // If both fail, the error is that of the authoritative copy.
+        let (mut southbound, northbound) =
+            tokio::try_join!(RulesCopy::read(query, IcDatabase::Southbound), async {
+                Ok(RulesCopy::read_unparsed(query, IcDatabase::Northbound).await)
+            })?;
+        let northbound = northbound?.parsed_like(&southbound.rules);
         let was_emptied = southbound.ids.get(EMPTIED_KEY).is_some();
         if southbound.rules.stored().is_empty()
             && !was_emptied
@@ -126,13 +145,14 @@ pub struct StoredChange {
 pub async fn change(
     query: &ViewQuery,
     southbound: &mut RulesCopy,
+    northbound: RulesCopy,
     mut edit: impl FnMut(&RulesCopy) -> anyhow::Result<StoredRules>,
 ) -> anyhow::Result<StoredChange> {
     for _ in 0..GlobalExternalIds::MAX_ATTEMPTS {
         let old = southbound.rules.clone();
         let new = old.reparse(edit(southbound).context("not changed")?);
         if southbound.write(&new).await? {
-            let copied = copy_to_northbound(query, southbound, &new).await;
+            let copied = copy_to_northbound(query, southbound, northbound, &new).await;
             let former = copied.context(
                 "the southbound database has the change, but the northbound one may not; repeat the command",
             )?;
@@ -155,10 +175,17 @@ pub async fn change(
 async fn copy_to_northbound(
     query: &ViewQuery,
     southbound: &mut RulesCopy,
+    mut northbound: RulesCopy,
     written: &Rules,
 ) -> anyhow::Result<Rules> {
     for _ in 0..GlobalExternalIds::MAX_ATTEMPTS {
-        let mut northbound = RulesCopy::read_like(query, IcDatabase::Northbound, written).await?;
+        // The server may have failed since the first reading, or closed the connection while a question was open.
+        if !matches!(
+            timeout(REUSE_TIMEOUT, northbound.refresh()).await,
+            Ok(Ok(()))
+        ) {
+            northbound = RulesCopy::read_like(query, IcDatabase::Northbound, written).await?;
+        }
         // Read in this order, the rules of a concurrent command are either copied here or make this write fail. The
         // southbound connection is closed if the change has cut off this command.
         let wanted = match southbound.refresh().await {

@@ -32,10 +32,9 @@ pub async fn main(query: &ViewQuery, flags: &QueryFlags) -> anyhow::Result<ExitC
     let mut copy = RulesCopy::read(query, IcDatabase::Southbound).await?;
     let clients = connected_clients(&mut copy.ids.server.client, query.limit).await?;
     let advertised = advertised(&present_rows(query, &mut copy.ids.server).await?);
-    query
-        .wait(|view| view.zones.len() >= advertised.len())
-        .await;
-    let view = query.view(None).await?.view;
+    let view = query
+        .view_when(|view| view.zones.len() >= advertised.len())
+        .await?;
     let mut suggestions = suggest(
         &copy.rules,
         &advertised,

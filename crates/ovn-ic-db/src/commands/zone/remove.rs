@@ -8,8 +8,8 @@ use ic_addresses::unquoted;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{
-    LeaderRequirement, ServerConnection, TransactionOutcome, exit, forwarding_operation,
-    read_results,
+    LeaderAccess, LeaderRequirement, ServerConnection, TransactionOutcome, exit,
+    forwarding_operation, read_results,
 };
 use ic_files::json_record;
 use ic_schemas::IcDatabase;
@@ -62,20 +62,22 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
     let (id, is_refused) = (zone.id.clone(), !flags.force && zone.may_be_running());
     let mut preview = Preview::default();
     let removal = program::block_on(async {
+        let mut server = None;
         if flags.dry_run || !is_refused {
-            preview = preview_of(&query, &id).await?;
+            (preview, server) = preview_of(&query, &id).await?;
         }
         if !flags.dry_run
             && flags.query.format == OutputFormat::Text
             && preview.confirm(!flags.yes && !flags.force)?
         {
-            // The zone may have come back while the question was open.
+            // The zone may have come back while the question was open, and the server may have lost its quorum.
+            server = None;
             view = query.view(Some(&flags.name)).await?.view;
         }
         if flags.dry_run {
-            inventory_of(&query, &view, &flags.name).await
+            inventory_of(&query, &view, &flags.name, server).await
         } else {
-            remove(&query, flags, &mut view).await
+            remove(&query, flags, &mut view, server).await
         }
     });
     let removal = removal.map_err(anyhow::Error::from).flatten();
@@ -109,7 +111,7 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
 
 /// Asks a leader whether a zone exists, as a view can be outdated. If so, waits until the view has it.
 async fn is_registered(query: &ViewQuery, name: &str) -> anyhow::Result<bool> {
-    match find_rows(query, name, LeaderRequirement::Leader).await {
+    match find_rows(query, name, LeaderRequirement::Leader, None).await {
         Ok(_) => query.wait(|view| find_zone(view, name).is_ok()).await,
         Err(error) if error.is::<Gone>() => return Ok(false),
         Err(error) => return Err(error.context("not removed")),
@@ -132,8 +134,12 @@ fn report_absence(flags: &RemoveZoneFlags, view: &View) -> Result<ExitCode, Exit
     })
 }
 
-/// Returns what a removal does to the other zones. It needs no quorum.
-async fn preview_of(query: &ViewQuery, zone: &str) -> anyhow::Result<Preview> {
+/// Returns what a removal does to the other zones. It needs no quorum. Also returns the connection, unless the preview
+/// has failed.
+async fn preview_of(
+    query: &ViewQuery,
+    zone: &str,
+) -> anyhow::Result<(Preview, Option<ServerConnection>)> {
     let database = IcDatabase::Southbound;
     let mut server = query.connect(database, LeaderRequirement::Any).await?;
     let preview = async {
@@ -141,9 +147,11 @@ async fn preview_of(query: &ViewQuery, zone: &str) -> anyhow::Result<Preview> {
         let after = without_paths_of(&before, zone.parse()?)?;
         Preview::of_rows(query, &mut server, (&before, &after), None).await
     };
-    Ok(preview
-        .await
-        .unwrap_or_else(|error| Preview::default().or_unknown(&error)))
+    let preview = preview.await;
+    Ok(match preview {
+        Ok(preview) => (preview, Some(server)),
+        Err(error) => (Preview::default().or_unknown(&error), None),
+    })
 }
 
 /// Returns the rows without the ports and routes of a zone.
@@ -165,10 +173,15 @@ fn without_paths_of(version: &Version, zone: Uuid) -> anyhow::Result<Version> {
 }
 
 /// Returns what a removal would delete. It needs no quorum.
-async fn inventory_of(query: &ViewQuery, view: &View, name: &str) -> anyhow::Result<Removal> {
+async fn inventory_of(
+    query: &ViewQuery,
+    view: &View,
+    name: &str,
+    known: Option<ServerConnection>,
+) -> anyhow::Result<Removal> {
     let zone = find_zone(view, name).map_err(anyhow::Error::msg)?;
     let shared: SharedPorts = SharedPorts::find(query, view, zone).await?;
-    let (mut server, rows) = find_rows(query, name, LeaderRequirement::Any).await?;
+    let (mut server, rows) = find_rows(query, name, LeaderRequirement::Any, known).await?;
     let selects = inventory::selects(&server.schema, name, &rows);
     let results = server.transact(selects, query.limit).await?;
     Ok(Removal::Removed(Inventory::read(
@@ -193,6 +206,7 @@ async fn remove(
     query: &ViewQuery,
     flags: &RemoveZoneFlags,
     view: &mut View,
+    mut known: Option<ServerConnection>,
 ) -> anyhow::Result<Removal> {
     let name = flags.name.as_str();
     for attempt in 0..MAX_ATTEMPTS {
@@ -209,28 +223,35 @@ async fn remove(
         let shared: SharedPorts = SharedPorts::find(query, view, zone)
             .await
             .context("not removed")?;
-        if let Some(inventory) = delete_rows(query, name, shared).await? {
+        if let Some(inventory) = delete_rows(query, name, shared, known.take()).await? {
             let event = format!("removed zone {}", short_name(name));
-            record(&query.servers, &event).await;
             // A zone whose ovn-ic still runs has a new UUID soon.
-            query
-                .wait(|view| view.zones.iter().all(|zone| zone.id != id))
-                .await;
+            let is_gone = |view: &View| view.zones.iter().all(|zone| zone.id != id);
+            tokio::join!(record(&query.servers, &event), query.wait(is_gone));
             return Ok(Removal::Removed(inventory));
         }
     }
     bail!("not removed: concurrent writes on every attempt")
 }
 
-/// Connects to a server, and returns the selections of a zone's rows.
+/// Returns a connection to a server, and the selections of a zone's rows. Uses the `known` connection if it still works.
 async fn find_rows(
     query: &ViewQuery,
     name: &str,
     requirement: LeaderRequirement,
+    known: Option<ServerConnection>,
 ) -> anyhow::Result<(ServerConnection, Vec<RowSelection>)> {
-    let mut server = query.connect(IcDatabase::Southbound, requirement).await?;
     let find = vec![transaction::find_zone(name)];
-    let found = server.transact(find, query.limit).await?;
+    let (server, found) = if let Some(mut server) = known
+        && (requirement == LeaderRequirement::Any || server.access != LeaderAccess::None)
+        && let Ok(found) = server.transact(find.clone(), query.limit).await
+    {
+        (server, found)
+    } else {
+        let mut server = query.connect(IcDatabase::Southbound, requirement).await?;
+        let found = server.transact(find, query.limit).await?;
+        (server, found)
+    };
     let zone = found.first().map(|result| &result["rows"][0]["_uuid"]);
     let zone = zone.filter(|zone| !zone.is_null());
     let zone = zone.ok_or(Gone)?;
@@ -244,8 +265,9 @@ async fn delete_rows(
     query: &ViewQuery,
     name: &str,
     shared: SharedPorts,
+    known: Option<ServerConnection>,
 ) -> anyhow::Result<Option<Inventory>> {
-    let found = find_rows(query, name, LeaderRequirement::Leader).await;
+    let found = find_rows(query, name, LeaderRequirement::Leader, known).await;
     let (mut leader, rows) = found.context("not removed")?;
     let mut selects = transaction::selects(&rows);
     selects.extend(inventory::selects(&leader.schema, name, &rows));
