@@ -10,7 +10,7 @@ use ic_schemas::IcDatabase;
 use ovsdb_net::address::Address;
 use tokio::time::Instant;
 
-use crate::leader::{Queries, is_closed, query_all};
+use crate::leader::{Queries, query_all};
 use crate::{Export, LeaderRequirement, ServerAddresses, ServerConnection, within};
 
 /// Age at which the early connections are given up. One that has died silently would cost a whole timeout.
@@ -50,7 +50,7 @@ impl EarlySearch {
     }
 
     /// Finds a server as [`ServerConnection::find`] does, and returns the outcome of `read` at it. Does both again if the
-    /// early answer has turned out to be outdated.
+    /// server of the early answer fails, or no longer leads.
     ///
     /// # Errors
     /// If no server is found.
@@ -62,7 +62,8 @@ impl EarlySearch {
         self.queries.take_if(|_| self.started.elapsed() >= MAX_AGE);
         if self.queries.is_some() {
             let outcome = read(self.find(requirement).await?).await;
-            if !is_outdated(&outcome) {
+            // Meanwhile, the server may have lost its leadership, failed, or closed a connection that ignored its probes.
+            if outcome.as_ref().is_ok_and(|export| !export.was_deposed) {
                 return Ok(outcome);
             }
         }
@@ -76,14 +77,5 @@ impl EarlySearch {
         let search = ServerConnection::find_from(queries, remotes, database, requirement, limit);
         let found = within(self.cutoff, search).await;
         found.map_err(|late| anyhow!("{database}: {late}"))?
-    }
-}
-
-/// Returns whether the server has lost its leadership, or has closed the connection, as it does with one that ignores
-/// its probes.
-fn is_outdated(outcome: &anyhow::Result<Export>) -> bool {
-    match outcome {
-        Ok(export) => export.was_deposed,
-        Err(error) => error.downcast_ref().is_some_and(is_closed),
     }
 }

@@ -297,7 +297,7 @@ fn is_unreachable(error: &CallError) -> bool {
 }
 
 /// Whether a server has accepted the connection and closed it without a reply.
-pub(super) fn is_closed(error: &CallError) -> bool {
+fn is_closed(error: &CallError) -> bool {
     use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     match error {
         CallError::Io(error) => {

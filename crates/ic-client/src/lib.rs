@@ -29,5 +29,5 @@ pub use global_external_ids::GlobalExternalIds;
 pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};
 pub use port_monitor::PortMonitor;
 pub use remotes::{ServerAddresses, local_socket};
-pub use time_limit::{TimedOut, within};
+pub use time_limit::{REUSE_TIMEOUT, TimedOut, within};
 pub use transaction_outcome::{TransactionOutcome, read_results};

@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use ovsdb_net::client::CallError;
 
+/// Time to wait for a reply on a connection that has been idle, as it may have died silently. After it, all servers are
+/// asked again.
+pub const REUSE_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Work has not ended within this time.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("no answer within {} s", .0.as_secs())]

@@ -41,6 +41,8 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time to wait for further views after the first one, once this machine's server has replied. A node that is
 /// down does not delay the others.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum time that is added to that for the whole view of a server of 0.12.0. Commands that poll give a query 3 s.
+const FALLBACK_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Maximum time to wait until the view contains a change. A server makes a new view about once a second.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time that a view needs to show a new leader.
@@ -292,15 +294,14 @@ impl ViewQuery {
         let (mut awaits_local, mut has_local_failed) = (local.is_some(), false);
         // Each call has its own timeout.
         let mut end = Instant::now() + self.limit + OTHERS_TIMEOUT;
+        let mut extension = Duration::ZERO;
+        let is_fallback_due = || fallbacks.iter().any(|due| due.load(Ordering::Relaxed));
         loop {
             let (position, reply) = match timeout_at(end, replies.next()).await {
                 Ok(Some(reply)) => reply,
                 // A server of 0.12.0 has answered in time, and may have the best view. Its fallback must not exclude it.
-                Err(_)
-                    if fallbacks
-                        .iter()
-                        .any(|is_due| is_due.load(Ordering::Relaxed)) =>
-                {
+                Err(_) if extension < FALLBACK_TIMEOUT && is_fallback_due() => {
+                    extension += POLL_INTERVAL;
                     end = Instant::now() + POLL_INTERVAL;
                     continue;
                 }

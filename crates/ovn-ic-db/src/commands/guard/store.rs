@@ -2,11 +2,10 @@
 //! updated to match it.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_client::GlobalExternalIds;
 use ic_client::view_query::ViewQuery;
+use ic_client::{GlobalExternalIds, REUSE_TIMEOUT};
 use ic_guard::mark::EMPTIED_KEY;
 use ic_guard::rules::Rules;
 use ic_observer::guard::rule_changes;
@@ -17,9 +16,6 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 const ZONES: &str = "Availability_Zone";
-
-/// Time to wait for the server that the northbound copy was read from. After it, all servers are asked again.
-const REUSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The stored keys and values of the rules.
 pub type StoredRules = BTreeMap<String, String>;

@@ -8,7 +8,7 @@ use ic_addresses::unquoted;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{
-    LeaderAccess, LeaderRequirement, ServerConnection, TransactionOutcome, exit,
+    LeaderAccess, LeaderRequirement, REUSE_TIMEOUT, ServerConnection, TransactionOutcome, exit,
     forwarding_operation, read_results,
 };
 use ic_files::json_record;
@@ -244,7 +244,9 @@ async fn find_rows(
     let find = vec![transaction::find_zone(name)];
     let (server, found) = if let Some(mut server) = known
         && (requirement == LeaderRequirement::Any || server.access != LeaderAccess::None)
-        && let Ok(found) = server.transact(find.clone(), query.limit).await
+        && let Ok(found) = server
+            .transact(find.clone(), query.limit.min(REUSE_TIMEOUT))
+            .await
     {
         (server, found)
     } else {
