@@ -115,8 +115,13 @@ impl LossWatch {
                 .any(|it| lost.contains(it.switch.as_str()))
             {
                 affected_zones.insert(&zone.name);
-                // The zone may share one of these with another, as behind NAT.
-                affected_hosts.extend(presence.iter().flat_map(|it| &it.counted_hosts));
+                // The zone may share one of these with another, as behind NAT. But once a stray zone has left its known
+                // host, any spare session counts for it, and that must not stop a served host.
+                let is_located = presence.is_some_and(|presence| !presence.hosts.is_empty());
+                let is_spared =
+                    |host: &String| is_located && input.report.served_hosts.contains(host);
+                let counted = presence.iter().flat_map(|it| &it.counted_hosts);
+                affected_hosts.extend(counted.filter(|host| !is_spared(host)));
             }
         }
         let affected = self

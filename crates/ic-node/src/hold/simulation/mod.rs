@@ -42,6 +42,10 @@ fn play(world: &mut World) -> Result<(), Violation> {
 }
 
 fn follow_advice(world: &mut World) -> Result<(), Violation> {
+    // A hold that has only just begun has no finding yet.
+    if world.finding().is_none() && world.instances.iter().any(|it| it.held.is_some()) {
+        world.take(Step::Wait, 30)?;
+    }
     // A switch that is added can reveal further missing ones.
     for _ in 0..3 {
         if world.finding().is_some() {
@@ -91,9 +95,17 @@ fn random_steps_break_no_rule() {
     play_all(selected_seeds());
 }
 
-/// In the first, a commit follows a migration before the hold has seen the database. In the second, a zone connects
-/// between the last save and a crash.
 #[test]
 fn rare_seeds_break_no_rule() {
-    play_all([1_074, 2_046]);
+    play_all([
+        // A commit follows a migration before the hold has seen the database.
+        1_074, // A stop follows a deletion before the next pass.
+        1_531, // The session of a served host counts for a stray zone that has left.
+        1_848, 3_232, // A zone connects between the last save and a crash.
+        2_046,
+        // More commits than the server remembers follow a migration, before the zones are back.
+        2_423, 3_913,
+        // A zone that was away writes the rows of a deleted switch, which had none left.
+        2_603,
+    ]);
 }

@@ -243,15 +243,12 @@ impl HoldState {
 
     fn learn_history(&mut self, history: &History, version: &Version) {
         let all = history_ids(history, version);
-        // The sessions that a crash has ended may resume from the last saved transaction, or any later one.
-        if let Some(saved) = self.known.ids.last().copied() {
-            let newer = all
-                .iter()
-                .copied()
-                .map(short_id)
-                .skip_while(|id| *id != saved);
-            known::admit(&mut self.known, newer);
-        }
+        // The sessions that a crash has ended may resume from the last saved transaction, or any later one. Those of
+        // another program may resume from any.
+        let saved = self.known.ids.last().copied();
+        let first = all.iter().position(|id| Some(short_id(*id)) == saved);
+        let newer = all[first.unwrap_or(0)..].iter().copied().map(short_id);
+        known::admit(&mut self.known, newer);
         known::learn(&mut self.known, all);
     }
 
@@ -451,8 +448,13 @@ impl HoldState {
         self.has_news = false;
         let mut known = self.known.clone();
         known::admit(&mut known, self.sessions.all_ids());
+        let switches = switch_names(version);
+        // A stop can follow a deletion before the next report has noted it.
+        let reported = self.reported.iter().flat_map(switch_names);
+        let deleted = reported.filter(|name| !switches.contains(name));
+        add_switches(&mut known.deleted_switches, deleted);
         known.switches.clear();
-        add_switches(&mut known.switches, switch_names(version));
+        add_switches(&mut known.switches, switches);
         known
     }
 

@@ -19,10 +19,10 @@ impl HoldState {
         self.has_news |= self.known.deleted_switches.len() > count;
     }
 
-    /// Forgets the deleted switches that have left no rows. Under a mark, they stay while there is room, because a zone
-    /// that was cut off may yet write their rows.
+    /// Forgets the deleted switches that have left no rows. They stay while there is room, because a zone that was cut
+    /// off may yet write their rows.
     pub(super) fn forget_deletions(&mut self, has_rows: impl Fn(&str) -> bool) {
-        if !self.is_marked() || self.known.deleted_switches.len() >= MAX_SWITCHES {
+        if self.known.deleted_switches.len() >= MAX_SWITCHES {
             self.known.deleted_switches.retain(|it| has_rows(it));
         }
     }
