@@ -3,6 +3,7 @@
 use ic_files::hold_mark;
 
 use super::checks::Violation;
+use super::data::Switches;
 use super::world::World;
 
 impl World {
@@ -55,9 +56,15 @@ impl World {
                 self.knowledge.has_missed_migration = true;
             }
         }
-        // No zone has been there to remove the rows of a deleted switch.
-        let datapaths = &self.data.southbound.datapaths;
-        self.knowledge.has_missed_migration |= !datapaths.is_subset(&self.data.northbound.switches);
+        // No zone has been there to remove the rows of a deleted switch, or one that was away will write them again.
+        let has_deleted = |switches: &Switches| !switches.is_subset(&self.data.northbound.switches);
+        let own = self
+            .instances
+            .iter()
+            .filter(|it| it.zone != self.foreign_zone());
+        let is_remembered = own.flat_map(|it| &it.copy).any(has_deleted);
+        self.knowledge.has_missed_migration |=
+            is_remembered || has_deleted(&self.data.southbound.datapaths);
         (0..members).for_each(|node| self.start_with_file(node));
         Ok(())
     }

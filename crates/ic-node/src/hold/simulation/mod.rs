@@ -107,5 +107,7 @@ fn rare_seeds_break_no_rule() {
         2_423, 3_913,
         // A zone that was away writes the rows of a deleted switch, which had none left.
         2_603,
+        // A deletion follows the conversion to a cluster before the hold has seen the database.
+        8_925,
     ]);
 }

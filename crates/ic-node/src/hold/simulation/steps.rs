@@ -405,6 +405,10 @@ impl World {
     }
 
     fn burst(&mut self, is_monitored: bool, cut: Option<usize>) -> Result<(), Violation> {
+        // So many commits take longer than the first pass of a server that has just started.
+        for process in self.nodes.iter_mut().flat_map(|it| &mut it.process) {
+            process.catch_up(self.now, &self.data.northbound);
+        }
         for count in [self.rng.usize(..40), MAX_TRANSACTION_IDS + 50] {
             let transactions = (0..count).map(|_| Transaction {
                 id: self.new_id(),
@@ -606,7 +610,10 @@ impl World {
         self.data.northbound.commit(id, version);
         self.data.northbound.switches = &backup.northbound.switches | &kept;
         self.knowledge.given_up.extend(deleted);
-        self.knowledge.lacks_majority = false;
+        // The end of a founding starts another wait.
+        if std::mem::take(&mut self.knowledge.lacks_majority) {
+            self.instances.iter_mut().for_each(|it| it.held = None);
+        }
         self.knowledge.has_silent_witness = false;
         Ok(())
     }

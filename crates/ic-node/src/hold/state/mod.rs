@@ -216,7 +216,9 @@ impl HoldState {
         if let Some(former) = self.reported.take() {
             self.known.switches = switch_names(&former);
         }
-        let switches = switch_names(version);
+        // A client may have deleted a switch between the load and this call.
+        let mut switches = switch_names(version);
+        switches.extend(switch_changes::deletions(history, |_| true));
         if mark != self.known.mark || !self.known.switches.is_subset(&switches) {
             let file = StartFile {
                 mark,

@@ -11,6 +11,22 @@ use super::{HoldState, has_rows_of_backup};
 use crate::hold::switches::{SWITCH_TABLES, name_of, switch_names};
 use crate::transit_switches::plan::generated_uuid;
 
+/// Returns the switches that the commits with a selected sequence number have deleted.
+pub(super) fn deletions(history: &History, is_selected: impl Fn(u64) -> bool) -> Vec<String> {
+    let mut all = Vec::new();
+    for commit in history.iter().filter(|it| is_selected(it.sequence)) {
+        let schema = &commit.changes.schema;
+        let tables = commit.changes.tables.iter();
+        for changes in tables.filter(|it| SWITCH_TABLES.contains(&&*schema.table(it.table).name)) {
+            let column = schema.table(changes.table).find("name");
+            let deleted = changes.rows.iter().filter(|it| it.new.is_none());
+            let names = deleted.filter_map(|it| name_of(it.old.as_deref()?, column));
+            all.extend(names.map(str::to_owned));
+        }
+    }
+    all
+}
+
 impl HoldState {
     /// Gives up missing switches after a release. Their rows would otherwise start the next hold.
     pub(super) fn count_as_deleted(&mut self, switches: &[String]) {
@@ -32,18 +48,7 @@ impl HoldState {
     pub(super) fn note_deletions(&mut self, history: &History, version: &Version) {
         let seen = self.reported.as_ref().map(Version::sequence);
         let is_new = |sequence| seen < Some(sequence) && sequence <= version.sequence();
-        for commit in history.iter().filter(|it| is_new(it.sequence)) {
-            let schema = &commit.changes.schema;
-            let tables = commit.changes.tables.iter();
-            for changes in
-                tables.filter(|it| SWITCH_TABLES.contains(&&*schema.table(it.table).name))
-            {
-                let column = schema.table(changes.table).find("name");
-                let deleted = changes.rows.iter().filter(|it| it.new.is_none());
-                let names = deleted.filter_map(|it| name_of(it.old.as_deref()?, column));
-                add_switches(&mut self.known.deleted_switches, names.map(str::to_owned));
-            }
-        }
+        add_switches(&mut self.known.deleted_switches, deletions(history, is_new));
     }
 
     /// Records when a client last added a switch or router. Rows that exist at startup count as added at startup. So
