@@ -49,6 +49,13 @@ fn check_loss(world: &World, probe: &Probe) -> Result<()> {
     if trace["answer"] == "no_path" && ["az2", "az3"].into_iter().any(names_cause) {
         return Ok(());
     }
+    // Load balancers are not traced, so only `doctor` can name the missing option.
+    if cause.contains("belongs to the load balancer") {
+        let doctor = world.json("db1", &format!("ovn-ic-db doctor {ZONES} --format json"))?;
+        let is_noted = doctor.to_string().contains("ic-route-learn-lb");
+        ensure!(is_noted, "the option is not named:\n{doctor:#}");
+        return Ok(());
+    }
     let ping = world.output("az1", PING)?;
     ensure!(
         matches!(ping.status, Some(1 | 3)),
