@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use ovsdb::Uuid;
-use ovsdb_file::{owner, resolve, sync_parent_dir};
+use ovsdb_file::{FirstOwner, replace_file, resolve};
 use ovsdb_net::address::Host;
 
 /// Maximum number of members in the file. Those of the oldest recoveries are dropped.
@@ -54,13 +54,9 @@ pub fn add(file: &Path, new: &[ReplacedMember]) -> io::Result<()> {
     let lines = kept
         .iter()
         .map(|it| format!("{} {}\n", it.cluster, it.host));
-    let path = path(file);
-    let temporary = path.with_added_extension("tmp");
-    let mut out = owner::create_replacing(&temporary, 0o644)?;
-    out.write_all(String::from_iter(lines).as_bytes())?;
-    out.sync_all()?;
-    fs::rename(&temporary, &path)?;
-    sync_parent_dir(&path)
+    replace_file(&path(file), FirstOwner::Directory, 0o644, |out| {
+        out.write_all(String::from_iter(lines).as_bytes())
+    })
 }
 
 #[cfg(test)]

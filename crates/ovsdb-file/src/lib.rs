@@ -55,6 +55,7 @@ mod tail_scan;
 pub mod testing;
 mod torn_record;
 mod unthreaded;
+mod whole_file;
 
 pub use append::{Appender, parent_dir};
 pub use commit_permit::CommitPermit;
@@ -74,3 +75,4 @@ pub use scheduler::{LogScheduler, ScheduledLog, WakeCallback};
 pub use stall::{MAX_SLOW_SYNC, STALL_TIME};
 pub use symlink::resolve;
 pub use torn_record::TornRecord;
+pub use whole_file::{FirstOwner, replace_file};

@@ -32,18 +32,22 @@ pub(crate) fn mode_of(original: &File) -> io::Result<u32> {
     Ok(original.metadata()?.mode() & 0o777)
 }
 
-/// Creates an empty file in place of any leftover with that name, and lets it [`inherit`] its owner. The leftover may
-/// be a link, so it is never opened.
-pub fn create_replacing(path: &Path, mode: u32) -> io::Result<File> {
+/// Creates an empty file in place of any leftover with that name. The leftover may be a link, so it is never opened.
+pub(crate) fn create_empty(path: &Path, mode: u32) -> io::Result<File> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = File::options()
+    File::options()
         .write(true)
         .create_new(true)
         .mode(mode)
-        .open(path)?;
+        .open(path)
+}
+
+/// Creates an empty file in place of any leftover with that name, and lets it [`inherit`] its owner.
+pub fn create_replacing(path: &Path, mode: u32) -> io::Result<File> {
+    let file = create_empty(path, mode)?;
     inherit(path);
     Ok(file)
 }

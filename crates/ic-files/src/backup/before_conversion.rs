@@ -9,7 +9,7 @@ use anyhow::bail;
 use ic_schemas::SchemaVersion;
 use ovsdb::Schema;
 use ovsdb_engine::Version;
-use ovsdb_file::sync_parent_dir;
+use ovsdb_file::{FirstOwner, replace_file, sync_parent_dir};
 
 use crate::backup::write::{OverwritePolicy, write};
 use crate::backup_name::{MAX_BACKUPS, candidates};
@@ -91,23 +91,13 @@ fn base_name(file: &Path, version: &str, cksum: &str) -> PathBuf {
     name.into()
 }
 
-/// Writes to a temporary file first, so that a crash does not leave an incomplete copy under the final name.
 fn copy_to(file: &Path, target: &Path) -> io::Result<()> {
-    let temporary = target.with_added_extension("tmp");
-    let written = ovsdb_file::owner::create_replacing(&temporary, 0o600).and_then(|mut copy| {
+    replace_file(target, FirstOwner::Directory, 0o600, |copy| {
         let mut original = File::open(file)?;
         // Root may lack `CAP_FOWNER` for a file that it has given away. The copy then stays private.
         let _ = copy.set_permissions(original.metadata()?.permissions());
-        io::copy(&mut original, &mut copy)?;
-        copy.sync_all()?;
-        fs::rename(&temporary, target)
-    });
-    if written.is_err() {
-        // The first error is the one to report.
-        let _ = fs::remove_file(&temporary);
-    }
-    written?;
-    sync_parent_dir(target)
+        io::copy(&mut original, copy).map(drop)
+    })
 }
 
 fn has_same_contents(one: &Path, other: &Path) -> io::Result<bool> {

@@ -8,7 +8,7 @@ use std::os::unix::fs::{
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use ovsdb_file::{parent_dir, resolve, sync_parent_dir};
+use ovsdb_file::{FirstOwner, parent_dir, replace_file, resolve};
 use ovsdb_util::text;
 use serde::{Deserialize, Serialize};
 
@@ -109,24 +109,11 @@ impl Access {
 
 /// Replaces a file atomically and durably. Without `access`, all users can read it.
 pub fn write(path: &Path, bytes: &[u8], access: Option<Access>) -> anyhow::Result<()> {
-    let unfinished = path.with_added_extension("unfinished");
-    let write = || {
-        // An interrupted change may have left it.
-        let _ = fs::remove_file(&unfinished);
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&unfinished)?;
+    let written = replace_file(path, FirstOwner::Process, 0o600, |file| {
         file.write_all(bytes)?;
-        fchown(&file, access.map(|it| it.user), access.map(|it| it.group))?;
-        file.set_permissions(Permissions::from_mode(
-            access.map_or(0o644, |it| it.mode & 0o777),
-        ))?;
-        file.sync_all()?;
-        fs::rename(&unfinished, path)?;
-        sync_parent_dir(path)
-    };
-    let written = write().inspect_err(|_| drop(fs::remove_file(&unfinished)));
+        fchown(&*file, access.map(|it| it.user), access.map(|it| it.group))?;
+        let mode = access.map_or(0o644, |it| it.mode & 0o777);
+        file.set_permissions(Permissions::from_mode(mode))
+    });
     written.with_context(|| format!("{}: cannot be written", text::path(path)))
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use ovsdb_file::{FirstOwner, replace_file};
 
 /// The content of a file in PEM format, which determines the file's mode.
 pub enum Content {
@@ -97,14 +98,9 @@ fn write(path: &Path, content: &Content) -> std::io::Result<()> {
 pub fn replace_certificate(path: &Path, text: &str) -> std::io::Result<()> {
     let path = fs::canonicalize(path)?;
     let old = fs::metadata(&path)?;
-    let new_path = path.with_file_name(format!(".{}.new", uuid::Uuid::new_v4()));
-    let mut file = fs::File::create_new(&new_path)?;
-    let mut finish = || {
+    replace_file(&path, FirstOwner::Process, 0o600, |file| {
         file.write_all(text.as_bytes())?;
-        fchown(&file, Some(old.uid()), Some(old.gid()))?;
-        file.set_permissions(old.permissions())?;
-        file.sync_all()?;
-        fs::rename(&new_path, &path)
-    };
-    finish().inspect_err(|_| drop(fs::remove_file(&new_path)))
+        fchown(&*file, Some(old.uid()), Some(old.gid()))?;
+        file.set_permissions(old.permissions())
+    })
 }
