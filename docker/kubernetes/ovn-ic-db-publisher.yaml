@@ -33,7 +33,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: publisher
-          image: ovn-ic-db:0.12.0
+          image: ovn-ic-db:1.0.0
           imagePullPolicy: IfNotPresent
           # If `ic-sb-port` is not 6646, replace --host with --nb and --sb.
           command: ["ovn-ic-db", "ping", "--publish", "--host=$(HOSTS)"]

@@ -81,7 +81,7 @@ spec:
         type: infra
       annotations:
         # The tag does not show a new image, so each upgrade replaces the pods.
-        ovn-ic-db/release: "0.12.0-1"
+        ovn-ic-db/release: "1.0.0-1"
     spec:
       serviceAccountName: ovn-ic-server
       automountServiceAccountToken: true
