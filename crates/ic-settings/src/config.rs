@@ -11,7 +11,7 @@ use ovsdb_util::text;
 use crate::directories::{Directories, is_same_directory};
 use crate::file::{SettingsFile, Values, store};
 use crate::misspelled::{self, UnknownVariable};
-use crate::record::{RECORD_FILE, Record};
+use crate::record::{RECORD_FILE, SettingsRecord};
 use crate::startup::Setting;
 use crate::variables::{self, VARIABLES};
 use crate::{Environment, RunFlags, SettingError, Settings};
@@ -41,7 +41,7 @@ const MAX_MESSAGES: usize = 20;
 pub struct Config {
     pub path: PathBuf,
     pub file: SettingsFile,
-    pub record: Record,
+    pub record: SettingsRecord,
 }
 
 /// The file that a server reads.
@@ -114,7 +114,7 @@ impl Config {
         Config {
             path: path.to_owned(),
             file,
-            record: Record::of(path),
+            record: SettingsRecord::of(path),
         }
     }
 
@@ -143,7 +143,7 @@ impl Config {
                 ..Config::of_file(Path::new(DOCKER_FILE), SettingsFile::default())
             },
         };
-        let has_settings = !config.file.is_empty() || config.record != Record::Absent;
+        let has_settings = !config.file.is_empty() || config.record != SettingsRecord::Absent;
         Ok(has_settings.then_some(config))
     }
 

@@ -28,7 +28,7 @@ pub fn guard(view: &View, guard: &GuardView) -> String {
     }
     if holds_back(guard) {
         out.push('\n');
-        held_back(view, guard).write(&mut out);
+        withheld_table(view, guard).write(&mut out);
     }
     let findings = view.findings.iter().filter(|finding| {
         use FindingKind::{MemberUnguarded, PortWithheld, RuleBroken, RulesDiffer, ZoneUnconfined};
@@ -133,7 +133,7 @@ fn hosts(hosts: &RuleHosts) -> Cell {
     Cell::list(hosts.from.iter().cloned().chain(certificates).collect(), 0)
 }
 
-fn held_back(view: &View, guard: &GuardView) -> Table {
+fn withheld_table(view: &View, guard: &GuardView) -> Table {
     let (mut withheld, mut refused) = match guard.mode {
         GuardMode::Enforce => (Some("Withheld"), Some("Refused")),
         _ => (Some("Would withhold"), Some("Would refuse")),

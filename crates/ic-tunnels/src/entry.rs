@@ -14,7 +14,7 @@ pub const LIFETIME: u64 = 15_000;
 
 /// The result of one path.
 #[derive(Debug, Clone)]
-pub(crate) struct Record {
+pub(crate) struct PathRecord {
     pub key: PathKey,
     /// The hash of the far gateway's chassis name.
     pub far_gateway: u64,
@@ -25,7 +25,7 @@ pub(crate) struct Record {
     pub since: Timestamp,
 }
 
-impl Record {
+impl PathRecord {
     pub fn set_answered(&mut self) {
         if !self.result.has_answered {
             Arc::make_mut(&mut self.result).has_answered = true;
@@ -42,15 +42,15 @@ impl Record {
 
 /// A lasting fault whose path has had no conclusive result since.
 #[derive(Debug, Clone)]
-pub(crate) struct Held {
-    pub record: Record,
+pub(crate) struct KeptFault {
+    pub record: PathRecord,
     /// Since when the path has been up, if that is too short to show that the fault is over.
     up_since: Option<Timestamp>,
 }
 
-impl From<Record> for Held {
-    fn from(record: Record) -> Held {
-        Held {
+impl From<PathRecord> for KeptFault {
+    fn from(record: PathRecord) -> KeptFault {
+        KeptFault {
             record,
             up_since: None,
         }
@@ -62,9 +62,9 @@ pub(crate) struct Entry {
     /// The last publication, without its paths.
     pub publication: Arc<Publication>,
     /// Its paths, sorted by key. Empty once it has expired.
-    pub results: Vec<Record>,
+    pub results: Vec<PathRecord>,
     /// Sorted by key.
-    pub held: Vec<Held>,
+    pub kept: Vec<KeptFault>,
     pub received: Timestamp,
     /// When the gateway last published. It is later than `received` while another member lags with the results.
     pub heard: Timestamp,
@@ -72,11 +72,11 @@ pub(crate) struct Entry {
     pub number: u64,
     /// Whether its silence has lasted long enough for a finding.
     pub is_overdue: bool,
-    /// The number of unlisted paths that were not up, when no held fault was among them.
+    /// The number of unlisted paths that were not up, when no kept fault was among them.
     pub unlisted_doubts: usize,
 }
 
-pub(crate) fn find(records: &[Record], key: PathKey) -> Option<&Record> {
+pub(crate) fn find(records: &[PathRecord], key: PathKey) -> Option<&PathRecord> {
     let place = records.binary_search_by_key(&key, |it| it.key);
     records.get(place.ok()?)
 }
@@ -90,21 +90,21 @@ impl Entry {
         !self.is_overdue && now.saturating_sub(self.heard) < LIFETIME
     }
 
-    fn find_held(&self, key: PathKey) -> Option<&Record> {
-        let place = self.held.binary_search_by_key(&key, |it| it.record.key);
-        Some(&self.held[place.ok()?].record)
+    fn find_kept(&self, key: PathKey) -> Option<&PathRecord> {
+        let place = self.kept.binary_search_by_key(&key, |it| it.record.key);
+        Some(&self.kept[place.ok()?].record)
     }
 
-    /// Returns the last result of each path, and the held faults.
-    pub fn records(&self) -> impl Iterator<Item = &Record> {
-        let held = self.held.iter().map(|it| &it.record);
-        self.results.iter().chain(held)
+    /// Returns the last result of each path, and the kept faults.
+    pub fn records(&self) -> impl Iterator<Item = &PathRecord> {
+        let kept = self.kept.iter().map(|it| &it.record);
+        self.results.iter().chain(kept)
     }
 
     /// Returns the faults that count although they are no longer measured, one for each path.
-    pub fn stale_faults(&self, now: Timestamp) -> impl Iterator<Item = &Record> {
+    pub fn stale_faults(&self, now: Timestamp) -> impl Iterator<Item = &PathRecord> {
         let is_fresh = self.is_fresh(now);
-        let counts = move |it: &Record| {
+        let counts = move |it: &PathRecord| {
             if is_fresh {
                 it.result.state.is_failing()
             } else {
@@ -112,47 +112,51 @@ impl Entry {
             }
         };
         let expired = if is_fresh { &[] } else { &self.results[..] };
-        let held = self.held.iter().map(|it| &it.record);
-        let held = held.filter(move |it| !find(&self.results, it.key).is_some_and(counts));
-        expired.iter().filter(move |it| counts(it)).chain(held)
+        let kept = self.kept.iter().map(|it| &it.record);
+        let kept = kept.filter(move |it| !find(&self.results, it.key).is_some_and(counts));
+        expired.iter().filter(move |it| counts(it)).chain(kept)
     }
 
     /// Frees the results once they have expired, apart from the lasting faults.
-    pub fn expire(&mut self, now: Timestamp) -> Vec<Record> {
+    pub fn expire(&mut self, now: Timestamp) -> Vec<PathRecord> {
         if self.is_fresh(now) || self.results.is_empty() {
             return Vec::new();
         }
-        let held = self.stale_faults(now).cloned().map(Held::from).collect();
-        self.set_held(held);
+        let kept = self
+            .stale_faults(now)
+            .cloned()
+            .map(KeptFault::from)
+            .collect();
+        self.set_kept(kept);
         std::mem::take(&mut self.results)
     }
 
-    pub fn set_held(&mut self, mut held: Vec<Held>) {
-        if held.len() > MAX_LISTED {
-            held.sort_by_key(|it| {
+    pub fn set_kept(&mut self, mut kept: Vec<KeptFault>) {
+        if kept.len() > MAX_LISTED {
+            kept.sort_by_key(|it| {
                 (
                     !it.record.result.has_answered,
                     it.record.result.state.rank(),
                 )
             });
-            held.truncate(MAX_LISTED);
+            kept.truncate(MAX_LISTED);
         }
-        held.sort_by_key(|it| it.record.key);
-        held.dedup_by_key(|it| it.record.key);
-        held.shrink_to_fit();
-        self.held = held;
+        kept.sort_by_key(|it| it.record.key);
+        kept.dedup_by_key(|it| it.record.key);
+        kept.shrink_to_fit();
+        self.kept = kept;
     }
 
     /// Replaces the results, which must be sorted by key. Returns the former ones.
     pub fn take_results(
         &mut self,
         now: Timestamp,
-        mut results: Vec<Record>,
+        mut results: Vec<PathRecord>,
         unlisted: PathCounts,
-    ) -> Vec<Record> {
+    ) -> Vec<PathRecord> {
         for new in &mut results {
             let last = find(&self.results, new.key);
-            for former in last.into_iter().chain(self.find_held(new.key)) {
+            for former in last.into_iter().chain(self.find_kept(new.key)) {
                 if former.result.has_answered {
                     new.set_answered();
                 }
@@ -166,20 +170,20 @@ impl Entry {
         let unsettled = lasting.filter(|it| {
             find(&results, it.key).is_none_or(|new| new.result.state != it.result.state)
         });
-        let mut held: Vec<Held> = unsettled.cloned().map(Held::from).collect();
-        let newly_held = held.len();
-        held.append(&mut self.held);
+        let mut kept: Vec<KeptFault> = unsettled.cloned().map(KeptFault::from).collect();
+        let newly_kept = kept.len();
+        kept.append(&mut self.kept);
 
         // A gateway only counts the paths that it does not list. A fault that has left the list is still there if the
         // counts have grown by it, as when a restarted publisher no longer knows that the path has answered.
-        let is_unlisted = |it: &Held| find(&results, it.record.key).is_none();
-        let unlisted_faults = held.iter().filter(|it| is_unlisted(it)).count();
+        let is_unlisted = |it: &KeptFault| find(&results, it.record.key).is_none();
+        let unlisted_faults = kept.iter().filter(|it| is_unlisted(it)).count();
         let doubts = unlisted.total().saturating_sub(unlisted.up);
         let are_unlisted_up =
             unlisted.up > 0 && doubts < self.unlisted_doubts.saturating_add(unlisted_faults);
         let mut place = 0;
-        held.retain_mut(|fault| {
-            let was_measured = place < newly_held;
+        kept.retain_mut(|fault| {
+            let was_measured = place < newly_kept;
             place += 1;
             match find(&results, fault.record.key) {
                 Some(new) => !fault.is_ended_by(now, new, was_measured),
@@ -187,19 +191,19 @@ impl Entry {
                 None => true,
             }
         });
-        if !held.iter().any(is_unlisted) {
+        if !kept.iter().any(is_unlisted) {
             self.unlisted_doubts = doubts;
         }
-        self.set_held(held);
+        self.set_kept(kept);
         self.results = results;
         former
     }
 }
 
-impl Held {
+impl KeptFault {
     /// Returns whether a new result of its path ends or replaces the fault. `was_measured` is whether the publication
     /// before that one still had the fault.
-    fn is_ended_by(&mut self, now: Timestamp, new: &Record, was_measured: bool) -> bool {
+    fn is_ended_by(&mut self, now: Timestamp, new: &PathRecord, was_measured: bool) -> bool {
         let (state, own) = (new.result.state, self.record.result.state);
         if state == PathState::Up {
             // A publisher that has just started says "up" before it has searched for the largest packet, and long

@@ -9,7 +9,7 @@ use ic_view::hashes::digest;
 use ic_zones::interconnection::{Gateway, Interconnection, TransitPort};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use crate::entry::Record;
+use crate::entry::PathRecord;
 use crate::findings::Fault;
 use crate::pairs::Pairs;
 use crate::publication::PathResult;
@@ -176,7 +176,7 @@ impl Layout {
     }
 
     /// Like [`Layout::find_path`], for a result that was stored under earlier rows.
-    pub(crate) fn locate(&self, gateway: usize, record: &Record) -> Option<(usize, usize)> {
+    pub(crate) fn locate(&self, gateway: usize, record: &PathRecord) -> Option<(usize, usize)> {
         let (from, to) = self.ports_of(record.key)?;
         (self.ends[from].gateway == Some(gateway)
             && self.is_path(from, to)
@@ -185,7 +185,7 @@ impl Layout {
     }
 
     /// Returns a stored result with its names, or `None` if the rows no longer have its ports at that far gateway.
-    pub(crate) fn named(&self, record: &Record) -> Option<PathResult> {
+    pub(crate) fn named(&self, record: &PathRecord) -> Option<PathResult> {
         let (from, to) = self.ports_of(record.key)?;
         (self.ends[to].gateway_hash == record.far_gateway).then(|| PathResult {
             from: self.port(from).name.clone(),

@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 
 use crate::continuity::Identity;
 use crate::cut_offs::CutOffs;
-use crate::entry::Record;
+use crate::entry::PathRecord;
 use crate::findings::Fault;
 use crate::layout::{FaultKey, PathKey};
 
@@ -29,7 +29,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    pub(crate) fn is_one_way(&self, record: &Record) -> bool {
+    pub(crate) fn is_one_way(&self, record: &PathRecord) -> bool {
         let back = self.ways_back.get(&record.key);
         back.is_some_and(|it| it.is_one_way)
     }

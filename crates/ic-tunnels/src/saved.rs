@@ -10,7 +10,7 @@ use ic_view::view::{PathState, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::cut_offs::SavedCut;
-use crate::entry::{Entry, Held, LIFETIME, Record};
+use crate::entry::{Entry, KeptFault, LIFETIME, PathRecord};
 use crate::findings::Fault;
 use crate::layout::{Layout, PathKey};
 use crate::memory::{WayBack, Witness};
@@ -105,7 +105,7 @@ impl Store {
             |share: &usize| numbers.iter().map(|it| it.min(share)).sum::<usize>() <= MAX_FAULTS;
         let share = (1..=MAX_LISTED).rev().find(fits).unwrap_or(1);
         let gateways = entries.iter().enumerate().map(|(place, entry)| {
-            let mut faults: Vec<&Record> = lasting(now, entry).collect();
+            let mut faults: Vec<&PathRecord> = lasting(now, entry).collect();
             faults.sort_by_cached_key(|it| layout.ports_of(it.key));
             // Many gateways see the same dead ones. Each keeps other paths, so that every finding keeps some.
             if faults.len() > share {
@@ -143,7 +143,12 @@ impl Store {
         }
     }
 
-    fn saved_fault(&self, now: Timestamp, layout: &Layout, record: &Record) -> Option<SavedFault> {
+    fn saved_fault(
+        &self,
+        now: Timestamp,
+        layout: &Layout,
+        record: &PathRecord,
+    ) -> Option<SavedFault> {
         let (from, to) = layout.ports_of(record.key)?;
         let mut path = layout.named(record)?;
         if json_length(&path) > PATH_LENGTH + MAX_NAMES {
@@ -207,7 +212,7 @@ impl Store {
             // This server has heard the gateway for longer, so it also knows its faults better.
             return;
         }
-        let mut held = Vec::new();
+        let mut kept = Vec::new();
         for fault in saved.faults.into_iter().take(MAX_LISTED) {
             let measured = fault.measured.unwrap_or(time);
             let record = record(layout, gateway, fault.path, measured, None);
@@ -231,10 +236,10 @@ impl Store {
                 };
                 self.memory.ways_back.insert(record.key, back);
             }
-            held.push(Held::from(record));
+            kept.push(KeptFault::from(record));
         }
         let results = std::mem::take(&mut entry.results);
-        entry.set_held(held);
+        entry.set_kept(kept);
         entry.unlisted_doubts = saved.unlisted_doubts;
         entry.heard = entry.heard.max(heard);
         if has_results {
@@ -252,7 +257,7 @@ impl Store {
 }
 
 /// Returns the faults of a gateway that are findings, measured or not.
-fn lasting(now: Timestamp, entry: &Entry) -> impl Iterator<Item = &Record> {
+fn lasting(now: Timestamp, entry: &Entry) -> impl Iterator<Item = &PathRecord> {
     let results = entry.results.iter().filter(move |it| it.has_lasted(now));
-    results.chain(entry.held.iter().map(|it| &it.record))
+    results.chain(entry.kept.iter().map(|it| &it.record))
 }

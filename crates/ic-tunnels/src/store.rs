@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ic_view::view::{Figures, PathState, Timestamp};
 use rustc_hash::FxHashMap;
 
-use crate::entry::{Entry, LIFETIME, Record, find};
+use crate::entry::{Entry, LIFETIME, PathRecord, find};
 use crate::layout::{Layout, PathKey};
 use crate::memory::Memory;
 use crate::pairs::MAX_PEERS;
@@ -161,7 +161,7 @@ impl Store {
     /// Returns the number of paths, and of lost directions between gateways, that a survey has to look at.
     pub fn size(&self) -> usize {
         let entries = self.entries.values();
-        let paths: usize = entries.map(|it| it.results.len() + it.held.len()).sum();
+        let paths: usize = entries.map(|it| it.results.len() + it.kept.len()).sum();
         paths + self.memory.cut_offs.size()
     }
 
@@ -198,7 +198,7 @@ impl Store {
         for entry in self.entries.values_mut() {
             note_answers(&mut self.answered, now, entry.expire(now).iter());
             entry
-                .held
+                .kept
                 .retain(|it| ended.get(&it.record.key) != Some(&it.record.measured));
             entry.is_overdue |= now.saturating_sub(entry.heard.max(self.resumed)) >= MAX_SILENCE;
         }
@@ -208,11 +208,12 @@ impl Store {
     pub fn keep_rows_of(&mut self, now: Timestamp, layout: &Layout) {
         self.entries.retain(|chassis, entry| {
             let gateway = layout.find_gateway(&entry.publication.zone, chassis);
-            let exists = |it: &Record| gateway.is_some_and(|own| layout.locate(own, it).is_some());
+            let exists =
+                |it: &PathRecord| gateway.is_some_and(|own| layout.locate(own, it).is_some());
             let gone = entry.records().filter(|it| !exists(it));
             note_answers(&mut self.answered, now, gone);
             entry.results.retain(exists);
-            entry.held.retain(|it| exists(&it.record));
+            entry.kept.retain(|it| exists(&it.record));
             gateway.is_some()
         });
     }
@@ -224,8 +225,8 @@ pub(crate) fn record(
     gateway: usize,
     mut result: PathResult,
     measured: Timestamp,
-    previous: Option<&Record>,
-) -> Option<Record> {
+    previous: Option<&PathRecord>,
+) -> Option<PathRecord> {
     let (from, to) = layout.find_path(gateway, &result)?;
     drop_impossible(&mut result.figures);
     result.silent_addresses.truncate(MAX_ADDRESSES);
@@ -239,7 +240,7 @@ pub(crate) fn record(
     result.from = String::new();
     result.to = String::new();
     result.gateway = String::new();
-    Some(Record {
+    Some(PathRecord {
         key: layout.key(from, to),
         far_gateway: layout.ends[to].gateway_hash,
         result: match previous.filter(|it| *it.result == result) {
@@ -258,7 +259,7 @@ pub(crate) fn json_length(path: &PathResult) -> usize {
 fn note_answers<'a>(
     answered: &mut FxHashMap<PathKey, Timestamp>,
     now: Timestamp,
-    records: impl Iterator<Item = &'a Record>,
+    records: impl Iterator<Item = &'a PathRecord>,
 ) {
     let records = records.filter(|it| it.result.has_answered);
     answered.extend(records.map(|it| (it.key, now)));

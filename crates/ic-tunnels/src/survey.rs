@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use crate::causes::Cause;
 use crate::continuity::ONSET;
 use crate::cut_offs::{CutOffs, Reports};
-use crate::entry::{Entry, Record};
+use crate::entry::{Entry, PathRecord};
 use crate::findings::Fault;
 use crate::layout::{Layout, PathKey};
 use crate::memory::{Memory, WayBack, Witness};
@@ -166,7 +166,7 @@ impl<'a> Survey<'a> {
 
     /// Adds a fault that is no longer measured, unless the way back shows that it is over. An echo passes the tunnel in
     /// both directions, so one publisher is enough to end an outage that both have seen.
-    fn add_stale(&mut self, gateway: usize, record: &'a Record) {
+    fn add_stale(&mut self, gateway: usize, record: &'a PathRecord) {
         let Some((from, to)) = self.layout.locate(gateway, record) else {
             return;
         };

@@ -9,7 +9,7 @@ use ovsdb_engine::Version;
 use ovsdb_file::Disk;
 use ovsdb_raft::database_snapshot::{self, DatabaseSnapshot, apply};
 use ovsdb_raft::entry::{Index, Payload};
-use ovsdb_raft::file::{Header, LogStart, Record, RecordBody, Replay, Replayed};
+use ovsdb_raft::file::{ClusterRecord, Header, LogStart, RecordBody, Replay, Replayed};
 
 use super::{Fault, Problem, RecordLocation, Records, file_fault};
 
@@ -23,7 +23,7 @@ pub(super) fn read(records: &mut Records<'_>) -> Result<(Option<Version>, Replay
     let mut locations: BTreeMap<Index, RecordLocation> = BTreeMap::new();
     while let Some((location, text)) = records.next()? {
         let document = Document::parse(text).map_err(|error| location.fault(error.to_string()))?;
-        let record = Record::parse(document.root());
+        let record = ClusterRecord::parse(document.root());
         let record = record.map_err(|error| location.fault(error.summary()))?;
         let entry = match &record.body {
             RecordBody::Entry(entry) => Some(entry.index),
@@ -75,7 +75,7 @@ pub fn readable_log(path: &Path) -> Result<(Replayed, Option<u64>), Problem> {
             Err(problem) => return Err(problem),
         };
         let document = Document::parse(text).ok();
-        let record = document.and_then(|document| Record::parse(document.root()).ok());
+        let record = document.and_then(|document| ClusterRecord::parse(document.root()).ok());
         if record.is_none_or(|record| replay.apply(record).is_err()) {
             break Some(location.offset);
         }

@@ -9,7 +9,7 @@ use ovsdb::json::Document;
 use ovsdb_file::Disk;
 use ovsdb_file::Magic;
 use ovsdb_raft::entry::Payload;
-use ovsdb_raft::file::{Record, RecordBody, Replayed};
+use ovsdb_raft::file::{ClusterRecord, RecordBody, Replayed};
 
 use super::clustered::{apply_all, start_replay};
 use super::transaction::TransactionFacts;
@@ -153,7 +153,7 @@ impl Recovery<'_> {
         let mut replay = start_replay(RecordLocation::START, header)?;
         while let Some(text) = self.next()? {
             let document = Document::parse(text.as_ref()).ok();
-            let record = document.and_then(|document| Record::parse(document.root()).ok());
+            let record = document.and_then(|document| ClusterRecord::parse(document.root()).ok());
             let Some(record) = record else {
                 self.damaged = true;
                 self.lost.bytes += text.len() as u64;

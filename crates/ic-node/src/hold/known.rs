@@ -57,9 +57,9 @@ pub(super) fn set_served_hosts(known: &mut KnownTransactions, mut hosts: BTreeSe
 /// Records the ID of a held zone. Returns whether it is new.
 pub(super) fn add_unknown(known: &mut KnownTransactions, transaction: UnknownTransaction) -> bool {
     let unknown = &mut known.unknown;
-    // One silent zone is enough to keep the hold, so the first always has room.
+    // One opaque zone is enough to keep the hold, so the first always has room.
     let has_room = unknown.len() < MAX_HELD_HOSTS
-        || transaction.is_silent && !unknown.iter().any(|it| it.is_silent);
+        || transaction.is_opaque && !unknown.iter().any(|it| it.is_opaque);
     has_room && unknown.insert(transaction)
 }
 

@@ -164,7 +164,7 @@ impl Hold {
             since: request.since,
             is_daemon: request.is_daemon,
             // The OVN release that added this table is also the first that writes nothing while it is held.
-            is_silent: monitors("Transit_Router"),
+            is_opaque: monitors("Transit_Router"),
         };
         let verdict = self.with_state(request.database, |state, _| {
             let verdict = state.admit(timestamp(), &attempt);

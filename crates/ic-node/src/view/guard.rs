@@ -88,10 +88,11 @@ impl Guards {
             // Skip disconnected members, because it is unknown which program they run.
             let members = database.raft.iter().flat_map(|raft| &raft.members);
             let connected = members.filter(|member| !member.disconnected);
-            let silent = server.guard.members_without_guard();
-            let silent: Vec<String> = silent.iter().map(|it| client_host(it)).collect();
+            let without_guard = server.guard.members_without_guard();
+            let without_guard: Vec<String> =
+                without_guard.iter().map(|it| client_host(it)).collect();
             let hosts = connected.map(|member| member.host.clone());
-            unguarded.extend(hosts.filter(|host| silent.contains(host)));
+            unguarded.extend(hosts.filter(|host| without_guard.contains(host)));
         }
         let refusals = self
             .0

@@ -34,7 +34,7 @@ pub enum Transaction {
 pub struct Situation<'a> {
     pub phase: Phase,
     /// Whether a zone that does not show its switches has resumed from an unknown transaction.
-    pub has_silent_zone: bool,
+    pub has_opaque_zone: bool,
     /// See [`crate::reports::member::KnownTransactions::served_hosts`].
     pub served_hosts: &'a BTreeSet<String>,
     /// Empty until the observer has looked at the database with this mark.
@@ -71,10 +71,10 @@ impl LossEvidence {
     pub fn may_affect(
         &self,
         host: &str,
-        has_silent_zone: bool,
+        has_opaque_zone: bool,
         served_hosts: &BTreeSet<String>,
     ) -> bool {
-        has_silent_zone && !served_hosts.contains(host)
+        has_opaque_zone && !served_hosts.contains(host)
             || self.is_switch_lost && !self.unaffected_hosts.contains(host)
     }
 }
@@ -120,7 +120,7 @@ pub fn reason_to_hold(
         (_, Transaction::Undecided) => return Some(Reason::FirstContact),
         (_, Transaction::Missing) => {}
     }
-    if evidence.may_affect(host, situation.has_silent_zone, situation.served_hosts) {
+    if evidence.may_affect(host, situation.has_opaque_zone, situation.served_hosts) {
         return Some(Reason::Loss);
     }
     let must_wait = match first_contact {
@@ -165,7 +165,7 @@ mod tests {
         let contacts = contacts.into_iter().filter(|it| has(it.0));
         let situation = Situation {
             phase,
-            has_silent_zone: has("silent"),
+            has_opaque_zone: has("opaque"),
             served_hosts: &host_if("served").collect(),
             evidence: &LossEvidence {
                 time: if has("outdated") { NOW - 2_000 } else { NOW },
@@ -191,7 +191,7 @@ mod tests {
             first_contacts: [("served".to_owned(), 0)].into(),
             ..LossEvidence::default()
         };
-        for (phase, serving_since, has_silent_zone, expected) in [
+        for (phase, serving_since, has_opaque_zone, expected) in [
             (Phase::Watching, None, false, [true, true]),
             (Phase::Watching, Some(NOW - 25_999), false, [true, true]),
             (Phase::Watching, Some(NOW - 26_000), false, [false, false]),
@@ -200,7 +200,7 @@ mod tests {
         ] {
             let situation = Situation {
                 phase,
-                has_silent_zone,
+                has_opaque_zone,
                 served_hosts: &["served".to_owned()].into(),
                 evidence: &evidence,
             };
@@ -243,7 +243,7 @@ mod tests {
         for (phase, facts, expected) in [
             (Phase::Watching, "", None),
             (Phase::Watching, "arriving", None),
-            (loading, "silent", Some(Loss)),
+            (loading, "opaque", Some(Loss)),
             (loading, "connected", Some(FirstContact)),
             (looking, "", Some(FirstContact)),
             (looking, "arriving", Some(FirstContact)),
@@ -254,9 +254,9 @@ mod tests {
             (Phase::Lost, "lost unaffected", None),
             (Phase::Lost, "lost unaffected connected", None),
             (Phase::Lost, "lost unaffected arriving", Some(FirstContact)),
-            (Phase::Lost, "silent unaffected connected", Some(Loss)),
-            (Phase::Lost, "silent served", None),
-            (Phase::Lost, "silent served lost", Some(Loss)),
+            (Phase::Lost, "opaque unaffected connected", Some(Loss)),
+            (Phase::Lost, "opaque served", None),
+            (Phase::Lost, "opaque served lost", Some(Loss)),
         ] {
             assert_eq!(
                 reasons(phase, facts),

@@ -38,7 +38,7 @@ pub struct HeldHosts {
     /// Those that resume from an unknown transaction, and show their switches.
     pub other_data: Vec<String>,
     /// Those that have done so, and cannot show them.
-    pub silent: Vec<String>,
+    pub opaque: Vec<String>,
     /// Those that name no transaction while a loss is known.
     pub waiting: Vec<String>,
     /// Those of `other_data` that have no southbound session.
@@ -55,7 +55,7 @@ impl HeldHosts {
         let all = self
             .other_data
             .iter()
-            .chain(&self.silent)
+            .chain(&self.opaque)
             .chain(&self.waiting);
         BTreeSet::from_iter(all).into_iter().cloned().collect()
     }
@@ -71,7 +71,7 @@ impl HeldHosts {
                 "does not use the southbound database, and cannot show its switches until it does",
             ),
             (
-                &self.silent,
+                &self.opaque,
                 "has seen other data and runs OVN 26.03 or later, which does not show its switches while it is held",
             ),
             (
@@ -128,7 +128,7 @@ pub fn held(
         1 => text!("the missing transit switch {}", names),
         _ => text!("the missing transit switches {}", names),
     };
-    let way_out = if hosts.silent.is_empty() {
+    let way_out = if hosts.opaque.is_empty() {
         text!(
             "Otherwise restore a backup from before the loss, create {}, or, if no missing switch \
              is needed, run `ovn-ic-db zone release`; see {}.",
@@ -168,7 +168,7 @@ pub fn held(
     if !hosts.may_be_stray {
         issue.commands.push(restore());
     }
-    if !hosts.silent.is_empty() || !hosts.unseen.is_empty() || hosts.may_be_stray {
+    if !hosts.opaque.is_empty() || !hosts.unseen.is_empty() || hosts.may_be_stray {
         issue.commands.extend(listings_for(platform));
     }
     issue.commands.extend(creations(contents, named));

@@ -43,9 +43,9 @@ pub struct HoldReport {
     pub waiting: Vec<HeldHost>,
     /// The hosts whose controllers of Kube-OVN v1.17 it has left without an answer. They are only named.
     pub controllers: Vec<HeldHost>,
-    /// The [silent](HeldHost::is_silent) hosts that have resumed from a transaction that is still unknown, at any member
+    /// The [opaque](HeldHost::is_opaque) hosts that have resumed from a transaction that is still unknown, at any member
     /// and at any time under this mark.
-    pub silent_hosts: BTreeSet<String>,
+    pub opaque_hosts: BTreeSet<String>,
     /// See [`crate::reports::member::KnownTransactions::served_hosts`].
     pub served_hosts: BTreeSet<String>,
     /// When a client or a backup last added a transit switch. `None` if neither has created one.
@@ -189,11 +189,11 @@ impl HoldWatch {
         self.own.as_ref().filter(|it| it.is_marked())
     }
 
-    /// See [`ic_view::view::View::silent_hosts`].
-    pub(crate) fn silent_hosts(&self) -> Vec<String> {
+    /// See [`ic_view::view::View::opaque_hosts`].
+    pub(crate) fn opaque_hosts(&self) -> Vec<String> {
         self.own
             .iter()
-            .flat_map(|it| &it.silent_hosts)
+            .flat_map(|it| &it.opaque_hosts)
             .cloned()
             .collect()
     }

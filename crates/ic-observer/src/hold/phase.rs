@@ -31,7 +31,7 @@ pub enum Phase {
     /// No loss is known.
     #[default]
     Watching,
-    /// A switch is lost, or a silent zone has seen other data.
+    /// A switch is lost, or an opaque zone has seen other data.
     Lost,
 }
 
@@ -61,7 +61,7 @@ pub enum Event<'a> {
     /// The observer has made a pass under the present mark.
     Observed {
         evidence: &'a LossEvidence,
-        has_silent_zone: bool,
+        has_opaque_zone: bool,
         /// Whether it had the rows of both databases.
         has_all_rows: bool,
     },
@@ -138,11 +138,11 @@ impl Phase {
                 Phase::Loading { .. } | Phase::Looking { .. } | Phase::Watching | Phase::Lost,
                 Event::Observed {
                     evidence,
-                    has_silent_zone,
+                    has_opaque_zone,
                     ..
                 },
             ) => {
-                if evidence.is_switch_lost || has_silent_zone {
+                if evidence.is_switch_lost || has_opaque_zone {
                     Phase::Lost
                 } else {
                     Phase::Watching
@@ -202,7 +202,7 @@ mod tests {
                 "tick" => Event::Tick,
                 _ => Event::Observed {
                     evidence: &evidence,
-                    has_silent_zone: has("silent"),
+                    has_opaque_zone: has("opaque"),
                     has_all_rows: has("rows"),
                 },
             };
@@ -225,7 +225,7 @@ mod tests {
                 "Loading Loading Looking Looking Looking Looking Lost Looking",
             ),
             (
-                "0 old, 1 rows lost, 2 rows, 3 rows silent",
+                "0 old, 1 rows lost, 2 rows, 3 rows opaque",
                 "Loading Lost Watching Lost",
             ),
             (

@@ -46,8 +46,8 @@ impl Observer {
         };
         let report = self.hold.marked()?;
         // Another member's held hosts can be known before its unknown IDs are.
-        let holds_silent = self.hold.hosts.values().any(|it| it.held.is_silent);
-        if self.lacks_switch() || holds_silent || !report.silent_hosts.is_empty() {
+        let holds_opaque = self.hold.hosts.values().any(|it| it.held.is_opaque);
+        if self.lacks_switch() || holds_opaque || !report.opaque_hosts.is_empty() {
             return None;
         }
         if has_lasted(self.hold.quiet_since, FILL_TIME)
@@ -266,21 +266,21 @@ impl Observer {
             let hosts = Vec::from_iter(&self.hold.waiting | &BTreeSet::from_iter(resuming));
             return Some(self.with_zones_at(&hosts, issue::founding(&hosts, controllers)));
         }
-        let (silent_hosts, losses) = (&report.silent_hosts, &self.hold.losses.evidence);
-        let has_silent_zone = !silent_hosts.is_empty();
+        let (opaque_hosts, losses) = (&report.opaque_hosts, &self.hold.losses.evidence);
+        let has_opaque_zone = !opaque_hosts.is_empty();
         let is_held =
-            |host: &String| losses.may_affect(host, has_silent_zone, &report.served_hosts);
+            |host: &String| losses.may_affect(host, has_opaque_zone, &report.served_hosts);
         let (waiting, freed): (Vec<_>, Vec<_>) =
             self.hold.waiting.iter().cloned().partition(is_held);
         // A loss stops the next `ovn-ic` that restarts, even if none is held now.
         let is_switch_lost = losses.is_switch_lost && self.hold.is_certain;
-        if resuming.is_empty() && !has_silent_zone && !is_switch_lost {
+        if resuming.is_empty() && !has_opaque_zone && !is_switch_lost {
             return self.released(freed.iter().chain(&self.hold.freed.1));
         }
-        let is_other = |host: &String| !silent_hosts.contains(host);
+        let is_other = |host: &String| !opaque_hosts.contains(host);
         let hosts = HeldHosts {
             other_data: resuming.into_iter().filter(is_other).collect(),
-            silent: self.hold.silent_hosts(),
+            opaque: self.hold.opaque_hosts(),
             waiting: waiting.into_iter().filter(is_other).collect(),
             unseen: self
                 .hold

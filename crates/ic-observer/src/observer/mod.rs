@@ -433,7 +433,7 @@ impl Observer {
             switches: self.contents.switches(),
             missing_switches: self.awaited_switches(),
             lost_switches: self.hold.lost_switches(&self.contents),
-            silent_hosts: self.hold.silent_hosts(),
+            opaque_hosts: self.hold.opaque_hosts(),
             awaits_zones: self.awaits_zones(),
             zones: self.zones.to_vec(),
             zone_certificates: zone_certificates::ends(&self.members, now),

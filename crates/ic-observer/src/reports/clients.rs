@@ -199,8 +199,10 @@ pub struct HeldHost {
     /// Part of the ID of its last transaction, which identifies its copy of the rows. `None` if it has sent different
     /// IDs, or none.
     pub transaction: Option<u64>,
-    /// Whether it writes nothing without a northbound session, like releases from OVN 26.03 on.
-    pub is_silent: bool,
+    /// Whether it writes nothing without a northbound session, like releases from OVN 26.03 on. No rows then show its
+    /// switches.
+    #[serde(rename = "is_silent")]
+    pub is_opaque: bool,
 }
 
 impl HeldHost {
@@ -209,7 +211,7 @@ impl HeldHost {
         self.last = self.last.max(other.last);
         self.transaction
             .take_if(|it| Some(*it) != other.transaction);
-        self.is_silent |= other.is_silent;
+        self.is_opaque |= other.is_opaque;
     }
 
     pub fn is_expired(&self, now: Timestamp) -> bool {

@@ -198,8 +198,9 @@ pub struct UnknownTransaction {
     /// See [`KnownTransactions::ids`].
     pub id: u64,
     pub host: String,
-    /// See [`super::clients::HeldHost::is_silent`].
-    pub is_silent: bool,
+    /// See [`super::clients::HeldHost::is_opaque`].
+    #[serde(rename = "is_silent")]
+    pub is_opaque: bool,
 }
 
 /// Transit switches beyond a leader's `TS_NUM` that it keeps for other members.

@@ -35,14 +35,14 @@ pub struct Writers {
     lock_owner: Option<Session>,
     /// The sessions that are not counted, because their standbys have another one.
     second_sessions: HashSet<u64>,
-    records: BTreeMap<String, Vec<Record>>,
+    records: BTreeMap<String, Vec<SessionWrites>>,
     /// Whether there has been a list of sessions. There is none for a view that is made from rows alone.
     pub knows_sessions: bool,
 }
 
 /// A session's writes to one zone.
 #[derive(Debug)]
-struct Record {
+struct SessionWrites {
     session: u64,
     /// Whether the session has appeared in the list of `ovn-ic` sessions.
     is_listed: bool,
@@ -76,7 +76,7 @@ impl Writers {
         }
         let since = self.sessions.get(&session).map(|session| session.since);
         let place = records.len();
-        records.push(Record {
+        records.push(SessionWrites {
             session,
             is_listed: since.is_some(),
             sighting: Sighting {
@@ -164,7 +164,7 @@ impl Writers {
         record.map(|record| record.session)
     }
 
-    fn listed(&self) -> impl Iterator<Item = &Record> {
+    fn listed(&self) -> impl Iterator<Item = &SessionWrites> {
         self.records.values().flatten().filter(|it| it.is_listed)
     }
 

@@ -122,7 +122,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                     host: client.session.host.clone(),
                     last: now,
                     transaction: Some(1),
-                    is_silent: false,
+                    is_opaque: false,
                 })
                 .collect();
             // Only the first server has closed the sessions.
@@ -188,7 +188,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             let given = views.filter(|view| view.first_step().is_some()).count();
             writeln!(out, "  given by {given} of {}", scene.servers.len()).expect("a line");
         }
-        [host, "waits", silent @ ..] => {
+        [host, "waits", opaque @ ..] => {
             let waiting = HeldHost {
                 host: (*host).to_owned(),
                 last: now,
@@ -196,7 +196,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             };
             scene.servers[0].observer.set_hold_report(Some(HoldReport {
                 waiting: vec![waiting],
-                silent_hosts: silent.iter().skip(1).map(|it| (*it).to_owned()).collect(),
+                opaque_hosts: opaque.iter().skip(1).map(|it| (*it).to_owned()).collect(),
                 last_addition: Some(DAY),
                 ..marked()
             }));

@@ -25,7 +25,7 @@ pub fn find_link_issues(analysis: &Analysis) -> Vec<Issue> {
         networks::other_networks(analysis, free, all),
         shared_networks::networks_twice(analysis, free),
         zones::no_subnet(analysis),
-        zones::silent_routers(analysis, all),
+        zones::routers_without_routes(analysis, all),
         next_hops::unknown_next_hops(analysis, free, all),
         tunnels::tunnel_mismatches(analysis),
         tunnels::tunnel_keys_twice(analysis),
@@ -72,7 +72,7 @@ pub(crate) fn find_issues_on(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
         addresses::addresses_twice(analysis, free, scope),
         gateways::ports_without_gateway(analysis, scope),
         networks::other_networks(analysis, free, scope),
-        zones::silent_routers(analysis, scope),
+        zones::routers_without_routes(analysis, scope),
         next_hops::unknown_next_hops(analysis, free, scope),
         overlaps::subnet_overlaps(analysis, scope),
     ];

@@ -158,10 +158,10 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
 
 /// Returns an issue for each zone that advertises subnets, but none of one router whose neighbors advertise theirs.
 /// That router may have none, so it is a warning.
-pub fn silent_routers(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
+pub fn routers_without_routes(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
     let topology = &analysis.topology;
     let with_routes = switches_with_routes(analysis);
-    let silent_ports = |zone: RowId| {
+    let ports_without_routes = |zone: RowId| {
         let own: BTreeSet<&String> = analysis.entrances(zone).map(|it| &it.switch).collect();
         let shared = topology
             .routed(zone)
@@ -174,9 +174,9 @@ pub fn silent_routers(analysis: &Analysis, scope: Scope) -> Vec<Issue> {
             !port.router.is_empty() && with_routes.contains(&port.switch) && scope.has(&port.switch)
         }))
     };
-    let zones = find(analysis, |id, _| !silent_ports(id).is_empty());
+    let zones = find(analysis, |id, _| !ports_without_routes(id).is_empty());
     let issues = zones.iter().filter_map(|zone| {
-        let ports = silent_ports(zone.id);
+        let ports = ports_without_routes(zone.id);
         let port = ports.first()?;
         let what = text!(
             "{:name} advertises no subnet on {:name}",

@@ -1,7 +1,7 @@
 //! Handles traces that may depend on manually configured routes, which the rows do not show.
 //!
-//! An address that no zone advertises as its own may belong to any *silent* zone: one that advertises nothing on a
-//! switch that it shares, or nothing at all. So a trace reports that there is no path only if the path to every silent
+//! An address that no zone advertises as its own may belong to any *unadvertised* zone: one that advertises nothing on
+//! a switch that it shares, or nothing at all. So a trace reports that there is no path only if the path to every such
 //! zone has a missing link.
 
 use ic_rows::row::RowId;
@@ -21,7 +21,7 @@ const MAX_PAIRS: usize = 16;
 
 impl Analysis {
     /// With a selected switch, only what its tenant has of the zone counts.
-    fn is_silent(&self, zone: RowId, selected: Option<&str>) -> bool {
+    fn is_unadvertised(&self, zone: RowId, selected: Option<&str>) -> bool {
         self.count_examined(self.topology.ports(zone).len());
         let joined = &self.topology.joined;
         let switches = self.topology.ports(zone).iter().map(|port| &port.switch);
@@ -50,7 +50,7 @@ impl Analysis {
     pub(crate) fn may_have_detour(&self, direction: &Direction, to: &End) -> bool {
         let zones = || to.owners.iter().copied().chain([direction.start.zone]);
         zones().all(|zone| self.topology.has_neighbor(zone))
-            && zones().any(|zone| self.is_silent(zone, to.switch))
+            && zones().any(|zone| self.is_unadvertised(zone, to.switch))
     }
 
     /// Returns the address of an end that no zone advertises as its own.
@@ -62,8 +62,8 @@ impl Analysis {
         (is_unadvertised || end.is_only_static()).then_some(network)
     }
 
-    /// Returns the end itself, or else the silent zones that it may lie in.
-    fn places<'a>(&'a self, end: &End<'a>, silent: &[RowId]) -> Vec<End<'a>> {
+    /// Returns the end itself, or else the unadvertised zones that it may lie in.
+    fn places<'a>(&'a self, end: &End<'a>, unadvertised: &[RowId]) -> Vec<End<'a>> {
         let Some(network) = self.unowned(end) else {
             return vec![end.clone()];
         };
@@ -72,10 +72,10 @@ impl Analysis {
             place.assumed = Some(network);
             place
         };
-        silent.iter().take(MAX_PAIRS + 2).map(place).collect()
+        unadvertised.iter().take(MAX_PAIRS + 2).map(place).collect()
     }
 
-    /// Corrects a trace by the offered routes, if one of its ends may lie in a silent zone.
+    /// Corrects a trace by the offered routes, if one of its ends may lie in an unadvertised zone.
     pub(crate) fn allow_for_routes_by_hand(
         &self,
         mut trace: Trace,
@@ -89,10 +89,13 @@ impl Analysis {
             return trace;
         };
         let zones = self.zone_names.iter().map(|(_, id)| *id);
-        let silent: Vec<RowId> = zones
-            .filter(|zone| self.is_silent(*zone, to.switch))
+        let unadvertised: Vec<RowId> = zones
+            .filter(|zone| self.is_unadvertised(*zone, to.switch))
             .collect();
-        let (sources, goals) = (self.places(from, &silent), self.places(to, &silent));
+        let (sources, goals) = (
+            self.places(from, &unadvertised),
+            self.places(to, &unadvertised),
+        );
         let pairs = sources
             .iter()
             .flat_map(|a| goals.iter().map(move |b| (a, b)));
@@ -122,7 +125,7 @@ impl Analysis {
                 return trace;
             }
             // Of several zones, the rows do not tell which one the way leads to.
-            if silent.len() > 2 {
+            if unadvertised.len() > 2 {
                 trace.ways.clear();
             }
         }
@@ -131,12 +134,15 @@ impl Analysis {
             "no zone advertises {} as its own, so it may be in a zone that advertises no routes",
             end
         ));
-        let silent = silent.iter().take(MAX_PAIRS).map(|it| self.zone_name(*it));
-        let silent: Vec<String> = silent.collect();
+        let unadvertised = unadvertised
+            .iter()
+            .take(MAX_PAIRS)
+            .map(|it| self.zone_name(*it));
+        let unadvertised: Vec<String> = unadvertised.collect();
         let issue = issues.iter().find(|issue| {
             let mut zones = issue.subjects.iter().filter_map(|it| it.zone());
             issue.severity == Severity::Critical
-                && zones.any(|zone| silent.iter().any(|it| it == zone))
+                && zones.any(|zone| unadvertised.iter().any(|it| it == zone))
         });
         if let Some(issue) = issue {
             trace.remedy = text!(

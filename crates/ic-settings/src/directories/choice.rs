@@ -13,7 +13,7 @@ use super::host_data::{
     describe,
 };
 use crate::config::{Config, with_values};
-use crate::record::{DIRECTORY, DIRECTORY_NOTE, OWN_DIRECTORY, RECORD_FILE, Record};
+use crate::record::{DIRECTORY, DIRECTORY_NOTE, OWN_DIRECTORY, RECORD_FILE, SettingsRecord};
 use crate::{Environment, RunFlags, SettingError, Settings};
 
 /// What has selected the directory.
@@ -75,7 +75,7 @@ pub fn choose(
 
 fn is_derived(config: &Config, directory: &Path) -> bool {
     // A stored file has no note for the directory until the node gets its record, which needs the mount.
-    if config.record == Record::Absent && config.file.note(DIRECTORY_NOTE).is_none() {
+    if config.record == SettingsRecord::Absent && config.file.note(DIRECTORY_NOTE).is_none() {
         return config.was_migrated() && directory == Path::new(DISTRIBUTION_DIRECTORY);
     }
     let mut files = config.record.file().into_iter().chain([&config.file]);

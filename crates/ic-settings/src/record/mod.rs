@@ -80,7 +80,7 @@ fn recorded_name(name: &str) -> &str {
 
 /// The record of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Record {
+pub enum SettingsRecord {
     /// The settings are not those of this machine's node.
     #[default]
     NotApplicable,
@@ -91,39 +91,39 @@ pub enum Record {
     Present(SettingsFile),
 }
 
-impl Record {
+impl SettingsRecord {
     /// Reads the record that belongs to a settings file. Blocks.
-    pub(crate) fn of(settings_file: &Path) -> Record {
+    pub(crate) fn of(settings_file: &Path) -> SettingsRecord {
         if ![DOCKER_FILE, PACKAGE_FILE]
             .map(Path::new)
             .contains(&settings_file)
         {
-            return Record::NotApplicable;
+            return SettingsRecord::NotApplicable;
         }
         if Path::new(RECORD_FILE).symlink_metadata().is_err() {
-            return Record::Absent;
+            return SettingsRecord::Absent;
         }
         match store::read(Path::new(RECORD_FILE)) {
-            Ok(Some(file)) => Record::parsed(file),
-            Ok(None) => Record::Absent,
-            Err(error) => Record::Damaged(error.to_string()),
+            Ok(Some(file)) => SettingsRecord::parsed(file),
+            Ok(None) => SettingsRecord::Absent,
+            Err(error) => SettingsRecord::Damaged(error.to_string()),
         }
     }
 
-    fn parsed(file: SettingsFile) -> Record {
+    fn parsed(file: SettingsFile) -> SettingsRecord {
         let error = file.errors().next();
         match error {
             Some((line, reason)) => {
-                Record::Damaged(format!("{RECORD_FILE}, line {line}: {reason}"))
+                SettingsRecord::Damaged(format!("{RECORD_FILE}, line {line}: {reason}"))
             }
-            None => Record::Present(file),
+            None => SettingsRecord::Present(file),
         }
     }
 
     /// Returns its contents, or `None` if there are no valid ones.
     pub fn file(&self) -> Option<&SettingsFile> {
         match self {
-            Record::Present(file) => Some(file),
+            SettingsRecord::Present(file) => Some(file),
             _ => None,
         }
     }
@@ -206,7 +206,7 @@ impl Config {
 
     /// Fails if the record is damaged, unless the file still has its notes, and thus needs none.
     pub(crate) fn check_record(&self) -> Result<()> {
-        if let Record::Damaged(reason) = &self.record
+        if let SettingsRecord::Damaged(reason) = &self.record
             && !self.has_notes()
         {
             bail!(
@@ -251,7 +251,7 @@ impl Config {
         let before = self.record.clone();
         let result = change(self);
         if self.record != before
-            && let Record::Present(record) = &mut self.record
+            && let SettingsRecord::Present(record) = &mut self.record
         {
             record.set_note(SOURCE_NOTE, &self.path.to_string_lossy());
         }
@@ -279,7 +279,7 @@ impl Config {
     fn copy_to_record(&mut self, name: &str) {
         let values = set_values(&self.file);
         let preferred = values.get(OWN_DIRECTORY).filter(|_| name == DIRECTORY);
-        if let Record::Present(record) = &mut self.record
+        if let SettingsRecord::Present(record) = &mut self.record
             && let Some(value) = preferred.or(values.get(name))
         {
             record.set(name, value);
@@ -289,7 +289,7 @@ impl Config {
     /// Removes a setting from the file and from the record.
     pub fn unset(&mut self, name: &str) {
         self.file.unset(name);
-        if let Record::Present(record) = &mut self.record {
+        if let SettingsRecord::Present(record) = &mut self.record {
             record.unset(recorded_name(name));
         }
         // The directory's other setting may remain.
@@ -299,7 +299,7 @@ impl Config {
         // The address may stand for the recorded one of a cluster's node.
         if name == LISTEN
             && self.recorded().contains_key(LISTEN)
-            && let Record::Present(record) = &mut self.record
+            && let SettingsRecord::Present(record) = &mut self.record
         {
             record.set("ENABLE_BIND_LOCAL_IP", "false");
         }
@@ -318,7 +318,7 @@ impl Config {
     }
 
     fn remember_all(&mut self) {
-        if let Record::Present(record) = &mut self.record {
+        if let SettingsRecord::Present(record) = &mut self.record {
             record.set_all(&Values::new());
         }
         for (name, key) in notes() {
@@ -337,7 +337,7 @@ impl Config {
             // The operator has deleted the line, so a later template must not bring its value back.
             if has_note
                 && !own.contains_key(name)
-                && let Record::Present(record) = &mut self.record
+                && let SettingsRecord::Present(record) = &mut self.record
             {
                 record.unset(name);
             }
@@ -409,8 +409,11 @@ impl Config {
                 self.file.set(&name, &value);
             }
         }
-        if matches!(self.record, Record::Absent | Record::Damaged(_)) {
-            self.record = Record::Present(SettingsFile::parse(HEADING.as_bytes()));
+        if matches!(
+            self.record,
+            SettingsRecord::Absent | SettingsRecord::Damaged(_)
+        ) {
+            self.record = SettingsRecord::Present(SettingsFile::parse(HEADING.as_bytes()));
         }
         self.remember_all();
     }
@@ -455,7 +458,7 @@ impl Config {
         if !has_record && (self.was_migrated() || is_in_place) {
             self.create_record();
         }
-        if is_in_place && let Record::Present(record) = &mut self.record {
+        if is_in_place && let SettingsRecord::Present(record) = &mut self.record {
             record.set_note(DIRECTORY_NOTE, &directory.to_string_lossy());
         }
     }

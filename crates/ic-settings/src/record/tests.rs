@@ -7,7 +7,7 @@ fn config(file: &str, record: &str) -> Config {
     Config {
         path: PACKAGE_FILE.into(),
         file: parse(file),
-        record: Record::parsed(parse(record)),
+        record: SettingsRecord::parsed(parse(record)),
     }
 }
 
@@ -165,7 +165,7 @@ fn damaged_record_stops_only_a_node_that_may_need_it() {
 #[test]
 fn other_settings_file_has_no_record() {
     assert_eq!(
-        Record::of(Path::new("/etc/default/other")),
-        Record::NotApplicable
+        SettingsRecord::of(Path::new("/etc/default/other")),
+        SettingsRecord::NotApplicable
     );
 }

@@ -73,8 +73,8 @@ pub struct View {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost_switches: Vec<String>,
     /// The held hosts that have seen other data and run OVN 26.03 or later, which does not show its switches.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub silent_hosts: Vec<String>,
+    #[serde(rename = "silent_hosts", skip_serializing_if = "Vec::is_empty")]
+    pub opaque_hosts: Vec<String>,
     /// Whether there are signs of zones that know data that a new northbound database may lack. They precede a finding.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub awaits_zones: bool,

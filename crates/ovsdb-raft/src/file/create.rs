@@ -9,7 +9,7 @@ use ovsdb_file::{LogError, RecordWriter};
 
 use super::entries::Position;
 use super::header::{Header, Identity, LogStart, Snapshot, SnapshotMeta, write_snapshot};
-use super::record::{Record, RecordBody, write_entry};
+use super::record::{ClusterRecord, RecordBody, write_entry};
 use crate::entry::{Entry, Index, Payload, ServerId, Servers, Term};
 use ovsdb_net::address::{Address, AddressError, same_address};
 
@@ -36,7 +36,7 @@ pub enum CreateError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewLogFile {
     pub header: Header,
-    pub records: Vec<Record>,
+    pub records: Vec<ClusterRecord>,
 }
 
 /// Parameters of a new cluster. The caller generates the IDs randomly.
@@ -96,7 +96,7 @@ impl NewLogFile {
             Some(timer) if !ELECTION_TIMER_RANGE.contains(&timer) => {
                 return Err(CreateError::ElectionTimer(timer));
             }
-            Some(timer) => vec![Record::from(RecordBody::Entry(Entry {
+            Some(timer) => vec![ClusterRecord::from(RecordBody::Entry(Entry {
                 term: meta.term,
                 index: meta.index + 1,
                 payload: Payload::ElectionTimer(timer),
@@ -220,7 +220,7 @@ impl LogTail {
         let committed = self.commit_index > meta.index;
         let committed = committed.then_some(RecordBody::CommitIndex(self.commit_index));
         for body in [Some(term_record), leader, committed].into_iter().flatten() {
-            writer.record(|out| Record::from(body).write(out))?;
+            writer.record(|out| ClusterRecord::from(body).write(out))?;
         }
         Ok(())
     }

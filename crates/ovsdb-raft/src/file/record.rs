@@ -40,28 +40,28 @@ pub enum RecordBody {
 
 /// A record after the header.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
+pub struct ClusterRecord {
     pub body: RecordBody,
     /// Reason for the record, for people who read the file.
     pub comment: Option<String>,
 }
 
-impl From<RecordBody> for Record {
-    fn from(body: RecordBody) -> Record {
-        Record {
+impl From<RecordBody> for ClusterRecord {
+    fn from(body: RecordBody) -> ClusterRecord {
+        ClusterRecord {
             body,
             comment: None,
         }
     }
 }
 
-impl Record {
-    pub fn parse(json: Json<'_>) -> Result<Record, Error> {
+impl ClusterRecord {
+    pub fn parse(json: Json<'_>) -> Result<ClusterRecord, Error> {
         let members = Members::new(json, &"raft log record");
         let comment = fields::optional_string(&members, "comment").filter(|text| !text.is_empty());
         let body = parse_body(&members)?;
         members.finish()?;
-        Ok(Record { body, comment })
+        Ok(ClusterRecord { body, comment })
     }
 
     /// Appends the record as JSON.

@@ -11,7 +11,7 @@ use ovsdb_file::{LogError, Reader};
 
 use super::entries::{Entries, Position};
 use super::header::{Header, LogStart, Snapshot, SnapshotMeta};
-use super::record::{LEFT, Record, RecordBody};
+use super::record::{ClusterRecord, LEFT, RecordBody};
 use crate::entry::{Entry, Index, ServerId, Servers, Term};
 
 /// Election timer of a cluster that has never changed it, in milliseconds.
@@ -134,7 +134,7 @@ impl Replay {
     }
 
     /// Applies the next record. An error describes what is wrong with the record.
-    pub fn apply(&mut self, record: Record) -> Result<(), String> {
+    pub fn apply(&mut self, record: ClusterRecord) -> Result<(), String> {
         self.records += 1;
         self.apply_body(record.body)
             .map_err(|reason| format!("record {} {reason}", self.records))
@@ -169,7 +169,7 @@ impl Replay {
             match &mut replay {
                 None => replay = Some(Replay::new(Header::parse(document.root()).map_err(short)?)),
                 Some(replay) => replay
-                    .apply(Record::parse(document.root()).map_err(short)?)
+                    .apply(ClusterRecord::parse(document.root()).map_err(short)?)
                     .map_err(damaged)?,
             }
         }

@@ -66,7 +66,7 @@ impl<'a> Pipe<'a> {
                     },
                     None => writable.await?,
                 };
-                may_send(ReadState::Held, &[])?;
+                may_send(ReadState::Buffered, &[])?;
                 self.send_rest().map(|()| false)
             };
             match has_ended {
@@ -129,5 +129,5 @@ pub(crate) enum ReadState {
     /// A read that has filled the buffer.
     Partial,
     /// An earlier read.
-    Held,
+    Buffered,
 }

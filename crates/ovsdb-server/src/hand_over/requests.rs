@@ -53,11 +53,11 @@ impl Requests<'_> {
             || self.check.is_abandoned(Instant::now())
     }
 
-    /// Fails if the client has abandoned the bytes about to be written. This member may have held them for a long time,
+    /// Fails if the client has abandoned the bytes about to be written. This member may have buffered them for a long time,
     /// for example while it was paused.
     fn before_write(&mut self, state: ReadState) -> io::Result<()> {
         let now = Instant::now();
-        if state != ReadState::Held {
+        if state != ReadState::Buffered {
             self.check.sent_after = self.drained_at;
         }
         if state == ReadState::Drained {

@@ -14,7 +14,7 @@ use crate::file_form::write_changes;
 
 /// A transaction that the thread which commits it still has to encode.
 #[derive(Debug)]
-pub(super) struct Record {
+pub(super) struct TransactionRecord {
     changes: Arc<Changes>,
     has_id: bool,
     comment: Option<String>,
@@ -22,9 +22,9 @@ pub(super) struct Record {
     date: u64,
 }
 
-impl Record {
-    pub(super) fn new(commit: &Commit, comment: Option<String>) -> Record {
-        Record {
+impl TransactionRecord {
+    pub(super) fn new(commit: &Commit, comment: Option<String>) -> TransactionRecord {
+        TransactionRecord {
             changes: commit.changes.clone(),
             has_id: has_ids(&commit.version),
             comment,

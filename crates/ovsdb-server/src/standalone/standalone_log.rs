@@ -14,7 +14,7 @@ use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status,
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::completion_queue::CompletionKind;
-use super::record::Record;
+use super::record::TransactionRecord;
 use super::snapshot::Snapshot;
 use super::state::{CallerKind, LogTask, State, Write};
 use super::transaction_id::has_ids;
@@ -227,7 +227,7 @@ impl StandaloneLog {
             });
         };
         let schema = commit.changes.schema.clone();
-        let record = Arc::new(Record::new(&commit, comment));
+        let record = Arc::new(TransactionRecord::new(&commit, comment));
         let size = record.size_hint();
         self.change_on(caller, |state| {
             let outcome = state.failed.clone().map(Err);

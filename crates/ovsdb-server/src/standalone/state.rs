@@ -10,7 +10,7 @@ use ovsdb_file::LogError;
 
 use super::completion_queue::CompletionQueue;
 use super::disk_health::DiskHealth;
-use super::record::{Record, io_error};
+use super::record::{TransactionRecord, io_error};
 use super::snapshot::Snapshot;
 use crate::commit_log::CommitCallback;
 
@@ -34,7 +34,7 @@ pub(super) enum LogTask {
 pub(super) struct Write {
     /// Number in the completion queue.
     pub(super) number: u64,
-    pub(super) record: Arc<Record>,
+    pub(super) record: Arc<TransactionRecord>,
     pub(super) size: usize,
     pub(super) durable: bool,
 }

@@ -6,7 +6,7 @@ use ovsdb_engine::Version;
 use ovsdb_file::{Lock, Magic, Reader};
 use ovsdb_raft::database_snapshot::{ApplyOutcome, DatabaseSnapshot, apply};
 use ovsdb_raft::entry::Payload;
-use ovsdb_raft::file::{ClusterFile, Header, LogStart, Record};
+use ovsdb_raft::file::{ClusterFile, ClusterRecord, Header, LogStart};
 
 use crate::files::{FileOnDisk, bytes};
 use crate::sample_database::text;
@@ -70,10 +70,10 @@ fn check_records(file_on_disk: &FileOnDisk) {
             assert_eq!(Header::parse(again.root()), Ok(header));
         }
         out.clear();
-        if let Ok(record) = Record::parse(document.root()) {
+        if let Ok(record) = ClusterRecord::parse(document.root()) {
             record.write(&mut out);
             let again = Document::parse(&out[..]).expect("a record is JSON");
-            assert_eq!(Record::parse(again.root()), Ok(record));
+            assert_eq!(ClusterRecord::parse(again.root()), Ok(record));
         }
     }
 }

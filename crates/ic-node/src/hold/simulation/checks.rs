@@ -43,8 +43,8 @@ pub(super) struct Knowledge {
     spared: Option<BTreeSet<String>>,
     /// The last ID for which a foreign zone was held.
     foreign_id: Option<ovsdb::Uuid>,
-    /// Whether a silent zone has been held for data that was lost.
-    pub(super) has_silent_witness: bool,
+    /// Whether an opaque zone has been held for data that was lost.
+    pub(super) has_opaque_witness: bool,
     /// The hosts that were being served while a zone was held for its ID.
     bystanders: BTreeSet<String>,
     /// The missing switches that have had a datapath since the last loss, and since when.
@@ -80,7 +80,7 @@ impl World {
 
     pub(super) fn note_release(&mut self) {
         self.give_up_absent_switches();
-        self.knowledge.has_silent_witness = false;
+        self.knowledge.has_opaque_witness = false;
         self.knowledge.foreign_id = None;
         self.knowledge.lacks_majority = false;
     }
@@ -97,7 +97,7 @@ impl World {
         self.knowledge.former_hosts.clear();
         let mut members = self.nodes.iter().filter(|it| it.is_member);
         self.knowledge.is_joined_at_once = members.all(|it| !it.is_earlier);
-        self.knowledge.has_silent_witness = false;
+        self.knowledge.has_opaque_witness = false;
     }
 
     pub(super) fn note_refusal(&mut self, index: usize, reason: Reason) {
@@ -112,8 +112,8 @@ impl World {
                 self.knowledge.spared = Some(served);
                 self.knowledge.foreign_id = instance.last_id;
             }
-        } else if reason == Reason::OtherData && self.zones[instance.zone].is_silent {
-            self.knowledge.has_silent_witness = true;
+        } else if reason == Reason::OtherData && self.zones[instance.zone].is_opaque {
+            self.knowledge.has_opaque_witness = true;
         }
     }
 
@@ -212,7 +212,7 @@ impl World {
         if self.knowledge.bystanders.contains(&instance.host) {
             return true;
         }
-        if self.knowledge.has_silent_witness {
+        if self.knowledge.has_opaque_witness {
             return false;
         }
         // Old rows can make a zone look unaffected by a loss that another has shown.
@@ -268,8 +268,8 @@ impl World {
         if self.knowledge.lacks_majority {
             return violation(rule, "the cluster has had no majority".to_owned());
         }
-        if self.knowledge.has_silent_witness {
-            return violation(rule, "a silent zone has seen other data".to_owned());
+        if self.knowledge.has_opaque_witness {
+            return violation(rule, "an opaque zone has seen other data".to_owned());
         }
         let southbound = &self.data.southbound;
         for switch in self.lost_switches() {

@@ -28,7 +28,7 @@ pub(super) struct Controller {
 }
 
 impl Controller {
-    /// Returns the controller of a release of Kube-OVN. Only that with a monitor has silent zones.
+    /// Returns the controller of a release of Kube-OVN. Only that with a monitor has opaque zones.
     pub(super) fn new(has_monitor: bool) -> Controller {
         Controller {
             has_monitor,
@@ -85,7 +85,7 @@ impl World {
             && controller.list != self.data.northbound.switches
         {
             let list = self.data.northbound.switches.clone();
-            // The zone of an earlier controller is not silent, so it is served after its rebuild.
+            // The zone of an earlier controller is not opaque, so it is served after its rebuild.
             for switch in &self.zones[zone].ports - &list {
                 if controller.has_monitor {
                     self.check_shorter_list(index, switch)?;

@@ -475,7 +475,7 @@ impl World {
             self.data = data;
             self.publish(None);
             self.nodes[0].load(self.now, &self.data);
-            self.knowledge.has_silent_witness = false;
+            self.knowledge.has_opaque_witness = false;
         }
         for node in 0..if self.is_standalone { 1 } else { 3 } {
             if self.nodes[node].process.is_none() {
@@ -614,7 +614,7 @@ impl World {
         if std::mem::take(&mut self.knowledge.lacks_majority) {
             self.instances.iter_mut().for_each(|it| it.held = None);
         }
-        self.knowledge.has_silent_witness = false;
+        self.knowledge.has_opaque_witness = false;
         Ok(())
     }
 

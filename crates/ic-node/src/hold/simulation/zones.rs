@@ -1,7 +1,7 @@
 //! Models of `ovn-ic`.
 //!
 //! Each keeps a copy of the northbound rows, and the ID of their last transaction. The active one of a zone writes the
-//! zone's rows from that copy. A silent one does so only while it has a northbound session.
+//! zone's rows from that copy. An opaque one does so only while it has a northbound session.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(super) const PROBE_TIME: u64 = 10 * SECOND;
 const FOREIGN_SWITCH: usize = 99;
 
 pub(super) struct Zone {
-    pub(super) is_silent: bool,
+    pub(super) is_opaque: bool,
     /// The switches on which it has a port.
     pub(super) ports: Switches,
     /// Since when it has reached no server.
@@ -85,17 +85,17 @@ pub(super) struct HeldAttempts {
 /// Returns the zones and their instances. The last zone is cut off, and belongs to another interconnection.
 pub(super) fn choose(rng: &mut Rng) -> (Vec<Zone>, Vec<Instance>) {
     let (mut zones, mut instances) = (Vec::new(), Vec::new());
-    let (silent_share, has_nat) = (rng.u8(..3), rng.u8(..8) == 0);
+    let (opaque_share, has_nat) = (rng.u8(..3), rng.u8(..8) == 0);
     let kube_ovn_share = [0, 0, 1, 3][rng.usize(..4)];
     let own = rng.usize(1..=3);
     for zone in 0..=own {
-        let is_silent = rng.u8(..2) < silent_share;
+        let is_opaque = rng.u8(..2) < opaque_share;
         let has_controller = zone < own && rng.u8(..3) < kube_ovn_share;
         zones.push(Zone {
-            is_silent,
+            is_opaque,
             reconnected: 0,
             lacks_southbound: false,
-            controller: has_controller.then(|| Controller::new(is_silent)),
+            controller: has_controller.then(|| Controller::new(is_opaque)),
             ports: Switches::new(),
             cut_since: (zone == own).then_some(0),
             active: instances.len(),
@@ -283,7 +283,7 @@ impl World {
             host: &instance.host,
             since: instance.last_id,
             is_daemon: true,
-            is_silent: self.zones[instance.zone].is_silent,
+            is_opaque: self.zones[instance.zone].is_opaque,
         };
         let leader = self.leader.and_then(|it| self.nodes[it].process.as_mut());
         let verdict = leader.expect("a leader").admit(now, northbound, &attempt);
@@ -375,7 +375,7 @@ impl World {
             instance.southbound_index = self.data.southbound.index;
         }
         let zone = &self.zones[instance.zone];
-        let works = zone.active == index && (instance.northbound.is_up() || !zone.is_silent);
+        let works = zone.active == index && (instance.northbound.is_up() || !zone.is_opaque);
         if works && self.update_rows(index) {
             let host = self.instances[index].host.clone();
             self.publish(Some(Origin { session, host }));
@@ -450,6 +450,6 @@ pub(super) fn without_id(host: &str) -> Attempt<'_> {
         host,
         since: None,
         is_daemon: true,
-        is_silent: false,
+        is_opaque: false,
     }
 }

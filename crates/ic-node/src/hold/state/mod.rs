@@ -111,8 +111,8 @@ impl HoldState {
         self.has_news
     }
 
-    fn has_silent_zone(&self) -> bool {
-        self.known.unknown.iter().any(|it| it.is_silent)
+    fn has_opaque_zone(&self) -> bool {
+        self.known.unknown.iter().any(|it| it.is_opaque)
     }
 
     fn id_check(&self, now: Timestamp) -> IdCheck {
@@ -277,7 +277,7 @@ impl HoldState {
         let has_other_contents = !is_continued && self.own_change != Some(MarkChange::Addition);
         if has_other_contents {
             let former = std::mem::take(&mut self.known);
-            // A silent zone that has restarted since cannot show its ID again.
+            // An opaque zone that has restarted since cannot show its ID again.
             self.known.unknown = former.unknown;
             if has_rows_of_backup(version) {
                 self.known.deleted_switches = former.deleted_switches;
@@ -319,8 +319,8 @@ impl HoldState {
                 self.apply(now, Event::Released { until });
             } else {
                 // The leader may have ended the hold by itself, and will report what it has admitted. Only a release
-                // ends the hold of a silent zone.
-                self.known.unknown.retain(|it| it.is_silent);
+                // ends the hold of an opaque zone.
+                self.known.unknown.retain(|it| it.is_opaque);
                 self.apply(now, Event::Unmarked);
             }
         }
@@ -333,12 +333,12 @@ impl HoldState {
     pub(super) fn begin_change(&mut self, now: Timestamp, change: MarkChange) -> bool {
         let is_due = match change {
             MarkChange::Addition => self.needs_mark(now),
-            // A silent zone may have arrived since the observer's tick.
+            // An opaque zone may have arrived since the observer's tick.
             MarkChange::Removal => {
                 self.is_marked()
                     && self.is_leader
                     && self.phase.may_end()
-                    && !self.has_silent_zone()
+                    && !self.has_opaque_zone()
             }
         };
         is_due && self.force_change(change)
@@ -350,12 +350,12 @@ impl HoldState {
         if self.is_marked() || matches!(self.phase, Phase::Repairing | Phase::Released { .. }) {
             return false;
         }
-        // A silent zone may have restarted since, and then shows its ID no more.
-        let has_silent_zone = self.has_silent_zone() && self.id_check(now) == IdCheck::Certain;
+        // An opaque zone may have restarted since, and then shows its ID no more.
+        let has_opaque_zone = self.has_opaque_zone() && self.id_check(now) == IdCheck::Certain;
         let is_loss_due = self
             .loss_due
             .is_some_and(|due| now >= due || !self.waiting.is_empty());
-        !self.held.is_empty() || self.is_leader && (has_silent_zone || is_loss_due)
+        !self.held.is_empty() || self.is_leader && (has_opaque_zone || is_loss_due)
     }
 
     /// Like [`HoldState::begin_change`], but in any phase.
@@ -376,12 +376,12 @@ impl HoldState {
             && mark == self.known.mark
         {
             self.note_evidence(evidence);
-            let has_silent_zone = self.has_silent_zone();
+            let has_opaque_zone = self.has_opaque_zone();
             self.apply(
                 evidence.time,
                 Event::Observed {
                     evidence,
-                    has_silent_zone,
+                    has_opaque_zone,
                     has_all_rows,
                 },
             );
@@ -483,14 +483,14 @@ impl HoldState {
         self.forget_hosts(now);
         self.note_deletions(history, version);
         self.follow_switches(now, version);
-        let silent = self.known.unknown.iter().filter(|it| it.is_silent);
+        let opaque = self.known.unknown.iter().filter(|it| it.is_opaque);
         HoldReport {
             mark: self.known.mark.clone(),
             phase: self.phase,
             held: self.held.values().cloned().collect(),
             waiting: self.waiting.values().cloned().collect(),
             controllers: self.controllers.values().cloned().collect(),
-            silent_hosts: silent.map(|it| it.host.clone()).collect(),
+            opaque_hosts: opaque.map(|it| it.host.clone()).collect(),
             served_hosts: self.known.served_hosts.clone(),
             last_addition: self.last_addition,
             is_of_backup: has_rows_of_backup(version),
@@ -510,7 +510,7 @@ impl HoldState {
             }
             // What an earlier hold has left must neither mark the database nor name a served host.
             if self.held.is_empty() {
-                self.known.unknown.retain(|it| it.is_silent);
+                self.known.unknown.retain(|it| it.is_opaque);
             }
             if !self.evidence.is_switch_lost {
                 self.waiting.clear();

@@ -25,8 +25,8 @@ pub(in crate::hold) struct Attempt<'a> {
     pub(in crate::hold) since: Option<Uuid>,
     /// Whether the client is known to be a daemon. Nothing is recorded of any other.
     pub(in crate::hold) is_daemon: bool,
-    /// See [`HeldHost::is_silent`].
-    pub(in crate::hold) is_silent: bool,
+    /// See [`HeldHost::is_opaque`].
+    pub(in crate::hold) is_opaque: bool,
 }
 
 /// The answer to an [`Attempt`].
@@ -60,7 +60,7 @@ impl HoldState {
     fn situation(&self) -> Situation<'_> {
         Situation {
             phase: self.phase,
-            has_silent_zone: self.has_silent_zone(),
+            has_opaque_zone: self.has_opaque_zone(),
             served_hosts: &self.known.served_hosts,
             evidence: &self.evidence,
         }
@@ -111,14 +111,14 @@ impl HoldState {
             host: attempt.host.to_owned(),
             last: now,
             transaction: attempt.since.map(short_id),
-            is_silent: attempt.is_silent,
+            is_opaque: attempt.is_opaque,
         };
         let hosts = match (reason, held.transaction) {
             (Some(Reason::OtherData), Some(id)) => {
                 let is_new = self.add_unknown(UnknownTransaction {
                     id,
                     host: held.host.clone(),
-                    is_silent: held.is_silent,
+                    is_opaque: held.is_opaque,
                 });
                 // Its zone needs time to show its switches. Further attempts must not keep the others waiting.
                 let has_returned = self

@@ -32,7 +32,7 @@ fn attempt(host: &str, since: Option<Uuid>) -> Attempt<'_> {
         host,
         since,
         is_daemon: true,
-        is_silent: true,
+        is_opaque: true,
     }
 }
 
@@ -102,7 +102,7 @@ fn host_is_no_longer_held_when_its_transaction_arrives() {
     state.admit(1, &attempt("a", FOREIGN));
     let counts = |state: &mut HoldState| {
         let report = report(state, 1, &empty());
-        (report.held.len(), report.silent_hosts.len())
+        (report.held.len(), report.opaque_hosts.len())
     };
     assert_eq!(counts(&mut state), (1, 1));
     known::learn(&mut state.known, FOREIGN);
@@ -110,7 +110,7 @@ fn host_is_no_longer_held_when_its_transaction_arrives() {
 }
 
 #[test]
-fn silent_zone_outlasts_a_new_mark_and_a_missing_one() -> anyhow::Result<()> {
+fn opaque_zone_outlasts_a_new_mark_and_a_missing_one() -> anyhow::Result<()> {
     let is_held = |state: &HoldState| state.judge(1, &attempt("a", None)) == Some(Reason::Loss);
     // The disk is full, so the mark cannot be written.
     let mut state = standalone();
@@ -206,7 +206,7 @@ fn id_of_a_standby_admits_no_other_host() {
     for is_writer in [false, true] {
         let mut state = marked();
         let held = Attempt {
-            is_silent: false,
+            is_opaque: false,
             ..attempt("a", FOREIGN)
         };
         assert!(state.admit(0, &held).reason.is_some());

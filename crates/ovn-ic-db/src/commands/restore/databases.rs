@@ -159,10 +159,10 @@ impl Databases {
     }
 
     /// Returns the warning about the zones that the restore may leave held back, and that do not show their switches.
-    pub fn silent_warning(&self) -> Option<String> {
+    pub fn opaque_warning(&self) -> Option<String> {
         self.held
             .as_ref()?
-            .silent_warning(self.target(Northbound)?.backup(), false)
+            .opaque_warning(self.target(Northbound)?.backup(), false)
     }
 
     fn port_warning(&self) -> Option<String> {

@@ -23,7 +23,7 @@ const VIEW_DELAY: Duration = Duration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns what follows for a held zone of OVN 26.03 or later, and the way out.
-fn silent_advice() -> String {
+fn opaque_advice() -> String {
     let [switches, routers] = listing_lines("ovn-nbctl");
     format!(
         "Such a zone keeps its ports, but gets no updates, and does not show its transit switches here. List them with \
@@ -37,8 +37,8 @@ fn silent_advice() -> String {
 pub struct HeldZones {
     /// The switches and routers that the zones have, and the server lacks.
     missing: BTreeSet<String>,
-    /// See [`View::silent_hosts`].
-    silent_hosts: Vec<String>,
+    /// See [`View::opaque_hosts`].
+    opaque_hosts: Vec<String>,
 }
 
 impl HeldZones {
@@ -47,12 +47,12 @@ impl HeldZones {
         let view: View = query.view(None).await.ok()?.view;
         Some(HeldZones {
             missing: view.missing_switches.into_iter().collect(),
-            silent_hosts: view.silent_hosts,
+            opaque_hosts: view.opaque_hosts,
         })
     }
 
-    fn has_silent_hosts(&self) -> bool {
-        !self.silent_hosts.is_empty()
+    fn has_opaque_hosts(&self) -> bool {
+        !self.opaque_hosts.is_empty()
     }
 
     /// Returns a warning for each switch that the zones wait for, and that `wanted` lacks too.
@@ -67,8 +67,8 @@ impl HeldZones {
         missing.collect()
     }
 
-    /// Returns the warning about the silent hosts, if there are any. `done` says whether the backup is restored.
-    pub fn silent_warning(&self, backup: &BackupFile, done: bool) -> Option<String> {
+    /// Returns the warning about the opaque hosts, if there are any. `done` says whether the backup is restored.
+    pub fn opaque_warning(&self, backup: &BackupFile, done: bool) -> Option<String> {
         let outcome = match (backup.transaction, done) {
             (None, _) => {
                 "stays held back, as the backup does not say which zones have seen its data"
@@ -76,11 +76,11 @@ impl HeldZones {
             (Some(_), true) => "stays held back, as it has seen other data than the backup",
             (Some(_), false) => "stays held back if it has seen other data than the backup",
         };
-        let hosts = listed(&self.silent_hosts).join(", ");
-        self.has_silent_hosts().then(|| {
+        let hosts = listed(&self.opaque_hosts).join(", ");
+        self.has_opaque_hosts().then(|| {
             format!(
                 "the ovn-ic at {hosts} runs OVN 26.03 or later, and {outcome}. {}",
-                silent_advice()
+                opaque_advice()
             )
         })
     }
@@ -98,9 +98,9 @@ pub async fn warnings_after(
             let advice = "the server does not say whether zones are still held back; run `ovn-ic-db doctor` on a node";
             return vec![advice.to_owned()];
         };
-        if !held.has_silent_hosts() || backup.transaction.is_none() || Instant::now() >= deadline {
+        if !held.has_opaque_hosts() || backup.transaction.is_none() || Instant::now() >= deadline {
             let mut warnings = held.missing_warnings(wanted);
-            warnings.extend(held.silent_warning(backup, true));
+            warnings.extend(held.opaque_warning(backup, true));
             return warnings;
         }
         sleep(POLL_INTERVAL).await;
@@ -117,6 +117,6 @@ pub fn closing_note(backup: &BackupFile, rows: &Version) -> Option<String> {
     };
     Some(format!(
         "The server holds back each ovn-ic of OVN 26.03 or later {condition}, and `ovn-ic-db doctor` names it. {}",
-        silent_advice()
+        opaque_advice()
     ))
 }

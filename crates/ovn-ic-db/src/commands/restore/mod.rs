@@ -79,7 +79,7 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
             preview
                 .effects
                 .harms
-                .splice(..0, databases.silent_warning());
+                .splice(..0, databases.opaque_warning());
             program::print(&preview.text());
             if let Some(note) = databases.closing_note() {
                 program::print(&format!("{note}\n"));

@@ -8,7 +8,7 @@ use super::state::StoreState;
 use super::{Inner, RejectedWrite, Store, StoreError};
 use crate::entry::{Entry, Index, ServerId, Term};
 use crate::file::entries;
-use crate::file::record::{LEFT, Record, RecordBody, write_entry};
+use crate::file::record::{ClusterRecord, LEFT, RecordBody, write_entry};
 
 /// Approximate size of a record without an entry, in bytes.
 const SMALL_RECORD_SIZE: usize = 150;
@@ -62,8 +62,9 @@ impl Store {
         }
         let entries = new.to_vec();
         let committed = state.commit_unwritten && !new.is_empty();
-        let committed =
-            committed.then_some(Record::from(RecordBody::CommitIndex(state.commit_index)));
+        let committed = committed.then_some(ClusterRecord::from(RecordBody::CommitIndex(
+            state.commit_index,
+        )));
         let batch = Batch {
             size_hint: new.iter().map(|entry| entries::size(entry)).sum::<usize>()
                 + SMALL_RECORD_SIZE,
@@ -230,7 +231,7 @@ impl Store {
     ) -> Result<(), RejectedWrite> {
         let state = &mut *self.state();
         let size = SMALL_RECORD_SIZE + note.len() + comment.as_ref().map_or(0, String::len);
-        let record = Record {
+        let record = ClusterRecord {
             body: RecordBody::Note(note.to_owned()),
             comment: comment.filter(|text| !text.is_empty()),
         };
@@ -298,7 +299,7 @@ impl Inner {
 /// While a server leads, its file must not replace entries: `ovsdb-tool check-cluster` reports that as an error. So if
 /// the file still contains removed entries, the last valid entry is written again before the leader's record. If the
 /// snapshot includes that entry, the leader's record is left out, as Raft does not depend on it.
-fn term_records(state: &StoreState, record: TermRecord) -> Vec<Record> {
+fn term_records(state: &StoreState, record: TermRecord) -> Vec<ClusterRecord> {
     let (term, server) = match record {
         TermRecord::Term(term) => return vec![RecordBody::Term(term).into()],
         TermRecord::Vote { term, server } => return vec![RecordBody::Vote { term, server }.into()],
@@ -322,7 +323,7 @@ fn term_records(state: &StoreState, record: TermRecord) -> Vec<Record> {
     }
 }
 
-fn records(records: Vec<Record>, size: usize, durable: bool, done: WriteCallback) -> Batch {
+fn records(records: Vec<ClusterRecord>, size: usize, durable: bool, done: WriteCallback) -> Batch {
     Batch {
         encode: Box::new(move |buffer| {
             for record in &records {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ovsdb_file::{Appender, Disk, Lock, LogError, Magic};
 use ovsdb_fixtures::raft::files::{data, header, replay, servers, uuid, write_texts};
 use ovsdb_raft::entry::{Entry, Payload};
-use ovsdb_raft::file::{NewLogFile, Record, RecordBody, Replayed};
+use ovsdb_raft::file::{ClusterRecord, NewLogFile, RecordBody, Replayed};
 
 fn write(path: &Path) {
     let entry = |term, index, payload| {
@@ -31,7 +31,7 @@ fn write(path: &Path) {
     ];
     let new_file = NewLogFile {
         header: header(7, &[1]),
-        records: bodies.into_iter().map(Record::from).collect(),
+        records: bodies.into_iter().map(ClusterRecord::from).collect(),
     };
     Appender::create(
         Arc::new(Disk),

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use ovsdb_fixtures::raft::files::{parse_header, parse_record};
 use ovsdb_raft::entry::{Entry, Payload, Servers};
 use ovsdb_raft::file::{
-    Header, Identity, LogStart, Record, RecordBody, Snapshot, SnapshotMeta, header::write_snapshot,
+    ClusterRecord, Header, Identity, LogStart, RecordBody, Snapshot, SnapshotMeta,
+    header::write_snapshot,
 };
 use proptest::prelude::*;
 use uuid::Uuid;
@@ -102,7 +103,7 @@ fn header() -> impl Strategy<Value = Header> {
 proptest! {
     #[test]
     fn written_record_reads_back(body in body(), comment in proptest::option::of("\\PC{1,10}")) {
-        let record = Record { body, comment };
+        let record = ClusterRecord { body, comment };
         let mut out = Vec::new();
         record.write(&mut out);
         prop_assert!(!out.contains(&b'\n'));
@@ -127,7 +128,7 @@ fn numbers_from_2_to_the_63rd_are_written_as_negative() {
     let record = parse_record(r#"{"term":-1}"#).unwrap();
     assert_eq!(record.body, RecordBody::Term(u64::MAX));
     let mut out = Vec::new();
-    Record::from(RecordBody::CommitIndex(1 << 63)).write(&mut out);
+    ClusterRecord::from(RecordBody::CommitIndex(1 << 63)).write(&mut out);
     assert_eq!(out, br#"{"commit_index":-9223372036854775808}"#);
 }
 

@@ -8,7 +8,7 @@ use ovsdb::json::Document;
 use ovsdb_file::parse_header;
 use ovsdb_file::testing::SimulatedDisk;
 use ovsdb_raft::entry::{Entry, Index, Payload, ServerId, Term};
-use ovsdb_raft::file::{Header, Record, RecordBody, Replay, Replayed};
+use ovsdb_raft::file::{ClusterRecord, Header, RecordBody, Replay, Replayed};
 
 /// Number of bytes before the read offset that are compared to detect whether the file has only grown.
 const TAIL_SIZE: usize = 64;
@@ -77,7 +77,7 @@ impl SyncedLog {
             self.replay = Some(Replay::new(Header::parse(document.root()).ok()?));
             return Some(end);
         };
-        let record = Record::parse(document.root()).ok()?;
+        let record = ClusterRecord::parse(document.root()).ok()?;
         match &record.body {
             RecordBody::Entry(entry) => add_row_location(entry, numbers),
             RecordBody::Vote { term, server } => drop(self.votes.insert(*term, *server)),

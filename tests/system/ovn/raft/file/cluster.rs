@@ -11,7 +11,7 @@ use ovsdb_fixtures::raft::replay::{dump_data, version_of};
 use ovsdb_raft::entry::{Entry, Payload};
 use ovsdb_raft::file::record::LEFT;
 use ovsdb_raft::file::{
-    ClusterFile, FileMembership, Header, LogStart, Record, RecordBody, Replayed, Snapshot,
+    ClusterFile, ClusterRecord, FileMembership, Header, LogStart, RecordBody, Replayed, Snapshot,
     TermRecord,
 };
 use test_harness::server::Members;
@@ -21,7 +21,7 @@ use super::ovsdb_tool::{dump_standalone, ovsdb_tool, text};
 use crate::ovn::raft::ovs_cluster::{self, DATABASE, exit, insert, settle, shorten_timer};
 
 /// Returns the lines of `ovsdb-tool show-log` for a record, without its data.
-fn shown(record: &Record) -> Vec<String> {
+fn shown(record: &ClusterRecord) -> Vec<String> {
     let mut lines: Vec<String> = record
         .comment
         .iter()
@@ -86,7 +86,7 @@ fn shown_header(header: &Header) -> Vec<String> {
 }
 
 /// Compares the records of a file with the output of `ovsdb-tool show-log`.
-fn compare_with_show_log(path: &Path) -> Vec<Record> {
+fn compare_with_show_log(path: &Path) -> Vec<ClusterRecord> {
     let (header, records) = read_all(path);
     let log = ovsdb_tool(&["-m", "show-log", text(path)]);
     let keys = [

@@ -6,7 +6,7 @@ use ovsdb_file::{Appender, Disk, Lock, Magic};
 use ovsdb_fixtures::raft::files::{data, header, servers, uuid};
 use ovsdb_fixtures::raft::replay::{CheckResult, replay_result};
 use ovsdb_raft::entry::{Entry, Payload};
-use ovsdb_raft::file::{NewLogFile, Record, RecordBody};
+use ovsdb_raft::file::{ClusterRecord, NewLogFile, RecordBody};
 use proptest::prelude::*;
 
 use super::ovsdb_tool::rejection;
@@ -59,7 +59,7 @@ fn check_cluster_result(bodies: &[RecordBody], path: &std::path::Path) -> CheckR
     let _ = std::fs::remove_file(path);
     let new_file = NewLogFile {
         header: header(7, &[1, 2]),
-        records: bodies.iter().cloned().map(Record::from).collect(),
+        records: bodies.iter().cloned().map(ClusterRecord::from).collect(),
     };
     let lock = Lock::acquire(path).unwrap();
     Appender::create(Arc::new(Disk), lock, Magic::Cluster, |writer| {

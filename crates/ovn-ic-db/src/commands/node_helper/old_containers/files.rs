@@ -9,7 +9,7 @@ use ovsdb_util::text::shell_word;
 use super::server::{NAME, OLD_NAME, Server};
 use super::{Node, lines, names};
 use crate::commands::node_helper::migration::settings::LISTEN;
-use crate::commands::node_helper::old_units::survey::Record;
+use crate::commands::node_helper::old_units::survey::SurveyItem;
 
 const CLIENT_MEMORY: &str = "OVN_IC_DB_CLIENT_MEMORY";
 /// The least memory limit, as a multiple of the size of the rows, with which a client can still read them all.
@@ -20,7 +20,7 @@ impl Node<'_> {
     /// distribution's directory, and otherwise an empty text. `size` returns the bytes that the rows take in memory.
     pub(super) fn check_files(
         &self,
-        records: &[Record<'_>],
+        records: &[SurveyItem<'_>],
         size: impl Fn() -> usize,
     ) -> Result<String> {
         let present = self.present();

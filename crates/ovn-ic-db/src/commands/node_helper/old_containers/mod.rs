@@ -28,7 +28,7 @@ use self::server::{NAME, OLD_NAME, Port, Server};
 use super::container::Container;
 use super::migration::settings::LISTEN;
 use super::migration::{old_files, present_values, sockets};
-use super::old_units::survey::Record;
+use super::old_units::survey::SurveyItem;
 use super::service::in_place::OldFiles;
 use super::{ThisHost, warn};
 use crate::preflight::files::ExistingFile;
@@ -55,7 +55,7 @@ pub struct Node<'a> {
 }
 
 /// Returns the answer to one of the module's questions. Blocks.
-pub fn judge(host: &ThisHost, question: &str, records: &[Record<'_>]) -> Result<String> {
+pub fn judge(host: &ThisHost, question: &str, records: &[SurveyItem<'_>]) -> Result<String> {
     let variables = records.iter().filter(|it| it.has("variables"));
     let variables = Vec::from_iter(variables.flat_map(|it| it.text.lines()));
     let host = &host.with_unit(&variables);
@@ -86,7 +86,7 @@ pub fn judge(host: &ThisHost, question: &str, records: &[Record<'_>]) -> Result<
 }
 
 impl<'a> Node<'a> {
-    fn read(host: &ThisHost, records: &'a [Record<'a>]) -> Result<Node<'a>> {
+    fn read(host: &ThisHost, records: &'a [SurveyItem<'a>]) -> Result<Node<'a>> {
         let settings = present_values(host)?;
         let mut containers = containers(records)?;
         containers.iter_mut().for_each(look_at_sockets);
@@ -174,7 +174,7 @@ fn identity(directory: &Path) -> String {
 }
 
 /// Returns each container once, as `docker` may be another name for Podman.
-fn containers<'a>(records: &'a [Record<'a>]) -> Result<Vec<Server<'a>>> {
+fn containers<'a>(records: &'a [SurveyItem<'a>]) -> Result<Vec<Server<'a>>> {
     let mut all: Vec<Server<'a>> = Vec::new();
     for record in records.iter().filter(|it| it.has("container")) {
         if let Some(container) = Container::parse(record.text.as_bytes())?

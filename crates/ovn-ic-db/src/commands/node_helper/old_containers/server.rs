@@ -18,7 +18,7 @@ use crate::commands::node_helper::edit;
 use crate::commands::node_helper::migration::options::{
     ADDRESS, INSECURE_REMOTE, Options, PORT, is_listed, name_for, program_name,
 };
-use crate::commands::node_helper::old_units::survey::Record;
+use crate::commands::node_helper::old_units::survey::SurveyItem;
 
 /// The name of the container that `ovn-ic-db-node` controls, and that of the one which it has replaced.
 pub const NAME: &str = "ovn-ic-db";
@@ -122,13 +122,17 @@ pub struct Server<'a> {
     /// The databases that its command serves. Empty if that is another program, or an unknown script.
     pub databases: Vec<IcDatabase>,
     /// The record of the host's directory with its databases, or `None` if they are inside the container.
-    pub directory: Option<&'a Record<'a>>,
+    pub directory: Option<&'a SurveyItem<'a>>,
     /// The ports that it opens on the host.
     pub ports: Vec<Port>,
 }
 
 impl<'a> Server<'a> {
-    pub fn new(container: Container, record: &Record<'a>, all: &'a [Record<'a>]) -> Server<'a> {
+    pub fn new(
+        container: Container,
+        record: &SurveyItem<'a>,
+        all: &'a [SurveyItem<'a>],
+    ) -> Server<'a> {
         let command = container.command().join(" ");
         let settings = container.settings();
         let databases = match &settings {
@@ -188,7 +192,7 @@ impl<'a> Server<'a> {
 }
 
 /// Returns the mounted directory that has a container's databases, or else the one where they would be.
-fn directory<'a>(container: &Container, all: &'a [Record<'a>]) -> Option<&'a Record<'a>> {
+fn directory<'a>(container: &Container, all: &'a [SurveyItem<'a>]) -> Option<&'a SurveyItem<'a>> {
     let named = container.variables().remove("OVN_DBDIR");
     let usual = named.iter().map(String::as_str);
     let usual = Vec::from_iter(usual.chain([DEFAULT_DIRECTORY, DISTRIBUTION_DIRECTORY]));

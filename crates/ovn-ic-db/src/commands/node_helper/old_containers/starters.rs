@@ -16,7 +16,7 @@ use super::{Node, lines, names};
 use crate::commands::node_helper::container::words;
 use crate::commands::node_helper::migration::options::program_name;
 use crate::commands::node_helper::migration::sources::values;
-use crate::commands::node_helper::old_units::survey::Record;
+use crate::commands::node_helper::old_units::survey::SurveyItem;
 
 /// The unit that `ovn-ic-db-node` itself enables and disables.
 const BOOT_UNIT: &str = "ovn-ic-db-container";
@@ -34,7 +34,7 @@ struct Starter<'a> {
 }
 
 impl<'a> Starter<'a> {
-    fn of(record: &Record<'a>) -> Option<Starter<'a>> {
+    fn of(record: &SurveyItem<'a>) -> Option<Starter<'a>> {
         if record.has("quadlet") {
             let (file, text) = record.text.split_once('\n')?;
             return Starter::of_quadlet(file, text);
@@ -137,7 +137,7 @@ fn option<'a>(command: &'a str, names: &'a [&str]) -> impl Iterator<Item = &'a s
 impl Node<'_> {
     /// Fails if an old container runs or would return. Returns a warning if a unit is tied to our own container, and
     /// otherwise an empty text.
-    pub(super) fn check_starters(&self, records: &[Record<'_>]) -> Result<String> {
+    pub(super) fn check_starters(&self, records: &[SurveyItem<'_>]) -> Result<String> {
         self.check_policies()?;
         self.check_units(records)?;
         let running = Vec::from_iter(self.rivals().filter(|it| it.is_running()));
@@ -197,7 +197,7 @@ impl Node<'_> {
     }
 
     /// Fails if a unit or a Quadlet file starts an old container.
-    pub(super) fn check_units(&self, records: &[Record<'_>]) -> Result<()> {
+    pub(super) fn check_units(&self, records: &[SurveyItem<'_>]) -> Result<()> {
         let mut tied = Vec::from_iter(records.iter().filter_map(Starter::of));
         tied.retain(|unit| {
             let is_for_other = || self.containers.iter().any(|it| unit.starts(it));

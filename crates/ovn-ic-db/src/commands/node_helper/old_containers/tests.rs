@@ -70,7 +70,7 @@ fn answer(line: Line<'_>) -> Result<String> {
         Some(("quadlet", text)) => format!("file quadlet\n{}\0", text.replace(" ; ", "\n")),
         _ => container(part),
     }));
-    let (records, settings) = (Record::all(&survey), pairs(words.iter().copied()));
+    let (records, settings) = (SurveyItem::all(&survey), pairs(words.iter().copied()));
     let directory = database_directory(&settings)?;
     let node = Node {
         is_service: words.contains(&"service"),

@@ -3,17 +3,17 @@
 //! Such servers wait for our ports. Their units' `ExecStop` uses pid files and control sockets that may be ours, so it
 //! could end our server first. Without that command, systemd signals only the unit's own processes.
 
-use super::survey::Record;
+use super::survey::SurveyItem;
 use super::{SERVICE, wants_debians_servers};
 use crate::commands::node_helper::migration::sources::values;
 use crate::commands::node_helper::service::unit::runs_old_servers;
 
 /// Returns why our running server must not stop, or `None` if it may.
-pub fn objection(units: &[Record<'_>]) -> Option<String> {
+pub fn objection(units: &[SurveyItem<'_>]) -> Option<String> {
     if !units.iter().any(is_old_server) {
         return None;
     }
-    let is_parent = |it: &Record<'_>| it.is_active() && wants_debians_servers(it.text);
+    let is_parent = |it: &SurveyItem<'_>| it.is_active() && wants_debians_servers(it.text);
     let units = Vec::from_iter(units.iter().filter(|it| is_old_server(it) || is_parent(it)));
     let names = Vec::from_iter(units.iter().map(|it| it.name));
     let commands = if units.iter().all(|it| can_mask(it)) {
@@ -31,13 +31,13 @@ pub fn objection(units: &[Record<'_>]) -> Option<String> {
 }
 
 /// A unit of the service's name may also be Debian's, which has no process, or start a container through a script.
-fn is_old_server(unit: &Record<'_>) -> bool {
+fn is_old_server(unit: &SurveyItem<'_>) -> bool {
     let starts_server = unit.name != SERVICE || runs_old_servers(unit.text);
     !unit.has("spared") && (unit.has("has-server") || unit.is_active() && starts_server)
 }
 
 /// A mask in `/run` hides neither a file in `/etc` nor a drop-in. `systemctl cat` begins with the path of the file.
-fn can_mask(unit: &Record<'_>) -> bool {
+fn can_mask(unit: &SurveyItem<'_>) -> bool {
     let is_packaged = unit.text.starts_with("# /usr/") || unit.text.starts_with("# /lib/");
     is_packaged && values(unit.text, "ExecStop").len() <= 1
 }

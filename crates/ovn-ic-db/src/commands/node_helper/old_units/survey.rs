@@ -8,22 +8,22 @@ use super::{FUNCTIONS, UNITS, active, operators};
 use crate::commands::node_helper::{OTHER_VERSION, ThisHost, old_containers};
 
 /// A unit, a container or a directory, as `survey.sh` describes it.
-pub struct Record<'a> {
+pub struct SurveyItem<'a> {
     pub name: &'a str,
     pub facts: &'a str,
     /// The files of a unit, or the JSON of a container. It is empty for a unit that is not installed.
     pub text: &'a str,
 }
 
-impl<'a> Record<'a> {
+impl<'a> SurveyItem<'a> {
     pub fn all(survey: &'a str) -> Vec<Self> {
-        survey.split('\0').filter_map(Record::parse).collect()
+        survey.split('\0').filter_map(SurveyItem::parse).collect()
     }
 
     fn parse(record: &'a str) -> Option<Self> {
         let (heading, text) = record.split_once('\n')?;
         let (name, facts) = heading.split_once(' ')?;
-        Some(Record { name, facts, text })
+        Some(SurveyItem { name, facts, text })
     }
 
     pub fn has(&self, fact: &str) -> bool {
@@ -60,7 +60,7 @@ pub fn script(question: &str) -> Result<String> {
 /// Returns the answer to a question, which is empty if there is nothing to say or do.
 pub fn judge(host: &ThisHost, question: &str, survey: &[u8]) -> Result<String> {
     let survey = String::from_utf8_lossy(survey);
-    let mut records = Record::all(&survey);
+    let mut records = SurveyItem::all(&survey);
     // The callers pass on the output of a script that has been killed, or could not start.
     let end = records.iter().position(|it| it.has("complete"));
     records.remove(end.context("the survey of this host's units and containers has failed")?);

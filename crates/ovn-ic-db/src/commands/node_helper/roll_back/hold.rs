@@ -53,7 +53,7 @@ pub fn find_loss(files: &[ExistingFile], directory: &Path, settings: &Values) ->
         }
         let lost = views.iter().flat_map(|it| &it.lost_switches);
         let switches = BTreeSet::from_iter(lost.cloned());
-        let is_known = !switches.is_empty() || views.iter().any(|it| !it.silent_hosts.is_empty());
+        let is_known = !switches.is_empty() || views.iter().any(|it| !it.opaque_hosts.is_empty());
         if !is_known && !views.iter().any(has_held_zones) {
             return None;
         }

@@ -20,7 +20,7 @@ use ic_schemas::IcDatabase;
 use ic_settings::Settings;
 use ic_settings::directories::host_data::Starter;
 use ic_settings::file::Values;
-use ic_settings::record::Record;
+use ic_settings::record::SettingsRecord;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remotes::plan::PlainClients;
 
@@ -74,7 +74,10 @@ pub fn steps(host: &ThisHost, facts: &str, options: &str, input: &[u8]) -> Resul
         old_directory: options.directory,
         files,
         names_default,
-        has_record: matches!(config.record, Record::Present(_) | Record::Damaged(_)),
+        has_record: matches!(
+            config.record,
+            SettingsRecord::Present(_) | SettingsRecord::Damaged(_)
+        ),
     };
     Ok(node.plan()?.iter().map(ToString::to_string).collect())
 }

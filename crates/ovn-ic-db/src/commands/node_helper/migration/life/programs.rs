@@ -12,7 +12,7 @@ use ic_settings::directories::host_data::{
     Contents, DISTRIBUTION_DIRECTORY, Decision, Host, Starter,
 };
 use ic_settings::file::Values;
-use ic_settings::record::{CLIENT_NOTES, DIRECTORY, RECORD_FILE, Record};
+use ic_settings::record::{CLIENT_NOTES, DIRECTORY, RECORD_FILE, SettingsRecord};
 use ovsdb_testkit::Line;
 
 use super::super::options::{Options, name_for};
@@ -34,9 +34,9 @@ impl ModelHost {
 
     fn config(&self) -> Config {
         let record = match self.disk.read(Path::new(RECORD_FILE)) {
-            _ if self.is_earlier => Record::NotApplicable,
-            Some(file) => Record::Present(file),
-            None => Record::Absent,
+            _ if self.is_earlier => SettingsRecord::NotApplicable,
+            Some(file) => SettingsRecord::Present(file),
+            None => SettingsRecord::Absent,
         };
         Config {
             path: self.settings_file().to_owned(),
