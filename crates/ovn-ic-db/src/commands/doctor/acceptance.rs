@@ -13,7 +13,6 @@ use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance, is_outa
 use ic_view::format::short_name;
 use ic_view::view::{Acceptance, Finding, View};
 use ic_zones::is_from_zones;
-use ovsdb_daemon::program;
 use ovsdb_util::text::{line, shell_word};
 use serde_json::json;
 
@@ -54,9 +53,6 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
         until: stored.until,
         ..Acceptance::default()
     };
-    if flags.time.is_some() {
-        warn_of_other_versions(&view);
-    }
     exit::block_on(async {
         let decide = |keys: &[&str]| {
             ensure!(
@@ -88,17 +84,6 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
                 "ending": acceptance.ending, "until": acceptance.until}),
         ),
     })
-}
-
-/// Warns if a member keeps an acceptance beyond its end.
-fn warn_of_other_versions(view: &View) {
-    let mut members = view.members.iter();
-    if let Some(member) = members.find(|it| it.program.starts_with("ovn-ic-db 0.11.")) {
-        program::notice(&format!(
-            "warning: {} runs 0.11, which does not end acceptances; upgrade it, or revoke this one yourself",
-            line(&member.host)
-        ));
-    }
 }
 
 /// Takes an acceptance back. Returns the exit status.
