@@ -68,11 +68,6 @@ impl ClusterMember {
         let params = format!("[{}]", quoted(self.database.database()));
         let reply = client.call(report::METHOD, &params).await.ok()?;
         let status: DatabaseStatus = serde_json::from_slice(&reply).ok()?;
-        // These versions would keep this host's old `tcp:` member alongside its `ssl:` successor.
-        let version = status.process.program.strip_prefix("ovn-ic-db ")?;
-        if ["0.1.", "0.2."].iter().any(|it| version.starts_with(it)) {
-            return None;
-        }
         transport_of(&status.member.filter(|it| it.cluster_id.is_some())?.address)
     }
 }
