@@ -69,7 +69,6 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
         size: status.size,
         compact_size: status.base,
         compacted: compacted.map(milliseconds),
-        unwritten: 0,
         failure: status
             .failed
             .or(status.displaced)

@@ -34,7 +34,6 @@ pub fn report(rows: u64) -> DatabaseStatus {
             size: 70,
             compact_size: 60,
             compacted: None,
-            unwritten: 0,
             failure: None,
             compaction_failure: None,
         }),

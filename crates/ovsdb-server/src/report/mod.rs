@@ -116,9 +116,6 @@ pub struct FileReport {
     pub compact_size: u64,
     /// Time since the last compaction. `None` if there was none since the start of the server.
     pub compacted: Option<u64>,
-    /// Always 0. The commands of 0.11.0 expect the field.
-    #[serde(default)]
-    pub unwritten: u64,
     /// Reason why the file cannot be written. `None` if it can.
     pub failure: Option<String>,
     /// Reason why the last compaction has failed. `None` if it has succeeded or there was none.

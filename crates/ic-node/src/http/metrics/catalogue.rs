@@ -153,8 +153,6 @@ catalogue! {
             "When this node last backed itself up. It does so only after a change. Omitted if it has no backup.";
         FILE_WRITABLE: Gauge "ovn_ic_db_file_writable" ["database"]
             "1 if the file can be written.";
-        FILE_UNWRITTEN: Gauge "ovn_ic_db_file_unwritten_transactions" ["database"]
-            "Always 0, because a transaction is written before it is acknowledged.";
         FILE_APPENDED: Counter "ovn_ic_db_file_appended_bytes_total" ["database"]
             "Bytes appended to the file.";
         FSYNC_DURATION: Histogram "ovn_ic_db_fsync_duration_seconds" ["database"]

@@ -6,7 +6,7 @@ use ovsdb_server::database_handles::DatabaseHandle;
 
 use super::catalogue::{
     COMPACTION_DURATION, COMPACTION_FAILURES, DISK_FAILURES, FILE_APPENDED, FILE_COMPACT_SIZE,
-    FILE_SIZE, FILE_UNWRITTEN, FILE_WRITABLE, FSYNC_DURATION, LAST_COMPACTION,
+    FILE_SIZE, FILE_WRITABLE, FSYNC_DURATION, LAST_COMPACTION,
 };
 use super::exposition::Exposition;
 
@@ -15,7 +15,6 @@ pub fn add(exposition: &mut Exposition, name: &str, handle: &DatabaseHandle) {
     let (status, failures, last_compaction) = match handle {
         DatabaseHandle::Standalone(database) => {
             let file = &database.log;
-            exposition.number(&FILE_UNWRITTEN, &[name], 0);
             (Some(file.status()), 0, file.last_compaction())
         }
         DatabaseHandle::Member(member) => {
