@@ -8,7 +8,7 @@ pub const JOIN_OTHER: &str = "cluster/join-other";
 /// administrator. If there is another cluster to decide about, it changes nothing, and replies [`NOTHING_TO_UNDO`].
 pub const UNDO_RECOVERY: &str = "cluster/undo-recovery";
 
-/// The reply of an [`UNDO_RECOVERY`] that does not apply. The commands of 0.11.0 require it to be empty.
+/// The reply of an [`UNDO_RECOVERY`] that does not apply. The commands expect it to be empty.
 pub const NOTHING_TO_UNDO: &str = "";
 
 /// The control command that replies with the path of the local file and the client addresses of the other cluster,

@@ -328,8 +328,8 @@ impl Driver {
                 PeerAnswer::Report(mut report) => {
                     report.host.clone_from(&host);
                     self.aliases.apply(&mut report);
-                    // Trust only current members: a cluster that `cluster recover` of 0.4.0 has replaced has the same
-                    // mark, but different transactions.
+                    // Trust only current members: a cluster that `cluster recover` has replaced can have the same mark,
+                    // but different transactions.
                     let known = self.handle.take_shared_ids(&mut report);
                     if self.members.contains(&host) {
                         self.hold.learn_from_member(&host, known);

@@ -26,7 +26,7 @@ struct Scene {
     /// The line that describes the rows.
     rows: String,
     blocks: Vec<String>,
-    /// The patterns of the gateways whose publisher is stopped, is of 0.11.0, or sees offload.
+    /// The patterns of the gateways whose publisher is stopped, cannot read Open vSwitch, or sees offload.
     publishers: HashMap<String, String>,
     /// Since when each gateway has been sending to a peer, and when it has last heard it.
     sending: HashMap<(String, String), Timestamp>,

@@ -135,8 +135,8 @@ pub struct SessionReport {
     pub tables: Vec<String>,
     /// Bytes waiting to be sent to the client.
     pub backlog: u64,
-    /// The address of this server to which the client has connected. `None` for a Unix socket, if a follower has handed
-    /// the client over, and from 0.11.0.
+    /// The address of this server to which the client has connected. `None` for a Unix socket, and if a follower has
+    /// handed the client over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_address: Option<std::net::SocketAddr>,
     /// `None` without TLS.

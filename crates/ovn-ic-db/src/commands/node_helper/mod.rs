@@ -55,7 +55,6 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
     let (path, words) = words.split_first().context(OTHER_VERSION)?;
     let host = &ThisHost::new(Path::new(path));
     let container = || Container::parse(&input()?);
-    // The previous release has no record, and ignores further words after this verb.
     if let ["settings", step @ ("keep" | "started"), variables @ ..] = words {
         service::in_place::keep(&host.with_unit(variables), *step == "started")?;
         return Ok(ExitCode::SUCCESS);
