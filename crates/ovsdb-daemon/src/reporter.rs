@@ -69,6 +69,10 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
         size: status.size,
         compact_size: status.base,
         compacted: compacted.map(milliseconds),
+        is_only_in_memory: status
+            .failed
+            .as_ref()
+            .is_some_and(|it| it.is_only_in_memory()),
         failure: status
             .failed
             .or(status.displaced)

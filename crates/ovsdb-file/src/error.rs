@@ -132,6 +132,14 @@ pub enum LogError {
 }
 
 impl LogError {
+    /// Returns whether no file has the log's records any more, so that a restart would lose them.
+    pub fn is_only_in_memory(&self) -> bool {
+        matches!(
+            self,
+            LogError::Overwritten { .. } | LogError::Missing { .. }
+        )
+    }
+
     pub(crate) fn io(file: &Path, action: impl Into<String>, error: io::Error) -> LogError {
         LogError::Io {
             file: file.to_path_buf(),

@@ -35,6 +35,7 @@ pub fn report(rows: u64) -> DatabaseStatus {
             compact_size: 60,
             compacted: None,
             failure: None,
+            is_only_in_memory: false,
             compaction_failure: None,
         }),
         member: None,

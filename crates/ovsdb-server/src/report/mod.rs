@@ -118,6 +118,9 @@ pub struct FileReport {
     pub compacted: Option<u64>,
     /// Reason why the file cannot be written. `None` if it can.
     pub failure: Option<String>,
+    /// Whether `failure` has left the data in no file, so that a restart would lose it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_in_memory: bool,
     /// Reason why the last compaction has failed. `None` if it has succeeded or there was none.
     #[serde(default)]
     pub compaction_failure: Option<String>,

@@ -29,7 +29,9 @@ pub fn refusal(host: &ThisHost, engine: &str) -> Option<String> {
         let (file, member) = (it.file.as_ref()?, it.member.as_ref());
         let failure = file.failure.as_ref()?;
         let is_alone = member.is_none_or(|it| it.servers.len() == 1);
-        (is_alone && messages::is_only_in_memory(failure)).then_some((file, failure, member))
+        // A server of 0.12.0 says it only in the text.
+        let is_unsaved = file.is_only_in_memory || messages::is_only_in_memory(failure);
+        (is_alone && is_unsaved).then_some((file, failure, member))
     })?;
 
     let date = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
