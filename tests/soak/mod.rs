@@ -20,3 +20,4 @@ mod takeover;
 mod tunnel_results;
 mod tunnels;
 mod upgrade;
+mod whole_ovn;

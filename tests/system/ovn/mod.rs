@@ -25,5 +25,4 @@ pub mod schemas;
 pub mod server_command;
 pub mod switch_order;
 pub mod tls;
-pub mod whole_ovn;
 pub mod world;

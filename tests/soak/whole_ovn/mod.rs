@@ -14,6 +14,7 @@ use scenario::{Snapshots, run_scenario};
 
 /// One test covers all deployments, because each is compared with the same run on `ovsdb-server`.
 #[test]
+#[ignore = "too slow for make test: make soak"]
 fn ovn_converges_alike_on_all_database_deployments() -> Result<()> {
     let ovsdb_server = run_scenario("ovsdb-server", Program::OvsdbServer, |folder| {
         Ok(Box::new(SingleServer::start(Program::OvsdbServer, folder)?))
