@@ -75,7 +75,7 @@ pub(super) struct Model {
     planned: Vec<Option<Step>>,
     /// When the last message between two nodes arrives. Later ones arrive after it.
     arrivals: BTreeMap<(usize, usize), Time>,
-    random: u64,
+    random: fastrand::Rng,
     /// The nodes that created clusters, with the times.
     pub(super) creators: Vec<(usize, Time)>,
 }
@@ -110,21 +110,13 @@ impl Model {
             steps: BinaryHeap::new(),
             planned: Vec::new(),
             arrivals: BTreeMap::new(),
-            random: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
+            random: fastrand::Rng::with_seed(seed),
             creators: Vec::new(),
         }
     }
 
     pub(super) fn are_connected(&self, a: usize, b: usize) -> bool {
         !self.partitioned.contains(&(a.min(b), a.max(b)))
-    }
-
-    /// Draws a number below `end` (xorshift).
-    fn draw(&mut self, end: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        (self.random >> 11) % end
     }
 
     pub(super) fn plan(&mut self, at: Time, step: Step) {
@@ -135,7 +127,7 @@ impl Model {
 
     /// Plans a step after a random delay of at most `max_delay` milliseconds.
     fn soon(&mut self, max_delay: u64, step: Step) {
-        let at = self.now + self.draw(max_delay) + 1;
+        let at = self.now + self.random.u64(1..=max_delay);
         self.plan(at, step);
     }
 
@@ -272,7 +264,7 @@ impl Model {
 
     /// Returns when a message arrives that is sent now. Messages stay in order.
     fn arrival(&mut self, from: usize, to: usize) -> Time {
-        let delay = self.draw(100) + 1;
+        let delay = self.random.u64(1..=100);
         let last = self.arrivals.get(&(from, to)).map_or(0, |last| last + 1);
         let at = (self.now + delay).max(last);
         self.arrivals.insert((from, to), at);
