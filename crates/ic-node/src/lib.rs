@@ -19,6 +19,7 @@ mod pod_labels;
 pub mod row_listeners;
 pub mod run;
 pub mod schemas;
+mod server_addresses;
 mod service_manager;
 mod standalone;
 mod start_screen;

@@ -466,7 +466,7 @@ fn durations_and_peaks_are_shown_once() {
 #[test]
 fn page_without_zones_shows_the_next_step() {
     let mut view = healthy();
-    assert!(!render(&view).contains("Next, give"));
+    assert!(!render(&view).contains("Next, connect"));
     view.zones.clear();
     let shown = seen(&render(&view));
     assert!(shown.contains("NB_Global . name=NAME") && shown.contains("ts1 is not protected"));
@@ -474,7 +474,7 @@ fn page_without_zones_shows_the_next_step() {
 
 #[test]
 fn first_step_is_omitted_while_zones_are_held_or_missed() {
-    let has_step = |view: &View| render(view).contains("Next, give");
+    let has_step = |view: &View| render(view).contains("Next, connect");
     assert!(has_step(&examples::cloud_members()), "another warning");
     let mut view = examples::held();
     let held = std::mem::take(&mut view.findings);

@@ -4,7 +4,7 @@ use ic_view::format;
 use ic_view::view::{Connection, Database, Severity, View};
 use maud::{Markup, html};
 
-use crate::commands::code;
+use crate::commands::{code, command};
 use crate::elements::{ago, name, text};
 
 /// Returns the verdict with its sign. Parts of the class `if-stale` are shown only while the server does not answer.
@@ -16,7 +16,10 @@ pub fn verdict(view: &View) -> Markup {
                 path d="M4 4l16 16M20 4L4 20" stroke="currentColor" stroke-width="3" stroke-linecap="round" {}
             }
             h1 #verdict aria-live="polite" { (text(&view.verdict.text)) }
-            @if let Some(step) = view.first_step() { p { (text(&step)) } }
+            @for step in view.first_steps() {
+                p.step { (text(&step.text)) }
+                @for line in &step.commands { (command(&line.at, &line.line)) }
+            }
             p.if-stale {
                 "The data below is out of date. The page keeps trying to reconnect. On a node, run " (code("ovn-ic-db doctor"))
             }

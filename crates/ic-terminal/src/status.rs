@@ -5,7 +5,7 @@ use ic_view::view::{Connection, Database, View, Zone};
 use unicode_width::UnicodeWidthStr;
 
 use crate::acceptances::write_acceptances;
-use crate::findings::{write_findings, write_pending};
+use crate::findings::{write_command, write_findings, write_pending};
 use crate::names::{Names, name};
 use crate::style::{BOLD, DIM, PLAIN};
 use crate::tunnels::write_failing;
@@ -59,9 +59,12 @@ pub fn status(view: &View) -> String {
     if !view.databases.is_empty() {
         out.push('\n');
         write_databases(&mut out, &view.databases);
-        if let Some(step) = view.first_step() {
-            out.push('\n');
-            write_paragraph(&mut out, &step.to_string(), PLAIN);
+    }
+    for step in view.first_steps() {
+        out.push('\n');
+        write_paragraph(&mut out, &step.text.to_string(), PLAIN);
+        for command in &step.commands {
+            write_command(&mut out, 2, &command.at, &command.line);
         }
     }
     out

@@ -83,6 +83,15 @@ pub fn restart(at: &str) -> Command {
     Command::new(at, format!("{KUBECTL} rollout restart {CONTROLLER}"))
 }
 
+/// Returns the command that creates the ConfigMap with these keys and values.
+pub fn create(at: &str, settings: &[(&str, &str)]) -> Command {
+    let mut words = vec![format!("{KUBECTL} create cm ovn-ic-config")];
+    for (key, value) in settings {
+        words.push(format!("--from-literal={key}={}", shell_word(value)));
+    }
+    Command::new(at, words.join(" "))
+}
+
 /// Returns the command that edits the ConfigMap, with what to look for.
 pub fn edit(at: &str, setting: impl Display) -> Command {
     Command::new(at, format!("{KUBECTL} edit cm ovn-ic-config  # {setting}"))

@@ -25,7 +25,7 @@ use ovsdb_net::tls::{SharedTls, Tls};
 use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
-use ovsdb_server::remotes::{DefaultOptions, RowHosts, TcpAdmission};
+use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -170,7 +170,7 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
         startup,
     } = running;
     let decisions: [Arc<Decisions>; 2] = Default::default();
-    let ports = open_servers(process, &decisions, servers)?;
+    open_servers(process, &decisions, servers)?;
     let databases = install_guards(servers, settings);
     let guards: Vec<_> = databases
         .iter()
@@ -223,20 +223,14 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
     let backups = Backups::new(
         settings.makes_backups,
         &directories.databases,
-        databases,
+        databases.clone(),
         handle,
         restored,
     );
     servers[0].spawn(backups.run());
     crate::service_manager::report_ready();
     if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
-        let mut by_rows = servers.iter().filter_map(|server| {
-            let remotes = server.context().remote_reconciler.remotes();
-            RowHosts::of(&remotes.served_port()?.plan())
-        });
-        StartScreen::new(settings, directories, ports, http_origin)
-            .limited_to(by_rows.next())
-            .show();
+        StartScreen::new(settings, directories, &databases, http_origin).show();
     }
     // The program exits if one database fails. Otherwise, the node would appear healthy without it.
     match failures.recv().await {
@@ -245,12 +239,12 @@ async fn serve(process: &Process<'_>, running: &mut RunningServers) -> anyhow::R
     }
 }
 
-/// Adds a server for each database to `servers`, where it stays after an error. Returns the client ports that are open.
+/// Adds a server for each database to `servers`, where it stays after an error.
 fn open_servers(
     process: &Process<'_>,
     decisions: &[Arc<Decisions>; 2],
     servers: &mut Vec<DatabaseServer>,
-) -> anyhow::Result<[u16; 2]> {
+) -> anyhow::Result<()> {
     let Process {
         settings,
         directories,
@@ -265,17 +259,10 @@ fn open_servers(
         watch_hosts: true,
     };
     let memory = ovsdb_daemon::settings::client_memory(settings.client_memory);
-    let mut ports = [0; 2];
-    let databases = IcDatabase::BOTH.into_iter().zip(decisions);
-    for ((database, decisions), port) in databases.zip(&mut ports) {
+    for (database, decisions) in IcDatabase::BOTH.into_iter().zip(decisions) {
         // Log lines about listeners and control sockets belong to this database.
         let _span = ovsdb_daemon::logging::of_database(database.short()).entered();
         let resources = open_resources(database, settings, directories, tls)?;
-        *port = resources
-            .listeners
-            .iter()
-            .find_map(Listener::port)
-            .unwrap_or(settings.port(database));
         let options = ServingOptions {
             version: VERSION.to_owned(),
             default_options,
@@ -306,7 +293,7 @@ fn open_servers(
         }
         servers.push(server);
     }
-    Ok(ports)
+    Ok(())
 }
 
 /// Installs the guards of both servers, and returns the parts that the view, metrics and probes read.

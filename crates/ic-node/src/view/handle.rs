@@ -269,6 +269,7 @@ fn differ(old: &View, new: &View) -> bool {
     };
     tunnels_differ
         || old.verdict != new.verdict
+        || old.server_addresses != new.server_addresses
         || old.findings != new.findings
         || old.pending != new.pending
         || old.accepted != new.accepted

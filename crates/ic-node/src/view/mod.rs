@@ -40,7 +40,7 @@ use ic_observer::reports::member::{Commit, MemberReport};
 use ic_protocol::methods::PUBLISH;
 use ic_schemas::IcDatabase;
 use ic_settings::startup::StartupSettings;
-use ic_view::view::{Event, Timestamp};
+use ic_view::view::{Event, ServerAddresses, Timestamp};
 use ovsdb_net::address::Host;
 use ovsdb_net::peer::client_host;
 use ovsdb_net::tls::Tls;
@@ -64,6 +64,7 @@ use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
+use crate::server_addresses::{self, ClusterHosts};
 use crate::transit_switches::agreement::SharedBlockedDeletion;
 use crate::zones_file::ZonesFile;
 
@@ -463,6 +464,22 @@ impl Driver {
         report
     }
 
+    /// Returns where zones can connect. It names only members, as `NODE_IPS` can have a node that no longer exists.
+    fn server_addresses(&self) -> Option<ServerAddresses> {
+        if self.members.is_empty() {
+            return server_addresses::of(&self.servers, None);
+        }
+        let own = Host::parse(&self.host)?;
+        let all = Vec::from_iter(self.members.iter().filter_map(|host| Host::parse(host)));
+        let cluster = ClusterHosts {
+            own: &own,
+            all: &all,
+        };
+        let mut addresses = server_addresses::of(&self.servers, Some(cluster))?;
+        addresses.lacks_nodes |= self.nodes.len() > all.len();
+        Some(addresses)
+    }
+
     /// Logs events in the southbound log, unless clients cause too many. The logger escapes what users have written.
     fn log(&self, events: &[Event]) {
         let db = IcDatabase::Southbound.short();
@@ -525,8 +542,11 @@ impl Pass for Driver {
             self.acceptances
                 .write(southbound, &observer.acceptance_changes(now));
         }
-        let view = observer.view(now);
+        let mut view = observer.view(now);
         drop(observer);
+        if view.zones.is_empty() {
+            view.server_addresses = self.server_addresses();
+        }
         self.handle.set_view(view);
         self.log(&events);
     }

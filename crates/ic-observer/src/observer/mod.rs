@@ -422,6 +422,7 @@ impl Observer {
             selection: None,
             excerpt: None,
             server: self.host.clone(),
+            server_addresses: None,
             time: now,
             verdict: Verdict::default(),
             notes: self.count_note().into_iter().collect(),

@@ -185,7 +185,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         }
         ["show", "first", "step"] => {
             let views = scene.servers.iter().map(|it| it.observer.view(now));
-            let given = views.filter(|view| view.first_step().is_some()).count();
+            let given = views.filter(|view| !view.first_steps().is_empty()).count();
             writeln!(out, "  given by {given} of {}", scene.servers.len()).expect("a line");
         }
         [host, "waits", opaque @ ..] => {

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ic_view::finding::{column_argument, tool_argument};
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, IC_NBCTL};
+use ic_view::view::{Command, IC_NBCTL, MARK_GATEWAY};
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
 use serde_json::json;
@@ -16,9 +16,6 @@ use crate::topology::{Topology, TransitPort};
 
 /// Maximum number of zones or ports that an issue has commands for.
 pub const MAX_FIXES: usize = 8;
-
-/// The command that makes a chassis a gateway.
-pub const MARK_GATEWAY: &str = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
 
 /// Returns the command that makes a chassis a gateway, with a comment that says where to run it.
 pub fn mark_gateway(chassis: &str) -> String {

@@ -6,11 +6,11 @@ use ic_rows::contents::zone_rows::{ZoneRows, uuid};
 use ic_rows::row::{Row, RowId};
 use ic_view::finding::{Issue, column_argument, key, tool_argument};
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, IC_SBCTL, Platform};
+use ic_view::view::{Command, FindingKind, IC_SBCTL, MARK_GATEWAY, Platform};
 use ic_view::{kube_ovn, ovn_bugs};
 
 use super::named_zones::{NamedZone, names, text_key, zones_key};
-use super::remedies::{MARK_GATEWAY, MAX_FIXES, create_switch, mark_gateway};
+use super::remedies::{MAX_FIXES, create_switch, mark_gateway};
 use super::{MISSING_GRACE, list};
 use crate::analysis::Analysis;
 use crate::selection::Scope;

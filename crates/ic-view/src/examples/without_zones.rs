@@ -2,7 +2,7 @@
 
 use super::build::{finding, member, view};
 use super::healthy::healthy;
-use crate::view::{Database, FindingKind, Member, Role, Severity, Subject, View};
+use crate::view::{Database, FindingKind, Member, Role, ServerAddresses, Severity, Subject, View};
 
 /// Returns a new cluster whose members have a cloud's host names. One of them does not answer.
 pub fn cloud_members() -> View {
@@ -36,6 +36,12 @@ pub fn cloud_members() -> View {
     let databases = healthy().databases.into_iter();
     View {
         server: host(41),
+        server_addresses: Some(ServerAddresses {
+            hosts: [41, 42, 43].map(host).into(),
+            ports: [6645, 6646],
+            has_plaintext: true,
+            ..ServerAddresses::default()
+        }),
         databases: databases
             .map(|it| Database { connected: 2, ..it })
             .collect(),

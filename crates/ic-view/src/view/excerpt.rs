@@ -92,6 +92,7 @@ impl View {
         let accepted = self.accepted.iter().filter(is_about_member);
         View {
             server: self.server.clone(),
+            server_addresses: self.server_addresses.clone(),
             time: self.time,
             verdict: self.verdict.clone(),
             databases: self.databases.clone(),

@@ -6,6 +6,7 @@
 mod evidence;
 mod excerpt;
 mod findings;
+mod first_steps;
 mod guard;
 mod impairment;
 mod later_versions;
@@ -28,6 +29,7 @@ pub use evidence::Evidence;
 pub use excerpt::{Excerpt, Totals};
 pub use findings::{Acceptance, Command, Ending, Finding, FindingKind, Subject};
 pub use findings::{IC_NBCTL, IC_SBCTL};
+pub use first_steps::{FirstStep, MARK_GATEWAY, ServerAddresses};
 pub use guard::{
     GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, RuleHosts, ShownRule, WithheldReason,
     WithheldRoute,
@@ -53,6 +55,9 @@ pub type Timestamp = u64;
 pub struct View {
     /// The address or host name of the server.
     pub server: String,
+    /// Where zones can connect. `None` if that is unknown, or if a zone is registered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server_addresses: Option<ServerAddresses>,
     /// When the view was made.
     pub time: Timestamp,
     /// The one sentence that matters most.
@@ -111,21 +116,6 @@ pub struct View {
 }
 
 impl View {
-    /// Returns what to do with a server that works and has no zones, or `None` for any other. After a loss of data, the
-    /// step would cost the former zones their ports.
-    pub fn first_step(&self) -> Option<Text> {
-        let is_served = !self.databases.is_empty() && self.databases.iter().all(|it| it.served);
-        let has_no_zone = self.totals().zones == 0 && self.selection.is_none();
-        (is_served && has_no_zone && !self.misses_zones()).then(|| {
-            text!(
-                "Next, give each zone a name and the addresses of all nodes; a zone without a name connects, but \
-                 does not register. With Kube-OVN, set `az-name` and `ic-db-host` in the ConfigMap `ovn-ic-config`. \
-                 With OVN alone, run `ovn-nbctl set NB_Global . name=NAME`, and start `ovn-ic` with \
-                 `--ic-nb-db=tcp:ADDRESS:6645` and `--ic-sb-db=tcp:ADDRESS:6646`, if the ports are the default ones."
-            )
-        })
-    }
-
     /// Returns whether zones are held back, or stay away from a database that lacks their data. Stale data without a
     /// hold shows only in the findings.
     fn misses_zones(&self) -> bool {

@@ -1,32 +1,29 @@
 //! The screen that `run` shows on a terminal: the addresses for the zones, and how to check the server's status.
 
-mod host_address;
-
 use std::fmt;
 use std::io::{self, Write};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ic_files::local_file;
 use ic_schemas::IcDatabase;
 use ic_settings::Settings;
 use ic_settings::directories::Directories;
-use ovsdb_net::address::Host;
-use ovsdb_net::names;
-use ovsdb_server::remotes::RowHosts;
+use ic_view::view::ServerAddresses;
 use ovsdb_util::text::shell_word;
+
+use crate::observed_server::ObservedServer;
+use crate::server_addresses::{self, ClusterHosts, host_address};
 
 /// The information on the start screen.
 #[derive(Debug)]
 pub struct StartScreen {
-    /// The addresses for the zones: of all nodes if they are known, otherwise of this one.
-    hosts: Vec<Host>,
-    /// The client ports of the northbound and of the southbound database.
-    ports: [u16; 2],
-    /// Whether the server listens only where a row says, so that `hosts` and `ports` mean nothing.
+    /// Where zones can connect, or `None` if that is unknown.
+    addresses: Option<ServerAddresses>,
+    /// Whether the server listens only where a row says.
     listens_by_rows: bool,
     is_clustered: bool,
-    has_tls: bool,
     /// The URL of the status page, or `None` if HTTP is off.
     page: Option<String>,
     /// The directory of the sockets, or `None` if commands find it without a flag.
@@ -36,33 +33,28 @@ pub struct StartScreen {
 }
 
 impl StartScreen {
-    /// Collects the information. `ports` and `http` come from the open sockets, because port 0 selects a free port.
+    /// Collects the information. `http` comes from the open socket, because port 0 selects a free port.
     pub fn new(
         settings: &Settings,
         directories: &Directories,
-        ports: [u16; 2],
+        servers: &[(IcDatabase, Arc<ObservedServer>)],
         http: Option<(&str, SocketAddr)>,
     ) -> Self {
-        let listen = settings.listen.iter().copied();
-        let listen = listen.min_by_key(IpAddr::is_loopback);
-        let awaited = settings.listen_hosts.first().filter(|_| listen.is_none());
-        let listen = listen.unwrap_or(Ipv6Addr::UNSPECIFIED.into());
-        // With a separate network for clients, the other nodes' addresses in it are not known.
-        let cluster = settings.cluster.as_ref().filter(|cluster| {
-            let is_own = |ip: &IpAddr| names::has_address(&cluster.nodes.own, *ip);
-            (listen.is_unspecified() && awaited.is_none()) || settings.listen.iter().any(is_own)
+        let cluster = settings.cluster.as_ref().map(|cluster| ClusterHosts {
+            own: &cluster.nodes.own,
+            all: &cluster.nodes.all,
         });
         let file = directories.database(IcDatabase::Northbound);
+        let is_clustered = cluster.is_some() || local_file::is_clustered(&file);
+        let mut addresses = server_addresses::of(servers, cluster);
+        if let Some(addresses) = &mut addresses {
+            // Without `NODE_IPS`, the other members are not known this early.
+            addresses.lacks_nodes |= is_clustered && cluster.is_none();
+        }
         StartScreen {
-            hosts: match cluster {
-                Some(cluster) => cluster.nodes.all.clone(),
-                None if let Some(name) = awaited => vec![name.clone()],
-                None => vec![host_address::for_clients(listen).into()],
-            },
-            ports,
+            addresses,
             listens_by_rows: settings.listens_by_rows,
-            is_clustered: settings.cluster.is_some() || local_file::is_clustered(&file),
-            has_tls: settings.tls.is_some(),
+            is_clustered,
             page: http.map(|(scheme, mut address)| {
                 address.set_ip(host_address::for_clients(address.ip()));
                 format!("{scheme}://{address}")
@@ -75,15 +67,6 @@ impl StartScreen {
             database_directory: directories.databases.clone(),
             log_directory: directories.logs.clone(),
         }
-    }
-
-    /// Shows an address of the rows, if they limit a standalone server to those.
-    pub fn limited_to(mut self, rows: Option<RowHosts>) -> Self {
-        if let Some(rows) = rows.filter(|_| !self.is_clustered) {
-            let loopback = Host::V4(Ipv4Addr::LOCALHOST);
-            self.hosts = vec![rows.local_host().cloned().unwrap_or(loopback)];
-        }
-        self
     }
 
     /// Prints the screen after any pending warnings. Uses a thread, because a suspended terminal must not block the
@@ -100,17 +83,6 @@ impl StartScreen {
         }
     }
 
-    /// Returns the remotes of one database in the notation of `ovn-ic`.
-    fn remotes(&self, port: u16) -> String {
-        let has_tls = self.has_tls || ovsdb_net::client::keys::of_port(port).is_some();
-        let method = if has_tls { "ssl" } else { "tcp" };
-        let remote = |host: &Host| match host.ip() {
-            Some(ip) => format!("{method}:{}", SocketAddr::new(ip, port)),
-            None => format!("{method}:{host}:{port}"),
-        };
-        self.hosts.iter().map(remote).collect::<Vec<_>>().join(",")
-    }
-
     fn write_addresses(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.listens_by_rows {
             writeln!(
@@ -122,33 +94,27 @@ impl StartScreen {
                 "  ovn-ic-nbctl get-connection; ovn-ic-sbctl get-connection"
             );
         }
-        let [northbound, southbound] = self.ports;
-        let hosts: Vec<String> = self.hosts.iter().map(ToString::to_string).collect();
-        writeln!(
-            out,
-            "Give each zone these addresses. With Kube-OVN, in the ConfigMap ovn-ic-config:"
-        )?;
-        writeln!(out, "  ic-db-host: \"{}\"", hosts.join(","))?;
-        writeln!(out, "  ic-nb-port: \"{northbound}\"")?;
-        writeln!(out, "  ic-sb-port: \"{southbound}\"")?;
-        writeln!(out, "With OVN alone, as options of ovn-ic:")?;
-        writeln!(out, "  --ic-nb-db={}", self.remotes(northbound))?;
-        writeln!(out, "  --ic-sb-db={}", self.remotes(southbound))?;
-        if self.is_clustered && hosts.len() == 1 {
+        let Some(addresses) = &self.addresses else {
+            return writeln!(out, "No address is open for zones yet.");
+        };
+        if addresses.has_plaintext {
+            let [northbound, southbound] = addresses.ports;
             writeln!(
                 out,
-                "Add the addresses of the other nodes, separated by commas."
+                "Give each zone these addresses. With Kube-OVN, in the ConfigMap ovn-ic-config:"
             )?;
+            writeln!(out, "  ic-db-host: \"{}\"", addresses.hosts.join(","))?;
+            writeln!(out, "  ic-nb-port: \"{northbound}\"")?;
+            writeln!(out, "  ic-sb-port: \"{southbound}\"")?;
+            writeln!(out, "With OVN alone, as options of ovn-ic:")?;
+        } else {
+            writeln!(out, "Give each zone's ovn-ic these options:")?;
         }
-        if self
-            .hosts
-            .iter()
-            .all(|host| host.ip().is_some_and(|ip| ip.is_loopback()))
-        {
-            writeln!(
-                out,
-                "Only zones on this machine can reach a loopback address."
-            )?;
+        let [northbound, southbound] = addresses.remotes();
+        writeln!(out, "  --ic-nb-db={northbound}")?;
+        writeln!(out, "  --ic-sb-db={southbound}")?;
+        if let Some(caveat) = addresses.caveat() {
+            writeln!(out, "{caveat}")?;
         }
         Ok(())
     }
@@ -184,13 +150,20 @@ impl fmt::Display for StartScreen {
 mod tests {
     use super::*;
 
+    fn at(hosts: &[&str]) -> Option<ServerAddresses> {
+        Some(ServerAddresses {
+            hosts: hosts.iter().map(ToString::to_string).collect(),
+            ports: [6645, 6646],
+            has_plaintext: true,
+            ..ServerAddresses::default()
+        })
+    }
+
     fn standalone() -> StartScreen {
         StartScreen {
-            hosts: vec![Host::V4([192, 168, 65, 3].into())],
-            ports: [6645, 6646],
+            addresses: at(&["192.168.65.3"]),
             listens_by_rows: false,
             is_clustered: false,
-            has_tls: false,
             page: None,
             run_directory: None,
             database_directory: "/etc/ovn".into(),
@@ -200,7 +173,7 @@ mod tests {
 
     #[test]
     fn manual_shows_the_screen() {
-        let manual = include_str!("../../../../docs/user/reference/log.md");
+        let manual = include_str!("../../../docs/user/reference/log.md");
         let screen = standalone().to_string();
         assert!(manual.contains(&screen), "{screen}");
     }
@@ -208,9 +181,7 @@ mod tests {
     #[test]
     fn cluster_of_three_fits_80_columns() {
         let screen = StartScreen {
-            hosts: [3, 4, 5]
-                .map(|last| Host::V4([192, 168, 65, last].into()))
-                .to_vec(),
+            addresses: at(&["192.168.65.3", "192.168.65.4", "192.168.65.5"]),
             is_clustered: true,
             ..standalone()
         };
@@ -220,22 +191,5 @@ mod tests {
             "{text}"
         );
         assert!(text.lines().all(|line| line.len() <= 80), "{text}");
-    }
-
-    #[test]
-    fn remotes_follow_tls_and_address_family() {
-        let screen = StartScreen {
-            hosts: vec![
-                Host::V6(Ipv6Addr::LOCALHOST, None),
-                Host::V4([10, 0, 0, 1].into()),
-                Host::Name("db1".into()),
-            ],
-            has_tls: true,
-            ..standalone()
-        };
-        assert_eq!(
-            screen.remotes(6645),
-            "ssl:[::1]:6645,ssl:10.0.0.1:6645,ssl:db1:6645"
-        );
     }
 }
