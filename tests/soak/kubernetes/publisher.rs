@@ -1,4 +1,4 @@
-//! The publishers' DaemonSet, as docs/user/alerts.md applies it. `tests/soak/publisher` runs its container.
+//! The publishers' DaemonSet, as docs/user/zones.md applies it. `tests/soak/publisher` runs its container.
 
 use std::fs;
 
@@ -56,7 +56,7 @@ fn publishers_follow_the_gateways() -> Result<()> {
         kubectl taint node host1 dedicated=gateway:NoSchedule",
     )?;
 
-    let (plain, tls) = steps_without_and_with_tls("alerts.md#on-kube-ovns-gateways")?;
+    let (plain, tls) = steps_without_and_with_tls("zones.md#start-kube-ovns-publishers")?;
     follow(plane, &plain)?;
     let pods = wait_for_pods(plane, &["host0", "host1"])?;
     let pod = &pods[0]["spec"];

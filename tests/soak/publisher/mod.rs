@@ -1,11 +1,12 @@
 //! The unit and the DaemonSet's container on a real gateway, under TLS and the enforcing guard.
 
+mod new_zone;
 mod pod;
 mod unit;
 
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use test_harness::container::debian_host::DebianHost;
 use test_harness::manual::{Step, steps};
 use test_harness::repository;
@@ -23,11 +24,18 @@ struct Gateway<'a> {
     shared: &'a Path,
 }
 
-/// Returns the steps of a section that come before those for TLS, and the rest.
+/// Returns the steps of a section of "Add a zone" as they are typed in az1: those that need no key, and the others.
 pub fn steps_without_and_with_tls(link: &str) -> Result<(Vec<Step>, Vec<Step>)> {
-    let mut plain = steps(link)?;
-    let first = plain.iter().position(|it| it.command.contains("az1.key"));
-    let tls = plain.split_off(first.context("no step has a key")?);
+    let (mut plain, mut tls) = (Vec::new(), Vec::new());
+    for mut step in steps(link)? {
+        step.command = step.command.replace("az3", "az1");
+        if step.command.contains("az1.key") {
+            tls.push(step);
+        } else {
+            plain.push(step);
+        }
+    }
+    ensure!(!tls.is_empty(), "no step of {link} has a key");
     Ok((plain, tls))
 }
 

@@ -44,7 +44,7 @@ fn scenario(gateway: &Gateway) -> Result<()> {
     ensure!(copies.trim() == copy, "{copies}");
     host.run(&format!("cp {UNPACKED}/{copy} /srv/shared/pki/"))?;
 
-    let (plain, tls) = steps_without_and_with_tls("alerts.md#on-other-gateways")?;
+    let (plain, tls) = steps_without_and_with_tls("zones.md#start-the-publishers-with-systemd")?;
     follow(gateway, &plain)?;
     gateway.wait_until_published()?;
     let pid = property(gateway, "MainPID")?;
@@ -64,7 +64,11 @@ fn scenario(gateway: &Gateway) -> Result<()> {
     gateway.require_certificate()?;
     gateway.stop_switch()?;
     host.run("rm -r /run/openvswitch")?;
+    // The first step with a key installs it.
+    let (_, with_keys) = steps_without_and_with_tls("zones.md#add-a-plain-ovn-or-incus-zone")?;
+    follow(gateway, &with_keys[..1])?;
     follow(gateway, &tls)?;
+    host.run(&format!("systemctl restart {UNIT}"))?;
     gateway.start_switch()?;
     gateway.wait_until_published()?;
     ensure!(property(gateway, "NRestarts")? == "0");

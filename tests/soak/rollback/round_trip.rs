@@ -54,7 +54,7 @@ fn containers(with_raft_tls: bool) -> Result<()> {
     site.follow(MIGRATE)?;
     zones.wait_for_conversion()?;
     site.follow("tls.md#create-the-keys")?;
-    site.follow("tls.md#add-a-zone-later")?;
+    run_on(&site, "A", "ovn-ic-db pki /var/backups/ic-pki --client az2")?;
     site.follow("tls.md#enable-tls-on-running-nodes")?;
     if with_raft_tls {
         site.follow("tls.md#encrypt-the-traffic-between-members")?;

@@ -62,6 +62,9 @@ fn terminal_shows_one_screen_with_working_addresses() -> Result<()> {
             .context("a TCP remote")?;
         let databases = Client::tcp(address.parse()?)?.call("list_dbs", json!([]))?;
         ensure!(databases[0] == database, "{databases}");
+        let advised = option.replace("--", "--ovn-");
+        let advised = format!("{advised}tcp:{address} ");
+        program.cli().wait("status", 0, &advised)?;
     }
     ensure!(get(after("http://")?.parse()?, "/")?.status == 200);
     ensure!(program.path("run").as_os_str() == after("ovn-ic-db status --run-dir")?);

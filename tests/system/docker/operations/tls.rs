@@ -23,7 +23,7 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
     site.follow("tls.md#encrypt-the-traffic-between-members")?;
     check_members_use_tls(&site)?;
     writers.wait_until_all_write()?;
-    site.follow("tls.md#add-a-zone-later")?;
+    site.follow("zones.md#create-the-zones-certificate")?;
     site.follow("tls.md#renew-the-certificates")?;
     site.follow("tls.md#check")?;
     // The second time must not take what is left of the first.

@@ -59,7 +59,8 @@ fn third_cluster_has_the_default_subnet(world: &World) -> Result<()> {
     world.run("az3", join)?;
     world.run_until_ok("db1", "ovn-ic-db guard | grep -F 198.51.100.3")?;
     pings.check_none_lost()?;
-    world.run("az3", "ovn-nbctl lrp-del to-twin").map(drop)
+    let leave = "ovn-nbctl lrp-del to-twin; kubectl -n kube-system delete cm ovn-ic-config";
+    world.run("az3", leave).map(drop)
 }
 
 /// Follows the tutorial, and then the tasks for zones, under this line of the model of Kube-OVN.
@@ -85,7 +86,7 @@ pub fn follow_kube_ovn_tutorial(line: &str, ovn: Ovn, nodes: u8) -> Result<()> {
         world.follow("kube-ovn.md#enable-the-guard")?;
         third_cluster_has_the_default_subnet(world)?;
 
-        world.follow("zones.md#add-a-zone")?;
+        world.follow("zones.md#add-a-kube-ovn-zone")?;
         world.follow("zones.md#check-the-new-zone")?;
         world.follow("zones.md#rename-a-zone")?;
         world.follow("zones.md#rename-with-kube-ovn")?;

@@ -83,6 +83,10 @@ kubectl() {
         configure "${comment%%:*}=$(xargs <<<"${comment#*:}")"
         await_round
         ;;
+    *" create cm ovn-ic-config --from-literal="*)
+        [ ! -s configmap ] || { echo 'configmaps "ovn-ic-config" already exists' >&2 && return 1; }
+        printf '%s\n' "${@:6}" | sed 's/^--from-literal=//' | sort >configmap~ && mv configmap~ configmap
+        ;;
     *" delete cm ovn-ic-config") : >configmap ;;
     "apply -f "*) sed -En 's/^  ([a-z-]+): "(.*)"$/\1=\2/p' "$3" | sort >configmap~ && mv configmap~ configmap ;;
     "exec test -- "*) on "pod$NUMBER" "${@:4}" ;;

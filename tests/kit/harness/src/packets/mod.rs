@@ -134,7 +134,11 @@ impl World {
         Ok(world)
     }
 
-    fn without_zones(options: &Options) -> Result<Self> {
+    /// Starts a world that has only the nodes.
+    ///
+    /// # Errors
+    /// If this process is not root, or a program is missing.
+    pub fn without_zones(options: &Options) -> Result<Self> {
         let mut variables = options.ovn.variables()?.to_vec();
         let nodes: Vec<String> = (1..=options.nodes).map(|n| host_address(100 + n)).collect();
         for (name, port) in [("NB_REMOTES", 6645), ("SB_REMOTES", 6646)] {
