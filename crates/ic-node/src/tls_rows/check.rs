@@ -162,11 +162,8 @@ impl TlsCheck {
         sessions.retain(|it| is_ovn_ic(self.database, &it.behavior));
         let has_local_zone = sessions.iter().any(|it| it.host == LOCAL_SOCKET);
         sessions.retain(|it| it.host != LOCAL_SOCKET);
-        let hosts = |uses_tls| {
-            let sessions = sessions.iter().filter(|it| it.uses_tls == uses_tls);
-            let hosts: BTreeSet<_> = sessions.map(|it| &it.host).collect();
-            hosts.into_iter().take(MAX_HOSTS).cloned().collect()
-        };
+        let with_tls = sessions.iter().filter(|it| it.uses_tls);
+        let tls_hosts: BTreeSet<_> = with_tls.map(|it| &it.host).collect();
         let distinct: BTreeSet<_> = sessions.iter().filter_map(zone_certificate).collect();
         let mut zone_certificates = Vec::from_iter(distinct);
         zone_certificates.sort_by_key(ZoneCertificate::due);
@@ -174,8 +171,7 @@ impl TlsCheck {
         TlsReport {
             has_local_zone,
             zone_certificates,
-            plain_hosts: hosts(false),
-            tls_hosts: hosts(true),
+            tls_hosts: tls_hosts.into_iter().take(MAX_HOSTS).cloned().collect(),
             ..self.last.lock().clone()
         }
     }

@@ -22,16 +22,12 @@ const GRACE: Duration = Duration::from_secs(10);
 
 fn closed_ports(report: &MemberReport) -> impl Iterator<Item = &TlsReport> {
     let ports = report.databases.iter().map(|it| &it.tls);
-    ports.filter(|it| it.mismatch == Some(TlsMismatch::Closed))
+    ports.filter(|it| lacks_keys(it))
 }
 
 /// Returns whether a server cannot query the same port of the others, as the rows ask for TLS and it has no keys.
 fn lacks_keys(tls: &TlsReport) -> bool {
-    match tls.mismatch {
-        Some(TlsMismatch::Closed) => true,
-        Some(TlsMismatch::OpenUntilRestart) => tls.key_error.is_some(),
-        _ => false,
-    }
+    tls.mismatch == Some(TlsMismatch::Closed)
 }
 
 impl Members {

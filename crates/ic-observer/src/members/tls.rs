@@ -16,7 +16,6 @@ use crate::reports::member::MemberReport;
 use crate::reports::tls::TlsMismatch;
 use crate::reports::tls::TlsMismatch::*;
 use crate::reports::tls::TlsReport;
-use crate::row_commands;
 
 /// Rows and key files are changed one after the other. They may disagree for this long.
 const GRACE: Duration = Duration::from_secs(4);
@@ -114,24 +113,7 @@ fn future_certificate(report: &MemberReport) -> Option<Issue> {
 /// Returns a mismatch's name for finding keys, its description of the port, and the remedy. `None` if it is not
 /// reported here.
 fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> {
-    const OPEN: &str = "accepts clients without TLS, although the Connection rows require TLS";
     Some(match mismatch {
-        OpenWithoutKeys => (
-            "keyless",
-            OPEN,
-            text!(
-                "To refuse such clients, name the key files with `set-ssl`, or set `ENABLE_SSL=true`. \
-                 To allow them, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`."
-            ),
-        ),
-        OpenUntilRestart => (
-            "open",
-            OPEN,
-            text!(
-                "The port closes when the member restarts or is upgraded, so move all clients to TLS and install \
-                 valid key files, or, to keep accepting them, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`."
-            ),
-        ),
         EndsAtRestart => (
             "ending",
             "will stop serving TLS after the next start, and accept any client",
@@ -187,11 +169,10 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
         ),
         _ => text!("Port {} on {} {}", port, addresses(&hosts), state),
     };
-    let begins = mismatch == OpenUntilRestart;
     let key_error = group
         .iter()
         .find_map(|(host, it)| Some((host, it.key_error.as_ref()?)));
-    let key_error = key_error.filter(|_| begins || mismatch == KeysUnusable);
+    let key_error = key_error.filter(|_| mismatch == KeysUnusable);
     if let Some((host, error)) = key_error {
         remedy = text!(
             "{} On {:address}, the keys cannot be loaded: {}.",
@@ -200,45 +181,26 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
             error
         );
     }
-    let ends = mismatch == EndsAtRestart || key_error.is_some();
-    let plain = all
-        .iter()
-        .filter(|_| begins)
-        .flat_map(|(_, it)| &it.plain_hosts);
-    let secure = all
-        .iter()
-        .filter(|_| ends)
-        .flat_map(|(_, it)| &it.tls_hosts);
-    let at_risk = Vec::from_iter(BTreeSet::from_iter(plain.chain(secure).cloned()));
-    let is_open = matches!(mismatch, OpenWithoutKeys | OpenUntilRestart);
-    let severity = if is_open || !at_risk.is_empty() {
-        Severity::Critical
-    } else {
-        Severity::Warning
-    };
+    let mut at_risk = BTreeSet::new();
+    if mismatch == EndsAtRestart || key_error.is_some() {
+        at_risk.extend(all.iter().flat_map(|(_, it)| it.tls_hosts.clone()));
+    }
+    let mut severity = Severity::Warning;
     if !at_risk.is_empty() {
+        severity = Severity::Critical;
         remedy = text!(
             "A restart can cut off the ovn-ic at {}. {}",
-            addresses(&at_risk),
+            addresses(&Vec::from_iter(at_risk)),
             remedy
         );
     }
     let key = format!("tls-{name}-{}", side.word());
     let mut issue = Issue::new(FindingKind::TlsMismatch, severity, key, what, remedy);
-    if is_open {
-        issue.effect = Text::from("Hosts can connect without a certificate.");
-    }
     let tool = side.tool();
     issue.commands = vec![Command::new(
         "",
         format!("{tool} get-connection -- get-ssl"),
     )];
-    if begins {
-        let probe = all.iter().find_map(|(_, it)| it.inactivity_probe);
-        let line = row_commands::add(side, probe, &[format!("ptcp:{port}")]);
-        let line = format!("{line}  # keeps clients without TLS");
-        issue.commands.push(Command::new("", line));
-    }
     issue.subjects = hosts.into_iter().map(Subject::Member).collect();
     issue.grace = GRACE;
     Some(issue)

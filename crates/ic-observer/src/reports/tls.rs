@@ -39,9 +39,7 @@ pub struct TlsReport {
     pub lacks_ssl_row: bool,
     #[serde(skip_serializing_if = "ShutOutReport::is_empty")]
     pub shut_out: ShutOutReport,
-    /// The hosts whose `ovn-ic` is connected without TLS, at any port of the database.
-    pub plain_hosts: Vec<String>,
-    /// Those whose `ovn-ic` is connected with TLS.
+    /// The hosts whose `ovn-ic` is connected with TLS, at any port of the database.
     pub tls_hosts: Vec<String>,
     /// The certificates of those sessions, including the ones that followers have handed over.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -103,10 +101,6 @@ pub struct ExpiredAuthority {
 pub enum TlsMismatch {
     /// It accepts only TLS, but has no keys.
     Closed,
-    /// It should accept only TLS, but there is no `SSL` row. Only 0.11.0 leaves such a port open.
-    OpenWithoutKeys,
-    /// It should accept only TLS, but its keys are unusable. Only 0.11.0 leaves such a port open.
-    OpenUntilRestart,
     /// It serves TLS because of rows that have since been removed.
     EndsAtRestart,
     /// It refuses plaintext because of rows that have since been removed. Its keys are those of the settings.
