@@ -43,7 +43,7 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     host.run(&format!("! systemctl is-enabled {TIMER}"))?;
     host.run(&format!("systemctl enable --now {TIMER}"))?;
     let status = host.wait_for("ovn-ic-db status")?;
-    for part in ["No zone is registered yet", "ic-db-host", "--ic-nb-db"] {
+    for part in ["No zone is registered yet", "ic-db-host", "--ovn-ic-nb-db"] {
         ensure!(status.contains(part), "{part} is missing in:\n{status}");
     }
     create_switch(host)?;
