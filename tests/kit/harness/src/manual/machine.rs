@@ -13,11 +13,14 @@ use anyhow::Result;
 use crate::container::{Container, Place, Sandbox};
 use crate::namespace::{Isolation, Namespace};
 use crate::programs::require;
-use crate::wait::DEADLINE;
 use crate::{process, repository};
 
 /// What the document calls the container.
 const CONTAINER: &str = "ovn-ic-db";
+
+/// Time after which a line is ended as hanging. One line can be many waits: `ovn-ic-db-node start` calls Docker dozens of
+/// times, which takes a minute on a busy machine, and then gives the server 90 s of its own.
+const COMMAND_TIMEOUT: &str = "10m";
 
 /// Mounts the subdirectories of `$directory`. `$outside` is the root directory outside the namespace.
 const MOUNTS: &str = r#"
@@ -124,7 +127,7 @@ impl Machine {
     /// Runs a line of the shell on the machine.
     pub(super) fn run(&self, line: &str) -> Result<Output> {
         let mut command = process::command(&[], "timeout");
-        command.args(["--kill-after=5", &DEADLINE.as_secs().to_string(), "sh"]);
+        command.args(["--kill-after=5", COMMAND_TIMEOUT, "sh"]);
         Ok(command.arg(&self.login).arg(line).output()?)
     }
 
