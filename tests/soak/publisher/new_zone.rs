@@ -8,7 +8,8 @@ use test_harness::wait::eventually;
 
 /// Stands in for systemd, which starts the unit's command with the variables of its file.
 const SYSTEMCTL: &str = r#"systemctl() (
-    [ "$*" = "enable --now ovn-ic-db-publisher" ]
+    [ "$*" != "enable ovn-ic-db-publisher" ] || exit 0
+    [ "$*" = "restart ovn-ic-db-publisher" ] || exit 1
     set -a
     . etc/default/ovn-ic-db-publisher
     eval "setsid $(sed -n 's/^ExecStart=//p' etc/systemd/system/ovn-ic-db-publisher.service) </dev/null >publisher.log 2>&1 &"

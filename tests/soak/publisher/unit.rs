@@ -68,7 +68,8 @@ fn scenario(gateway: &Gateway) -> Result<()> {
     let (_, with_keys) = steps_without_and_with_tls("zones.md#add-a-plain-ovn-or-incus-zone")?;
     follow(gateway, &with_keys[..1])?;
     follow(gateway, &tls)?;
-    host.run(&format!("systemctl restart {UNIT}"))?;
+    // The section's last step restarts it.
+    follow(gateway, &plain[plain.len() - 1..])?;
     gateway.start_switch()?;
     gateway.wait_until_published()?;
     ensure!(property(gateway, "NRestarts")? == "0");

@@ -40,6 +40,7 @@ fn of_plans(plans: [&PortPlan; 2], cluster: Option<ClusterHosts<'_>>) -> Option<
         return None;
     }
     if let Some(cluster) = cluster
+        && plans.iter().all(|plan| is_for_clients(plan, cluster.own))
         && let Some(own) = at_host(plans, cluster.own)
     {
         return Some(ServerAddresses {
@@ -64,6 +65,14 @@ fn of_plans(plans: [&PortPlan; 2], cluster: Option<ClusterHosts<'_>>) -> Option<
             ..at_host(plans, &host)?
         })
     })
+}
+
+/// Returns whether the rows leave a member's own address to clients. It is open for the other members in any case.
+fn is_for_clients(plan: &PortPlan, own: &Host) -> bool {
+    let Some(mut rows) = plan.limiting_rows() else {
+        return true;
+    };
+    rows.any(|row| row.ip().is_some_and(|ip| names::has_address(own, ip)))
 }
 
 /// Returns how clients can connect at a host of this machine, or `None` if one of the databases serves none there.
@@ -150,6 +159,29 @@ mod tests {
         };
         let found = of_plans([&plan; 2], None).expect("addresses");
         assert_eq!(found.hosts, ["127.0.0.1"]);
+    }
+
+    #[test]
+    fn member_names_the_address_of_the_rows_before_its_own() {
+        let all = [1, 2].map(|last| Host::V4([127, 0, 1, last].into()));
+        let cluster = ClusterHosts {
+            own: &all[0],
+            all: &all,
+        };
+        for (rows, expected, lacks_nodes) in [
+            ("ptcp:1:127.0.1.1", "tcp:127.0.1.1:1,tcp:127.0.1.2:1", false),
+            ("ptcp:1:127.0.0.1", "tcp:127.0.0.1:1", true),
+        ] {
+            let plan = PortPlan {
+                listen: Listen::Unset,
+                rows: Rows::parse([rows]),
+                member_addresses: vec![[127, 0, 1, 1].into()],
+                ..listening_at("0.0.0.0")
+            };
+            let found = of_plans([&plan; 2], Some(cluster)).expect("addresses");
+            assert_eq!(found.remotes()[0], expected, "{rows}");
+            assert_eq!(found.lacks_nodes, lacks_nodes, "{rows}");
+        }
     }
 
     #[test]

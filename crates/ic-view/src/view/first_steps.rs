@@ -49,10 +49,10 @@ impl ServerAddresses {
     pub fn caveat(&self) -> Option<&'static str> {
         let is_loopback = |host: &String| {
             let ip = host.parse::<std::net::IpAddr>();
-            ip.is_ok_and(|ip| ip.is_loopback())
+            host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
         };
         if self.lacks_nodes {
-            Some("Add the addresses of the other nodes, separated by commas.")
+            Some("Add the addresses of any other nodes, separated by commas.")
         } else if self.hosts.iter().all(is_loopback) {
             Some("Only zones on this machine can reach a loopback address.")
         } else if self.is_picked {
@@ -98,7 +98,14 @@ impl View {
             Some(addresses) => (addresses, addresses.caveat()),
             None => (&placeholder, Some(UNKNOWN_ADDRESS)),
         };
-        let mut steps = vec![with_plain_ovn(addresses), with_kube_ovn(addresses)];
+        // `ovn-ctl` would only say that it is running already.
+        let as_service =
+            text!("If `ovn-ic` is a service, give that these options instead, and restart it.");
+        let mut steps = vec![
+            with_plain_ovn(addresses),
+            FirstStep::without_commands(as_service),
+            with_kube_ovn(addresses),
+        ];
         steps.extend(caveat.map(|caveat| FirstStep::without_commands(caveat.into())));
         steps.push(FirstStep::without_commands(text!(
             "`docs/user/zones.md` has the whole path, with TLS, the guard and a publisher."
