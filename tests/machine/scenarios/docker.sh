@@ -43,8 +43,6 @@ enter systemctl stop ovn-ic-db
 enter ovn-ic-db-node start
 expect_said 'stay in /var/lib/ovn'
 expect_server ovn-ic-db
-# The last release does not read the record, so no setting may depend on it.
-enter '! ovn-ic-db-node set | grep -F ovn-ic-db.derived'
 enter ovn-ic-db-node start ovn-ic-db:previous
 expect_server ovn-ic-db
 enter ovn-ic-db-node start
@@ -52,10 +50,10 @@ reboot_guest
 expect_old_units_to_refuse
 expect_server ovn-ic-db
 enter ovn-ic-db-node roll-back
+enter test ! -e $record
 expect_server ovsdb-server
 
-# The host now has the last release's tools. Their take-over writes no record, so the second start of an upgrade does.
-enter rm $record
+# The host now has the last release's tools. The record of their take-over must outlast an upgrade.
 enter systemctl stop ovn-ic-db
 enter ovn-ic-db-node start
 expect_said 'stay in /var/lib/ovn'

@@ -95,7 +95,7 @@ fn template_and_purge_neither_stop_nor_open_the_server() -> Result<()> {
 
 #[test]
 #[ignore = "too slow for make test: make package-test"]
-fn upgrade_writes_the_record_and_an_earlier_rollback_voids_it() -> Result<()> {
+fn record_outlasts_an_upgrade_but_not_an_earlier_rollback() -> Result<()> {
     with_old_servers(|host| {
         listen_at(host, "0.0.0.0")?;
         host.apt(EARLIER)?;
