@@ -24,6 +24,15 @@ pub struct ServerFailure {
 }
 
 impl ServerFailure {
+    /// Returns whether the server has closed a network connection, before or after the TLS handshake. The message then
+    /// advises on keys and the guard.
+    pub fn has_closed(&self) -> bool {
+        let has_sign = ["closed", "reset", "Broken pipe"]
+            .iter()
+            .any(|sign| self.why.contains(sign));
+        has_sign && matches!(self.server, Address::Network { .. })
+    }
+
     /// Returns the sentence about this machine's server, which has not replied.
     pub(super) fn as_local_state(&self) -> String {
         if is_stopped_here(self) {
@@ -109,15 +118,9 @@ impl NoReply {
             };
             write!(out, "{separator}{server} ({why})")?;
         }
-        let is_closed = |it: &ServerFailure| {
-            let has_sign = ["closed", "reset", "Broken pipe"]
-                .iter()
-                .any(|sign| it.why.contains(sign));
-            has_sign && matches!(it.server, Address::Network { .. })
-        };
         let closed: Vec<_> = failures
             .iter()
-            .filter(|it| is_closed(it))
+            .filter(|it| it.has_closed())
             .map(|it| &it.server)
             .collect();
         out.write_str(".")?;

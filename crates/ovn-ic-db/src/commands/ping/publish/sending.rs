@@ -25,10 +25,11 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// less. Each new connection downloads the rows, so the time doubles while no server is of use.
 const PATIENCE: Duration = Duration::from_secs(8);
 const MAX_PATIENCE: Duration = Duration::from_secs(256);
-/// Time for which a server must keep closing connections before the log suggests why, if it has never replied and if it
-/// has. One that restarts closes them too, and so does a proxy before it.
-const REFUSAL_TIME: Duration = Duration::from_secs(3);
-const RESTART_TIME: Duration = Duration::from_secs(30);
+/// Connections in a row that a server must close before the log suggests why, if no server has ever replied and if one
+/// has. A server that restarts closes them too, and so does a proxy before it. With the pauses, these are at least 4
+/// and 30 s.
+const REFUSAL_CLOSINGS: u32 = 3;
+const RESTART_CLOSINGS: u32 = 16;
 /// The first download may take this many times as long as a reply.
 const DOWNLOAD_FACTOR: u32 = 6;
 
@@ -36,34 +37,33 @@ const DOWNLOAD_FACTOR: u32 = 6;
 #[derive(Debug, Default)]
 struct ServerState {
     log: StateLog,
-    has_replied: bool,
-    /// Since when it has closed each connection. `None` if it has done anything else last.
-    closing_since: Option<Instant>,
+    /// How many connections it has closed since it last did anything else.
+    closings: u32,
 }
 
 impl ServerState {
-    fn replied(&mut self) {
-        self.has_replied = true;
-        self.closing_since = None;
-    }
-
     /// Returns the line for the log about a failure.
-    fn failed(&mut self, server: &Address, error: &anyhow::Error, now: Instant) -> String {
-        if !is_closed(error) {
-            self.closing_since = None;
-            return explain(server, error);
+    fn failed(&mut self, server: &Address, error: &anyhow::Error, has_any_replied: bool) -> String {
+        let earlier = std::mem::take(&mut self.closings);
+        if let Some(line) = explain_reply(server, error) {
+            return line;
         }
-        let since = *self.closing_since.get_or_insert(now);
-        let patience = if self.has_replied {
-            RESTART_TIME
-        } else {
-            REFUSAL_TIME
+        let failure = ServerFailure {
+            server: server.clone(),
+            why: reason(error),
         };
-        if now - since < patience {
-            format!("{server} has closed the connection; trying again")
-        } else {
-            explain(server, error)
+        if failure.has_closed() {
+            self.closings = earlier.saturating_add(1);
+            let needed = if has_any_replied {
+                RESTART_CLOSINGS
+            } else {
+                REFUSAL_CLOSINGS
+            };
+            if self.closings < needed {
+                return format!("{server} has closed the connection; trying again");
+            }
         }
+        NoReply::Servers(vec![failure]).with_guard_advice(LOCKED_OUT)
     }
 }
 
@@ -73,6 +73,8 @@ struct Sender<'a> {
     mtus: watch::Sender<PortMtus>,
     results: watch::Receiver<Results>,
     patience: Duration,
+    /// The members share their rules, so a reply from any of them shows that the settings have been right.
+    has_any_replied: bool,
 }
 
 /// Sends for ever. Any member will do, so a change of leader does not matter.
@@ -101,11 +103,12 @@ pub async fn run(
         mtus,
         results,
         patience: PATIENCE,
+        has_any_replied: false,
     };
     loop {
         for (server, state) in &mut servers {
             if let Err(error) = sender.serve(server, state).await {
-                let line = state.failed(server, &error, Instant::now());
+                let line = state.failed(server, &error, sender.has_any_replied);
                 state.log.set(line);
             }
         }
@@ -119,7 +122,7 @@ impl Sender<'_> {
         let limit = self.query.limit;
         let mut client = within(limit, Client::connect(server)).await??;
         within(limit, client.call(PUBLISH, "[]")).await??;
-        state.replied();
+        (self.has_any_replied, state.closings) = (true, 0);
         let log = &mut state.log;
         let mut monitor =
             within(limit * DOWNLOAD_FACTOR, PortMonitor::start(&mut client)).await??;
@@ -151,8 +154,8 @@ impl Sender<'_> {
                     is_served
                 }
                 // The rows of a server and of its gateway differ for a moment after each change.
-                Err(error @ CallError::Rejected(_)) => {
-                    log.set(explain(server, &error.into()));
+                Err(CallError::Rejected(why)) => {
+                    log.set(refusal(server, &why));
                     false
                 }
                 Err(error) => return Err(error.into()),
@@ -183,26 +186,32 @@ impl Sender<'_> {
     }
 }
 
-/// Returns the line for the log about a server's failure.
-fn explain(server: &Address, error: &anyhow::Error) -> String {
-    let why = match (error.downcast_ref(), error.downcast_ref::<std::io::Error>()) {
-        (Some(CallError::UnknownMethod), _) => {
-            return format!(
-                "{server} cannot take results: it must run ovn-ic-db 0.11.0 or later. Waiting for its upgrade."
-            );
-        }
-        (Some(CallError::Rejected(why)), _) => {
-            return format!("{server} refuses the results: {why}");
-        }
-        _ if is_closed(error) => CallError::Closed.to_string(),
-        (_, Some(error)) => ovsdb_util::text::os_error_text(error),
-        _ => match error.downcast_ref::<TimedOut>() {
-            Some(late) => late.reason(),
-            None => error.to_string(),
-        },
-    };
-    let server = server.clone();
-    NoReply::Servers(vec![ServerFailure { server, why }]).with_guard_advice(LOCKED_OUT)
+/// Returns the line for the log if the failure is a reply of the server.
+fn explain_reply(server: &Address, error: &anyhow::Error) -> Option<String> {
+    match error.downcast_ref()? {
+        CallError::UnknownMethod => Some(format!(
+            "{server} cannot take results: it must run ovn-ic-db 0.11.0 or later. Waiting for its upgrade."
+        )),
+        CallError::Rejected(why) => Some(refusal(server, why)),
+        _ => None,
+    }
+}
+
+fn refusal(server: &Address, why: &str) -> String {
+    format!("{server} refuses the results: {why}")
+}
+
+/// Returns why a server has not replied.
+fn reason(error: &anyhow::Error) -> String {
+    if is_closed(error) {
+        CallError::Closed.to_string()
+    } else if let Some(error) = error.downcast_ref::<std::io::Error>() {
+        ovsdb_util::text::os_error_text(error)
+    } else if let Some(late) = error.downcast_ref::<TimedOut>() {
+        late.reason()
+    } else {
+        error.to_string()
+    }
 }
 
 /// Returns whether the server has closed the connection, which shows as any of several errors.
@@ -221,28 +230,66 @@ fn is_reset(error: &std::io::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::io::ErrorKind::{ConnectionRefused, ConnectionReset};
+    use std::io::Error;
+    use std::io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, UnexpectedEof};
+
+    use ovsdb_net::tls::HandshakeError;
 
     use super::*;
 
-    #[test]
-    fn keys_are_advised_only_if_a_server_keeps_closing_connections() {
-        let server: Address = "tcp:192.0.2.1:6646".parse().expect("an address");
-        let start = Instant::now();
-        let advises = |state: &mut ServerState, second, kind| {
-            let now = start + Duration::from_secs(second);
-            let line = state.failed(&server, &std::io::Error::from(kind).into(), now);
-            line.contains("pass -p, -c and -C")
-        };
-        let mut state = ServerState::default();
-        assert!(!advises(&mut state, 0, ConnectionReset));
-        assert!(advises(&mut state, 4, ConnectionReset));
+    fn server() -> Address {
+        "ssl:192.0.2.1:6646".parse().expect("an address")
+    }
 
-        state.replied();
-        assert!(!advises(&mut state, 100, ConnectionReset));
-        assert!(!advises(&mut state, 120, ConnectionRefused));
-        assert!(!advises(&mut state, 140, ConnectionReset));
-        assert!(!advises(&mut state, 160, ConnectionReset));
-        assert!(advises(&mut state, 170, ConnectionReset));
+    /// Returns the ways in which a server that dies ends a connection, each with the advice that it gets if it lasts.
+    fn closings() -> Vec<(anyhow::Error, &'static str)> {
+        let mut all = vec![
+            (CallError::Closed.into(), LOCKED_OUT),
+            (anyhow::anyhow!("{}", CallError::Closed), LOCKED_OUT),
+            (HandshakeError::Closed.into_io().into(), "has no TLS"),
+        ];
+        for kind in [BrokenPipe, ConnectionReset, UnexpectedEof] {
+            all.push((Error::from(kind).into(), LOCKED_OUT));
+            all.push((CallError::Io(kind.into()).into(), LOCKED_OUT));
+        }
+        all
+    }
+
+    #[test]
+    fn advice_comes_only_if_a_server_keeps_closing_connections() {
+        for (error, advice) in closings() {
+            for (has_any_replied, needed) in [(false, 3), (true, 16)] {
+                let mut state = ServerState::default();
+                for _ in 1..needed {
+                    assert_eq!(
+                        state.failed(&server(), &error, has_any_replied),
+                        "ssl:192.0.2.1:6646 has closed the connection; trying again"
+                    );
+                }
+                let line = state.failed(&server(), &error, has_any_replied);
+                assert!(line.contains(advice), "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn restarts_do_not_add_up_to_advice() {
+        let (mut state, refused) = (
+            ServerState::default(),
+            Error::from(ConnectionRefused).into(),
+        );
+        for (closed, _) in closings() {
+            for error in [&closed, &closed, &refused] {
+                let line = state.failed(&server(), error, false);
+                assert!(!line.contains("If the"), "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn reply_that_is_not_tls_gets_its_advice_at_once() {
+        let error = HandshakeError::NotTls.into_io().into();
+        let line = ServerState::default().failed(&server(), &error, true);
+        assert!(line.contains("has no TLS"), "{line}");
     }
 }
