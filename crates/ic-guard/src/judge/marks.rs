@@ -192,7 +192,7 @@ impl RouteTables {
         WithheldHops::of(ports.filter(|it| ports::is_marked(*it)))
     }
 
-    /// Re-evaluates the ports of some switches. Returns the changed marks, and the next hops of the withheld ports.
+    /// Re-evaluates some ports and their rivals. Returns the changed marks, and the next hops of the withheld ports.
     pub(super) fn mark_ports<'a>(
         self,
         before: &'a Version,

@@ -43,7 +43,7 @@ impl WithheldHops {
 
 /// An address that only one zone may use on a switch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Address {
+pub(super) enum Address {
     Ip(IpAddr),
     Mac(Mac),
 }
@@ -60,7 +60,7 @@ fn has_router(port: Cells<'_>) -> bool {
 type Claim<'a> = (&'a str, Address);
 
 /// Returns the addresses that a port takes from other zones.
-fn claims(port: Cells<'_>) -> Vec<Claim<'_>> {
+pub(super) fn claims(port: Cells<'_>) -> Vec<Claim<'_>> {
     let has_router = has_router(port);
     // Such a binding represents a northbound row. If it were hidden, the lock owner would insert it again.
     if port.text("type") == "transit-switch-port" && !has_router {
@@ -119,7 +119,7 @@ pub(super) fn is_relevant(version: &Version, table: TableId, change: &RowChange)
     !rows.is_some_and(|(old, new)| cells(old).differs_only_in(cells(new), &["gateway", "encap"]))
 }
 
-/// Returns ports of `after`, each with whether it is withheld. `rows` must have all ports of their switches.
+/// Returns ports of `after`, each with whether it is withheld. `rows` must have all rivals for their addresses.
 pub(super) fn decide<'a>(
     before: &'a Version,
     after: &'a Version,

@@ -200,6 +200,17 @@ impl Database {
         }
     }
 
+    /// Returns the marks of the withheld ports, by their rows.
+    pub fn withheld_ports(&self) -> BTreeMap<Uuid, String> {
+        let schema = self.version.schema();
+        let table = schema.find("Port_Binding").expect("a table");
+        let keys = schema.table(table).find("external_ids").expect("a column");
+        let ports = self.version.table(table).rows();
+        ports
+            .filter_map(|row| Some((row.uuid(), row.get(keys).map_value(MARK_KEY)?.to_owned())))
+            .collect()
+    }
+
     /// Returns the prefix and the mark of each route, by the name of its row.
     pub fn routes(&self) -> BTreeMap<String, (String, Option<String>)> {
         let schema = self.version.schema();

@@ -188,31 +188,64 @@ fn operation() -> impl Strategy<Value = String> {
     })
 }
 
-/// An operation on one of a few ports, which often share a switch and an address.
+/// An operation on one of a few ports, which often share a switch and one of their addresses.
 fn port_operation() -> impl Strategy<Value = String> {
-    (0..5, 0..6, 1..3, 0..3, 0..2).prop_map(|(kind, id, zone, switch, host)| match kind {
-        0..2 => format!(
+    let address = (0..4, 0..4, 0..4)
+        .prop_map(|(mac, a, b)| format!("0a:00:00:00:00:0{mac}~169.254.0.{a}~169.254.0.{b}"));
+    let keys = prop::sample::select(&["{}", "{router-id:r}"][..]);
+    let parts = (0..8, 0..8, 1..4, 0..2, address, keys);
+    parts.prop_map(|(kind, id, zone, switch, address, keys)| match kind {
+        0..4 => format!(
             "insert Port_Binding @{id} logical_port=p{id} tunnel_key=1{id} availability_zone=@az{zone} \
-             transit_switch=ts{switch} address=169.254.0.{host}"
+             transit_switch=ts{switch} address={address} external_ids={keys}"
         ),
-        2 => format!("delete Port_Binding @{id}"),
-        3 => format!("update Port_Binding @{id} transit_switch=ts{switch}"),
-        _ => format!("update Port_Binding @{id} address=169.254.0.{host} external_ids={{}}"),
+        4 => format!("delete Port_Binding @{id}"),
+        5 => format!("update Port_Binding @{id} transit_switch=ts{switch}"),
+        6 => format!("update Port_Binding @{id} availability_zone=@az{zone}"),
+        _ => format!("update Port_Binding @{id} address={address} external_ids={keys}"),
     })
+}
+
+fn with_three_zones() -> Database {
+    let mut database = enforcing("");
+    let zones = "insert Availability_Zone @az2 name=az2; insert Availability_Zone @az3 name=az3";
+    assert_eq!(database.transact(None, zones), "ok");
+    database
+}
+
+/// The unmarked duplicate shows which ports are read. Reading all of a switch would make the start of many zones quadratic.
+#[test]
+fn new_port_is_compared_only_with_the_rivals_for_its_addresses() {
+    let port = |id: u8, host: u8| {
+        format!(
+            "insert Port_Binding @{id} logical_port=p{id} tunnel_key={id} availability_zone=@az{} \
+             transit_switch=ts address=169.254.0.{host}",
+            id.min(3)
+        )
+    };
+    let mut database = with_three_zones();
+    let duplicates = format!("{}; {}", port(1, 1), port(2, 1));
+    assert_eq!(database.transact_unguarded(&duplicates), "ok");
+    assert_eq!(database.transact(None, &port(3, 3)), "ok");
+    assert_eq!(database.withheld_ports().len(), 0);
+    assert_eq!(database.transact(None, &port(4, 1)), "ok");
+    assert_eq!(database.withheld_ports().len(), 2);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn marks_of_the_changed_switches_are_those_of_a_full_check(
-        steps in prop::collection::vec((prop::collection::vec(port_operation(), 1..3), 0..8), 1..30),
+    fn marks_of_the_changed_ports_and_their_rivals_are_those_of_a_full_check(
+        steps in prop::collection::vec((prop::collection::vec(port_operation(), 1..3), 0..8), 1..60),
     ) {
-        let mut database = enforcing("");
-        prop_assert_eq!(database.transact(None, "insert Availability_Zone @az2 name=az2"), "ok");
+        let (mut database, mut full) = (with_three_zones(), with_three_zones());
         for (operations, chance) in steps {
-            let before = database.version.clone();
-            database.transact(None, &operations.join(";"));
+            let (text, before) = (operations.join(";"), database.version.clone());
+            full.version = before.clone();
+            database.transact(None, &text);
+            full.transact(None, &format!("comment {CHECK_MARKS}; {text}"));
+            prop_assert_eq!(database.withheld_ports(), full.withheld_ports());
             prop_assert_eq!(database.transact(None, &format!("comment {CHECK_MARKS}")), "unchanged");
             if chance == 0 {
                 database.version = before;
