@@ -22,12 +22,10 @@ impl WithheldHops {
         let mut hops = WithheldHops::default();
         for port in ports {
             let switch = port.text("transit_switch");
-            let own = hops.0.entry(port.zone()).or_default();
-            own.extend(
-                words(port)
-                    .filter_map(parse_ip)
-                    .map(|it| (switch.to_owned(), it)),
-            );
+            for hop in words(port).filter_map(parse_ip) {
+                let own = hops.0.entry(port.zone()).or_default();
+                own.insert((switch.to_owned(), hop));
+            }
         }
         hops
     }
