@@ -25,6 +25,9 @@ use super::tunnel_memory::{Recall, TunnelMemory};
 const PATHS_PER_MILLISECOND: u64 = 20;
 /// Maximum time between two surveys, in milliseconds.
 const MAX_SURVEY_INTERVAL: u64 = 4_000;
+/// Time for which a server must have served before it says that a gateway does not exist, in milliseconds. A member
+/// knows its leader before it has applied its log, and the layout follows the rows only at the next tick.
+const CATCH_UP_TIME: u64 = 5_000;
 
 /// The publications. They cost nothing until the first one arrives.
 #[derive(Debug, Default)]
@@ -37,6 +40,8 @@ pub(super) struct TunnelResults {
     /// The time of the last tick, and that of the last survey.
     ticked: Timestamp,
     surveyed: Timestamp,
+    /// The first of the latest ticks in a row at which this server served.
+    served_since: Option<Timestamp>,
     /// The results of the last survey.
     judgement: Judgement,
     pub view: Option<Arc<Tunnels>>,
@@ -67,6 +72,11 @@ impl TunnelResults {
     /// Returns what is known now, or `None` if no gateway has published.
     pub fn survey(&self, now: Timestamp) -> Option<Survey<'_>> {
         Some(self.store.survey(now, self.layout.as_ref()?))
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.served_since
+            .is_some_and(|since| self.ticked.saturating_sub(since) >= CATCH_UP_TIME)
     }
 
     /// Returns the time until which no publication is missing that this server could have had.
@@ -109,7 +119,7 @@ impl Observer {
         let TunnelResults { store, layout, .. } = &mut self.tunnels;
         let layout = layout.get_or_insert_with(|| layout_of(&self.contents));
         store.publish(now, layout, publication).map_err(|why| {
-            if self.is_served(now) {
+            if self.is_served(now) && self.tunnels.has_caught_up() {
                 why
             } else {
                 "it is starting or has no quorum, and so does not know this gateway yet".to_owned()
@@ -187,6 +197,7 @@ impl Observer {
         if !was_current {
             tunnels.store.resume(now);
         }
+        tunnels.served_since = is_served.then(|| tunnels.served_since.unwrap_or(now));
         tunnels.ticked = now;
     }
 

@@ -80,3 +80,31 @@ fn path_to_a_zone_that_advertises_nothing_on_purpose_is_unknown() {
     accept(&mut observer, FindingKind::NoSubnet);
     assert_eq!(answer(&mut observer), (Answer::Unknown, false));
 }
+
+#[test]
+fn gateway_is_called_missing_only_when_the_server_has_served_for_a_while() {
+    let mut observer = Observer::new("s".to_owned());
+    let database = |name: &str| DatabaseReport {
+        name: name.to_owned(),
+        schema_version: "1.0.0".to_owned(),
+        ..DatabaseReport::default()
+    };
+    let report = MemberReport {
+        host: "s".to_owned(),
+        databases: vec![database("OVN_IC_Northbound"), database("OVN_IC_Southbound")],
+        ..MemberReport::default()
+    };
+    for (now, expected) in [
+        (LATER, "it is starting"),
+        (LATER + 4_000, "it is starting"),
+        (LATER + 5_000, "the southbound database does not have"),
+    ] {
+        observer.report(now, report.clone());
+        // A publication can arrive between the report and the tick.
+        let early = observer.publish(now, Publication::default());
+        assert!(early.is_err_and(|why| why.starts_with("it is starting")));
+        observer.tick(now);
+        let refusal = observer.publish(now, Publication::default());
+        assert!(refusal.is_err_and(|why| why.starts_with(expected)), "{now}");
+    }
+}

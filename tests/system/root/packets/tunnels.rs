@@ -282,7 +282,12 @@ fn guard(watched: &Watched) -> Result<()> {
     )?;
     watched.wait_all_answer()?;
     ensure!(publish("az1", "gw-az1")?.contains("not allowed"));
-    ensure!(publish("az2", "gw-az1")?.contains("does not have this gateway"));
+    // For its first seconds, a server says that it is starting.
+    eventually(|| {
+        let reply = publish("az2", "gw-az1")?;
+        ensure!(reply.contains("does not have this gateway"), "{reply}");
+        Ok(())
+    })?;
     world
         .run("az2", "stop publisher; start_publisher")
         .map(drop)
